@@ -113,7 +113,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
 QUICK := amqp091go goamqp pika amqplib rhea page
-MORE := java aiopika kombu php bunny librabbitmq lapin proton javav10 tools differential release compose tracing bridges
+MORE := java aiopika kombu php bunny librabbitmq lapin proton javav10 tools differential release compose tracing bridges streams
 
 .PHONY: interop
 interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n
@@ -153,9 +153,11 @@ endif
 .PHONY: long
 long: ## backlog, reclamation, catching up and member replacement at full size
 	$(GO) test ./interop/long -count=1 -timeout 40m -v -args -long
+	$(GO) test ./interop/streams -run Case5 -count=1 -timeout 40m -v -args -long
 
 .PHONY: bench
 bench: ## what the broker spends per message
+	@$(MAKE) --no-print-directory clients FOR=differential
 	$(GO) test ./interop/bench -count=1 -timeout 40m -v -args -measure
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
@@ -177,6 +179,7 @@ NEEDS_lapin := cargo:cargo-web
 NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
+NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)
 NEEDS_compose := docker-compose:docker-compose
 NEEDS_differential := /usr/lib/rabbitmq:rabbitmq-server
 NEEDS_bridges := $(NEEDS_differential)

@@ -112,17 +112,17 @@ func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 	}
 }
 
-// giveType gives a queue that does not name its type the vhost's, where it can have it: a quorum queue is durable and is
+// giveType gives a queue that does not name its type the vhost's, where it can have it: a quorum queue or a stream is durable and is
 // no single connection's.
 func (v *vhost) giveType(x *entry.QueueDeclare) {
-	if v.QueueType != queueTypeQuorum || !x.Durable || x.Exclusive || x.AutoDelete {
+	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || v.header.Level < entry.LevelStreams) || !x.Durable || x.Exclusive || x.AutoDelete {
 		return
 	}
 	table, err := message.ParseTable(x.Arguments)
 	if _, ok := table.Get(argumentQueueType); ok || err != nil {
 		return
 	}
-	x.Arguments = message.AppendTable(nil, append(table, message.Field{Key: argumentQueueType, Value: queueTypeQuorum}))
+	x.Arguments = message.AppendTable(nil, append(table, message.Field{Key: argumentQueueType, Value: v.QueueType}))
 }
 
 func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {

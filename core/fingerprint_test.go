@@ -68,7 +68,6 @@ func populated(t *testing.T) *Machine {
 	apply(0, 0, 0, &entry.LevelRaise{Level: entry.Level}, &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "s", Value: "{}", User: "u"})
 	seq++
 	apply(1, 1, seq, &entry.Publish{Ref: ref, Record: record, Trace: []byte("trace")})
-	m.ReadLevel(entry.LevelStreams)
 	apply(0, 0, 0, &entry.LevelRaise{Level: entry.LevelStreams})
 	seq++
 	apply(1, 1, seq, &entry.QueueDeclare{Ref: ref, Name: "s", Durable: true, Arguments: message.AppendTable(nil, message.Table{

@@ -57,14 +57,16 @@ func (p *policyRow) code(c *rowCoder) {
 	c.bytes(&p.Definition)
 }
 
-// policyKeys are the keys that RabbitMQ and its plugins know in the definition of a policy: which types of queue lack the
+// policyKey is a key that RabbitMQ and its plugins know in the definition of a policy: which types of queue lack the
 // feature, the argument that a key stands for where it counts here, and since which feature level it does.
-var policyKeys = []struct {
+type policyKey struct {
 	key, argument string
 	lack          queueTypes
 	check         argumentCheck
 	since         uint64
-}{
+}
+
+var policyKeys = []policyKey{
 	{key: "message-ttl", argument: "x-message-ttl", lack: stream, check: checkTime},
 	{key: "expires", argument: "x-expires", lack: stream, check: checkExpires},
 	{key: "max-length", argument: "x-max-length", lack: stream, check: checkNotNegative},
@@ -316,11 +318,16 @@ func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Tabl
 	var t message.Table
 	for i := range policyKeys {
 		k := &policyKeys[i]
-		if value, ok := merged.Get(k.key); ok && k.argument != "" && k.since <= v.header.Level && (k.since == 0 || !of.lacks(k.argument)) {
+		if value, ok := merged.Get(k.key); ok && k.argument != "" && k.counts(value, merged, of, v.header.Level) {
 			t = append(t, message.Field{Key: k.argument, Value: value})
 		}
 	}
 	return t
+}
+
+// counts says whether a key's value has an effect. A policy from before the key meant something may say anything there.
+func (k *policyKey) counts(value any, all message.Table, of queueTypes, level uint64) bool {
+	return k.since == 0 || k.since <= level && !of.lacks(k.argument) && (k.check == nil || k.check(value, all) == "")
 }
 
 // MergeDefinitions merges the definitions of a policy and an operator policy: of numbers the smaller counts, of all else the

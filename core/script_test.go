@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -34,9 +35,6 @@ func beginScript(t *testing.T, x *datadriven.TestData) *coretest.Driver {
 	d := coretest.New(t)
 	if x.HasArg("released") {
 		d = coretest.NewReleased(t)
-	}
-	if x.HasArg("streams") {
-		d = coretest.NewWithStreams(t)
 	}
 	d.Audit = core.Audit
 	return d

@@ -18,6 +18,13 @@ const (
 // segmentParts is how many segments a limit of age or bytes is made of at least: the oldest goes whole.
 const segmentParts = 8
 
+// A segment is a file on every node. However small its limits are, it does not end for its size before it has so many bytes or is so
+// many milliseconds old: a file for each message would hold up the whole group.
+const (
+	segmentBytesLeast  = 128 << 10
+	segmentMillisLeast = 1000
+)
+
 // segment is a run of a stream's messages.
 type segment struct {
 	First        uint64 // offset of its first message
@@ -248,9 +255,10 @@ func (m *Machine) jumpStream(s *streamState) {
 
 // full says whether the newest segment is to get nothing more.
 func (s *streamState) full(stamp int64) bool {
-	set := s.queue.set
-	return s.Since != 0 && (int64(s.Bytes) >= set.segmentBytes || set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts ||
-		set.maxAge != none && stamp-s.Since >= set.maxAge/segmentParts)
+	set, age := s.queue.set, stamp-s.Since
+	big := int64(s.Bytes) >= set.segmentBytes || set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts
+	old := set.maxAge != none && age >= set.maxAge/segmentParts
+	return s.Since != 0 && (old || big && (s.Bytes >= segmentBytesLeast || age >= segmentMillisLeast))
 }
 
 func (m *Machine) closeSegment(s *streamState) {

@@ -16,10 +16,14 @@ import (
 // argumentOffset says where a reader begins.
 const argumentOffset = "x-stream-offset"
 
+// unsettledMost is how many deliveries a reader without a prefetch may have unsettled: its node keeps a note of each.
+const unsettledMost = 1<<16 - 1
+
 // checkReader refuses what a reader cannot have.
 func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
 	what := q.vhost.named("queue", q.Name)
 	switch {
+	case h.Granted > 0: // its client grants credit, which bounds what it is sent
 	case h.Prefetch == 0:
 		return CodePreconditionFailed, "consumer prefetch count is not set for stream " + what
 	case x.NoAck:
@@ -149,8 +153,8 @@ func (m *Machine) beginReading(c *consumer) {
 		c.place, _ = s.place(tableOf(c.Arguments), m.header.Stamp)
 	}
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
-		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), c.Limit
-		e.Record, e.Incarnation = c.Arguments, uint64(m.header.Stamp)
+		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), cmp.Or(c.Limit, unsettledMost)
+		e.Record, e.Incarnation, e.NoAck = c.Arguments, uint64(m.header.Stamp), c.NoAck
 	}
 }
 

@@ -12,10 +12,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
+// headerOffset says where in its stream a message is.
+const headerOffset = "x-stream-offset"
+
 // Delivery is what a header says of this delivery.
 type Delivery struct {
 	First  bool   // it was never delivered before
 	Failed uint32 // deliveries that have failed
+	Read   bool   // from a stream: a header has its offset
 	// Remarks is what consumers have said of the message, a table.
 	Remarks []byte
 }
@@ -35,7 +39,7 @@ func Sections(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte 
 	if err := amqp10.ParseSections(r.Sections, &h); err != nil {
 		return append(dst, r.Sections...)
 	}
-	if h.MessageAnnotations == nil && d.Remarks == nil && !bytes.Contains(x.Headers, []byte(headerDeaths)) && !bytes.Contains(x.Headers, []byte(headerCount)) {
+	if h.MessageAnnotations == nil && d.Remarks == nil && !d.Read && !bytes.Contains(x.Headers, []byte(headerDeaths)) && !bytes.Contains(x.Headers, []byte(headerCount)) {
 		dst = route(dst, r)
 	} else {
 		own, _ := parseMap("", h.MessageAnnotations)
@@ -84,7 +88,7 @@ func milliseconds(text []byte) (uint32, bool) {
 func ofBroker(headers message.Table) (told message.Table) {
 	for _, f := range headers {
 		delay, _ := message.Integer(f.Value)
-		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
+		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == headerOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
 			told = append(told, f)
 		}
 	}

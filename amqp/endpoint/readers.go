@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"errors"
 	"slices"
 	"sort"
 	"sync"
@@ -38,8 +39,21 @@ type Readers struct {
 	channels map[uint16]*shelf
 }
 
+// Taker is the protocol's end of a reader whose client grants credit apart from settling, as in AMQP 1.0.
+type Taker interface {
+	// Room is how many messages the client takes now. It has to be 0 until all that the reader has answered before is sent: their
+	// records last no longer.
+	Room() int
+	// Dry says that there is room, and nothing to fill it with.
+	Dry()
+	// Progress tells the machine that all before an offset is settled. Either goroutine calls it.
+	Progress(offset uint64)
+}
+
 type reader struct {
 	from    session.Reader
+	to      Taker // nil where settling alone gives credit
+	noAck   bool
 	channel uint16
 	name    string
 	waits   atomic.Bool // for messages
@@ -67,16 +81,12 @@ type lent struct {
 // Any says whether the connection has had a reader.
 func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 
-// Change carries out a core.EffectReading. sent is the highest tag of a queue's delivery that the channel was sent so far.
-func (r *Readers) Change(e *session.Event, s Session, sent uint64) {
-	at := slices.IndexFunc(r.list, func(x *reader) bool { return x.channel == e.Channel && x.name == e.Name })
-	if at >= 0 {
-		r.remove(at)
-	}
-	if e.Count == 0 {
+// Change carries out a core.EffectReading. sent is the highest tag of a queue's delivery that the channel was sent so far; to may be nil.
+func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
+	if r.End(e.Channel, e.Name); e.Count == 0 {
 		return
 	}
-	x := &reader{from: s.Read(e), channel: e.Channel, name: e.Name, credit: int(e.Count), next: e.Number, told: e.Number}
+	x := &reader{from: s.Read(e), to: to, noAck: e.NoAck, channel: e.Channel, name: e.Name, credit: int(e.Count), next: e.Number, told: e.Number}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = append(r.list, x)
@@ -89,6 +99,16 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64) {
 	}
 	r.wake()
 }
+
+// End ends a reader, if there is one of that name.
+func (r *Readers) End(channel uint16, name string) {
+	if at := slices.IndexFunc(r.list, func(x *reader) bool { return x.channel == channel && x.name == name }); at >= 0 {
+		r.remove(at)
+	}
+}
+
+// Wake has the readers looked at again: one may have room. Safe from any goroutine.
+func (r *Readers) Wake() { r.wake() }
 
 func (r *Readers) remove(at int) {
 	_ = r.list[at].from.Close()
@@ -127,8 +147,11 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 		if !now {
 			return true
 		}
-		x.told = at
-		s.Progress(x.channel, x.name, at)
+		if x.told = at; x.to != nil {
+			x.to.Progress(at)
+		} else {
+			s.Progress(x.channel, x.name, at)
+		}
 	}
 	return false
 }
@@ -152,20 +175,22 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 	for range r.list {
 		r.turn = (r.turn + 1) % len(r.list)
 		x := r.list[r.turn]
-		r.mu.Lock()
-		most := min(x.credit, turnMessages)
-		r.mu.Unlock()
-		if most == 0 || x.waits.Load() {
+		most := r.due(x)
+		if most == 0 {
 			continue
 		}
 		list, err := x.from.Next(most)
+		if errors.Is(err, message.ErrStreamOver) { // the machine's word of it is on its way
+			continue
+		}
 		if err != nil {
 			r.remove(r.turn)
-			return nil, true, &session.Event{Kind: core.EffectConsumerCancelled, Channel: x.channel, Name: x.name}, err
+			return nil, true, &session.Event{Kind: core.EffectConsumerCancelled, Channel: x.channel, Name: x.name, Code: core.CodeInternalError}, err
 		}
 		if len(list) == 0 {
 			x.waits.Store(true)
 			if x.from.Await(func() { x.waits.Store(false); r.wake() }) {
+				x.dry()
 				continue
 			}
 			x.waits.Store(false)
@@ -176,13 +201,37 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 		last := r.channelOf(x).tag
 		r.events = slices.Grow(r.events[:0], len(list))
 		for i := range list {
-			e := session.Event{Kind: core.EffectDelivered, Channel: x.channel, Name: x.name, Tag: last - uint64(len(list)-1-i)}
+			e := session.Event{Kind: core.EffectDelivered, Channel: x.channel, Name: x.name, NoAck: x.noAck, Tag: last - uint64(len(list)-1-i)}
 			e.Number, e.Size, e.Record = list[i].Offset, uint32(len(list[i].Record)), list[i].Record
 			r.events = append(r.events, e)
 		}
 		return r.events, true, nil, nil
 	}
 	return nil, more, nil, nil
+}
+
+// due is how many messages a reader may be sent in its turn.
+func (r *Readers) due(x *reader) int {
+	room := turnMessages
+	if x.to != nil {
+		if room = min(room, x.to.Room()); room == 0 {
+			return 0
+		}
+	}
+	r.mu.Lock()
+	most := min(x.credit, room)
+	r.mu.Unlock()
+	if most == 0 || x.waits.Load() {
+		x.dry()
+		return 0
+	}
+	return most
+}
+
+func (x *reader) dry() {
+	if x.to != nil {
+		x.to.Dry()
+	}
 }
 
 func (r *Readers) channelOf(x *reader) *shelf {
@@ -196,12 +245,15 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.channels[x.channel]
+	if x.next = list[len(list)-1].Offset + 1; x.noAck {
+		c.tag += uint64(len(list))
+		return
+	}
 	for i := range list {
 		c.tag++
 		c.lent = append(c.lent, lent{c.tag, list[i].Offset, c.queues, x})
 	}
 	x.credit -= len(list)
-	x.next = list[len(list)-1].Offset + 1
 }
 
 // Settle settles a delivery, or with multiple all up to it, 0 being the last. It answers whether the tag is a stream's, and that of the queue's delivery up to

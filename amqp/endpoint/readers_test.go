@@ -40,7 +40,7 @@ func (s *streamSession) Read(*session.Event) session.Reader { return s.stream }
 
 // reading begins a reader with credit for so many on channel 1.
 func reading(r *Readers, name string, credit uint32, s *toyStream) {
-	r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: name, Count: credit}, &streamSession{stream: s}, 5)
+	r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: name, Count: credit}, &streamSession{stream: s}, 5, nil)
 }
 
 // sends checks how many messages are sent now, and answers the tag of the last.
@@ -100,7 +100,7 @@ func TestAReaderGetsWhatItsCreditAllows(t *testing.T) {
 	sends(t, r, 0) // nobody said so
 	s.wake()
 	sends(t, r, 3)
-	r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: "a"}, nil, 0)
+	r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: "a"}, nil, 0, nil)
 	s.end += 3
 	sends(t, r, 0)
 	settle(last+1, false, true, 0) // what a cancelled one has had is settled all the same
@@ -194,7 +194,7 @@ func TestTheMachineHearsOfTheFirstMessageThatIsNotSettled(t *testing.T) {
 func TestATagOfAnEarlierConnectionIsSettledAndNeverUsedAgain(t *testing.T) {
 	begin := func(stamp uint64) *Readers {
 		r := &Readers{wake: func() {}}
-		r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: "a", Count: 2000, Incarnation: stamp}, &streamSession{stream: &toyStream{end: 2000}}, 0)
+		r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: "a", Count: 2000, Incarnation: stamp}, &streamSession{stream: &toyStream{end: 2000}}, 0, nil)
 		return r
 	}
 	const stamp = 1_800_000_000_000

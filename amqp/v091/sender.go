@@ -161,7 +161,7 @@ func (s *sender) event(e *session.Event) {
 	}
 	c := s.channel(e.Channel)
 	if e.Kind == core.EffectReading {
-		s.readers.Change(e, s.session(), c.sent)
+		s.readers.Change(e, s.session(), c.sent, nil)
 		return
 	}
 	if c.muted && !opens(e) {

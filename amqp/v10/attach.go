@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
@@ -25,6 +26,7 @@ type inLink struct {
 	settled []entry.Modify // of a consumer that is back: what it has settled
 	closed  bool           // nothing of it stays
 	count   uint64         // of a consumer: deliveries that it has seen
+	asks    message.Table  // of a stream's reader: its filters, as arguments of a consumer
 }
 
 // Settle modes of a sender and a receiver.
@@ -122,17 +124,17 @@ func (r *receiver) lead(s *inSession, l *inLink, x, answer *wire.Attach) *fault 
 		s.defaults[l.channel] = how
 	}
 	f = l.find(&source.Address, source.Dynamic, source.Capabilities, sourceOf)
-	if q, there := r.opts.Look.Queue(r.vhost, l.at.queue); f == nil && there && q.Stream != nil {
-		return refuse(notImplemented, "queue '%s' in vhost '%s' is a stream, which is read over AMQP 0-9-1", l.at.queue, r.vhost)
-	}
 	if l.at.own && l.at.exchange != "" && (source.Durable > 0 || source.ExpiryPolicy == "never") {
 		l.at.own, l.at.subscription, l.at.queue = false, true, r.subscription(l)
 	}
 	l.keeps = l.outlives(source.Timeout, source.ExpiryPolicy)
 	if f == nil {
-		source.Filter, f = l.filter(source.Filter)
+		source.Filter, f = l.filter(source.Filter, r.mayBeStream(&l.at))
 	}
-	source.DistributionMode = "move" // nobody gets copies
+	source.DistributionMode = "move" // a queue gives nobody copies
+	if q, _ := r.opts.Look.Queue(r.vhost, l.at.queue); q.Stream != nil {
+		source.DistributionMode = "copy"
+	}
 	source.Outcomes = []amqp10.Symbol{"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"}
 	answer.Source = wire.Append(nil, &source)
 	return f
@@ -207,12 +209,12 @@ func (r *receiver) start(l *inLink, x *wire.Attach) {
 		r.session.Do(&entry.ConfirmSelect{Ref: ref})
 		return
 	}
-	if l.kept {
+	if l.kept != nil {
 		r.restore(l, ref)
 	}
 	r.session.Do(&entry.Credit{Ref: ref})
-	r.session.Do(&entry.Consume{Ref: ref, Queue: l.at.queue, Tag: consumerTag, NoAck: x.SenderSettleMode == modeSettled})
-	if grant := r.session.Grant(); !l.kept && grant.KeepInFlight && grant.State != core.StateNew { // only its unsettled map could tell what it has
+	r.session.Do(&entry.Consume{Ref: ref, Queue: l.at.queue, Tag: consumerTag, NoAck: x.SenderSettleMode == modeSettled, Arguments: l.arguments()})
+	if grant := r.session.Grant(); l.kept == nil && grant.KeepInFlight && grant.State != core.StateNew { // only its unsettled map could tell what it has
 		r.session.Do(&entry.Recover{Ref: ref, NoWait: true})
 	}
 }

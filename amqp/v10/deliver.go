@@ -59,7 +59,9 @@ func (s *sender) pump(x *outSession) {
 			s.transferFrame(x, o)
 			s.room()
 		}
-		if e := &o.event; e.Kind == core.EffectDelivered && (e.NoAck || e.Windowed) {
+		if e := &o.event; o.link.reading != nil {
+			o.link.reading.sent()
+		} else if e.Kind == core.EffectDelivered && (e.NoAck || e.Windowed) {
 			s.reports.Add(e)
 		}
 		*o = outgoing{}
@@ -124,7 +126,7 @@ func (s *sender) content(o *outgoing, last *outLikeness) (ok bool) {
 	last.learn(e, record, &s.record)
 	core.Render(&s.record, e.Extra)
 	s.traced.Add(e, &s.record)
-	d := convert.Delivery{First: !e.Redelivered}
+	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag)}
 	if e.Extra != nil {
 		d.Failed, d.Remarks = e.Extra.Failed, e.Extra.Remarks
 	}

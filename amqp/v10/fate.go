@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -31,6 +32,10 @@ func (x fate) command(d delivery) entry.Modify {
 
 // settle gives a delivery its fate.
 func (r *receiver) settle(d delivery, how fate) {
+	if endpoint.OfStream(d.tag) { // which keeps it, whatever its reader says
+		r.shared.readers.Settle(d.channel, d.tag, false, false)
+		return
+	}
 	if how.remarks == "" {
 		r.session.Settle(d.channel, how.Outcome, false, d.tag, d.tag)
 		return

@@ -10,6 +10,8 @@ import (
 // shared is what receiver and sender tell each other.
 type shared struct {
 	*endpoint.Status
+	readers *endpoint.Readers
+
 	mu   sync.Mutex
 	free []uint16 // channels of links that have ended
 }
@@ -35,14 +37,15 @@ type link struct {
 	handle    uint32 // the client's, and ours
 	channel   uint16 // of the session
 	publisher bool   // the client sends on it
-	credit    uint64 // of a consumer: deliveries that its client takes in all; the receiver's
 	initial   uint32 // delivery-count of a publisher's first message
 	queue     string // that a publisher sends to, "" for an exchange
 	// Of one whose terminus is kept:
-	kept   bool
-	mapped bool            // the client has said what is unsettled, and wants to hear it too
-	holds  map[uint64]bool // deliveries that a consumer still has
+	kept   endpoint.Session // that of the terminus; nil for other links
+	mapped bool             // the client has said what is unsettled, and wants to hear it too
+	holds  map[uint64]bool  // deliveries that a consumer still has
 
+	credit    atomic.Uint64 // of a consumer: deliveries that its client takes in all
+	reads     atomic.Bool   // a stream
 	received  atomic.Uint64 // messages of a publisher
 	granted   atomic.Uint64 // messages that it may have sent in all
 	unsettled transfers

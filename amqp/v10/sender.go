@@ -39,6 +39,7 @@ type outLink struct {
 	count     uint32           // deliveries to a consumer, as the protocol counts them
 	questions []creditQuestion // about a consumer's credit, that the machine has not answered
 	last      outLikeness      // what a consumer got last
+	reading   *reading         // nil unless it reads a stream
 
 	responses []response // of /management, that wait for credit
 	limit     uint64     // responses that the client takes in all
@@ -183,6 +184,8 @@ func (s *sender) event(e *session.Event) {
 	switch e.Kind {
 	case core.EffectDelivered:
 		s.hold(l, nil, e)
+	case core.EffectReading:
+		s.read(l, e)
 	case core.EffectConfirmed:
 		s.answer(l, e.Count, accepted)
 	case core.EffectNacked:
@@ -201,8 +204,16 @@ func (s *sender) event(e *session.Event) {
 	case core.EffectRefused:
 		s.refuse(l, refused(e.Code, e.Text))
 	case core.EffectConsumerCancelled:
-		s.refuse(l, refuse(resourceDeleted, "queue of link %q was deleted", l.name))
+		s.refuse(l, cancelled(l, e))
 	}
+}
+
+// cancelled is why a link's consumer has ended.
+func cancelled(l *outLink, e *session.Event) *fault {
+	if e.Code == core.CodeInternalError {
+		return refuse(internalError, "the stream of link %q cannot be read: the node's log says why", l.name)
+	}
+	return refuse(resourceDeleted, "queue of link %q was deleted", l.name)
 }
 
 // attached takes the machine's answer to the last command that a link begins with.
@@ -219,6 +230,10 @@ func (s *sender) attached(l *outLink, e *session.Event) {
 // credited tells a client of a consumer's credit, behind the deliveries that it has caused. A drain that waits for the socket
 // is asked for again once more has been written.
 func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
+	if l.reading != nil {
+		l.reading.asked(q.drain)
+		return
+	}
 	if q.drain && e.Count > 0 {
 		s.undrained = append(s.undrained, l)
 		return
@@ -254,7 +269,7 @@ func (s *sender) over(l *outLink) {
 	l.session.deliveries.forget(l.channel, func(delivery) {})
 	s.reports.Drop(l.channel)
 	delete(s.links, l.channel)
-	if l.kept {
+	if l.kept != nil {
 		s.call(func(r *receiver) { r.part(l.link) })
 	} else {
 		s.shared.release(l.channel)

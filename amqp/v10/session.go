@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -133,6 +134,9 @@ func (r *receiver) drop(s *inSession, l *inLink) {
 	if l.at.coordinator {
 		r.dropTransactions(l.link)
 	}
+	if l.reads.Load() {
+		r.shared.readers.Report(true, r.session)
+	}
 	if t := r.session.termini[l.channel]; t != nil {
 		if t.closed = l.closed; !l.closed {
 			t.Do(&entry.SessionStatus{}) // its answer ends the link, and the terminus stays
@@ -157,7 +161,10 @@ func (s *inSession) untold(channel uint16) fate {
 
 // settleUntold gives what a client has not settled of a link's deliveries the outcome that its source has for them.
 func (r *receiver) settleUntold(s *inSession, l *inLink) {
-	if l.kept && !l.closed {
+	if l.reads.Load() {
+		delete(s.defaults, l.channel)
+	}
+	if l.kept != nil && !l.closed {
 		return
 	}
 	if how, ok := s.defaults[l.channel]; ok {
@@ -186,9 +193,10 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 		return nil
 	}
 	l.count += uint64(int64(int32(x.DeliveryCount.Or(0) - uint32(l.count)))) // it wraps
-	l.credit = l.count + uint64(x.LinkCredit.Or(0))
+	credit := l.count + uint64(x.LinkCredit.Or(0))
+	l.credit.Store(credit)
 	if l.at.management {
-		r.out.Notify(limitNotice{l.link, l.credit, x.Drain, x.Echo})
+		r.out.Notify(limitNotice{l.link, credit, x.Drain, x.Echo})
 		return nil
 	}
 	if x.Drain {
@@ -197,15 +205,18 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	}
 	if x.Echo {
 		r.out.Notify(creditQuestion{link: l.link})
+	} else if l.reads.Load() {
+		r.shared.readers.Wake()
+		return nil
 	}
-	r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: l.credit, Echo: x.Echo})
+	r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: credit, Echo: x.Echo})
 	return nil
 }
 
 // drain has the machine give up what is left of a consumer's credit.
 func (r *receiver) drain(l *link) {
 	r.out.Notify(creditQuestion{link: l, drain: true})
-	r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: l.credit, Drain: true})
+	r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: l.credit.Load(), Drain: true})
 }
 
 // disposition takes the states that a client tells of deliveries.
@@ -230,7 +241,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		if !x.Settled {
 			second = answered(second, id, d.channel)
 		}
-		if t != nil {
+		if t != nil && !endpoint.OfStream(d.tag) {
 			t.settle(d, how)
 			return
 		}
@@ -273,7 +284,7 @@ func (r *receiver) settleSecond(s *inSession, list []answers, state []byte) {
 		for _, l := range s.links {
 			if l.channel == a.channel {
 				r.out.Notify(creditQuestion{link: l.link, settles: a.runs})
-				r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: a.channel}, Count: l.credit, Echo: true})
+				r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: a.channel}, Count: l.credit.Load(), Echo: true})
 			}
 		}
 	}

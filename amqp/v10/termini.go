@@ -136,7 +136,7 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	if err != nil {
 		return refusal(err)
 	}
-	t.Commands, l.kept = endpoint.NewCommands(s), true
+	t.Commands, l.kept = endpoint.NewCommands(s), s
 	r.session.termini[l.channel] = t
 	if x.Unsettled == nil {
 		return nil
@@ -192,8 +192,8 @@ func (l *inLink) reconcile(held amqp10.Map) *fault {
 	l.holds = map[uint64]bool{}
 	for _, p := range held {
 		tag, _ := p.Key.(amqp10.Binary)
-		if len(tag) != 8 {
-			continue // none of ours
+		if len(tag) != 8 || endpoint.OfStream(binary.BigEndian.Uint64(tag)) {
+			continue // none of ours, or none that the machine knows
 		}
 		d := delivery{l.channel, binary.BigEndian.Uint64(tag)}
 		how, terminal, f := fateOf(stateOf(p))

@@ -164,10 +164,10 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	}
 	t, _, f := r.inTransaction(x.State)
 	l.message = assembly{under: true, id: x.DeliveryID.Value, in: t, resumed: x.Resume}
-	if l.at.byTo || l.kept {
+	if l.at.byTo || l.kept != nil {
 		l.message.tag = slices.Clone(x.DeliveryTag)
 	}
-	if l.kept && t == nil {
+	if l.kept != nil && t == nil {
 		l.message.sum = xxhash.New()
 	}
 	return f

@@ -25,10 +25,15 @@ type held struct {
 	question *creditQuestion // that is answered; nil for a delivery
 }
 
+// free says that a delivery would begin at once: nothing is ahead of it, and the window is open.
+func (x *outSession) free() bool {
+	return x.window > 0 && x.current.link == nil && x.first == len(x.waiting)
+}
+
 // hold puts something behind all that waits in its session, and sends what may go.
 func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	x := l.session
-	if question == nil && x.window > 0 && x.current.link == nil && x.first == len(x.waiting) { // nothing is ahead of it
+	if question == nil && x.free() {
 		if s.start(x, l, e) {
 			s.pump(x)
 		}
@@ -41,7 +46,7 @@ func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 			s.refuse(l, refuse(limitExceeded, "%d questions about credit wait for the client's window", answersMax))
 			return
 		}
-	} else if e.Kind == core.EffectDelivered && s.held+len(e.Record) > heldBytes {
+	} else if e.Kind == core.EffectDelivered && l.reading == nil && s.held+len(e.Record) > heldBytes {
 		h.Record = nil
 	}
 	s.held += len(h.Record)
@@ -58,7 +63,10 @@ func (s *sender) letGo(h *held) {
 
 // silence has nothing more sent on a link.
 func (s *sender) silence(l *outLink) {
-	l.ended = true
+	if l.ended = true; l.reading != nil {
+		s.shared.readers.End(l.channel, consumerTag)
+		s.shared.readers.Forget(l.channel)
+	}
 	x := l.session
 	if x.current.link == l {
 		x.current = outgoing{}

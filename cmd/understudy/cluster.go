@@ -91,7 +91,6 @@ func removeMember() *cobra.Command {
 		return memberVerb(http.MethodDelete, action)(c, args)
 	})
 	cmd.Flags().BoolVar(&force, "force", false, "also if it may be the only one that has messages of a stream, which are lost then")
-	_ = cmd.Flags().MarkHidden("force") // while nobody has streams
 	return cmd
 }
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -200,6 +201,7 @@ func consumeCommand() *cobra.Command {
 	url := amqpFlags(cmd)
 	count := cmd.Flags().Int("count", 0, "stop after so many (default never)")
 	prefetch := cmd.Flags().Int("prefetch", 100, "unacknowledged messages at a time")
+	offset := cmd.Flags().String("offset", "", "where to begin in a stream: first, last, next, an offset, -N for the last N, an age such as 2h, or a time (RFC 3339)")
 	asJSON := cmd.Flags().Bool("json", false, "print one JSON object a message")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *count < 0 {
@@ -214,16 +216,30 @@ func consumeCommand() *cobra.Command {
 			if err := ch.Qos(*prefetch, 0, false); err != nil {
 				return err
 			}
-			return consume(ctx, cmd.OutOrStdout(), ch, args[0], *count, *asJSON)
+			return consume(ctx, cmd.OutOrStdout(), ch, args[0], from(*offset), *count, *asJSON)
 		})
 	}
 	return cmd
 }
 
+// from is the arguments of a consumer that begins where --offset says. The broker judges what is neither a number nor a time.
+func from(offset string) amqp.Table {
+	if offset == "" {
+		return nil
+	}
+	var value any = offset
+	if n, err := strconv.ParseInt(offset, 10, 64); err == nil {
+		value = n
+	} else if at, err := time.Parse(time.RFC3339, offset); err == nil {
+		value = at
+	}
+	return amqp.Table{"x-stream-offset": value}
+}
+
 // consume prints and acknowledges until count messages (0: no end), a signal, or the end of the consumer.
-func consume(ctx context.Context, out io.Writer, ch *amqp.Channel, queue string, count int, asJSON bool) error {
+func consume(ctx context.Context, out io.Writer, ch *amqp.Channel, queue string, arguments amqp.Table, count int, asJSON bool) error {
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
-	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, nil)
+	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, arguments)
 	if err != nil {
 		return err
 	}

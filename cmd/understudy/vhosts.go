@@ -49,6 +49,6 @@ func addVhost() *cobra.Command {
 		})
 	cmd.Flags().StringVar(&description, "description", "", "what it is for")
 	cmd.Flags().StringSliceVar(&tags, "tags", nil, "tags, separated by commas")
-	cmd.Flags().StringVar(&kind, "default-queue-type", "", "of queues that do not name theirs: classic or quorum")
+	cmd.Flags().StringVar(&kind, "default-queue-type", "", "of queues that do not name theirs: classic, quorum or stream")
 	return cmd
 }

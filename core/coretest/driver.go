@@ -61,17 +61,6 @@ func NewOf(t TB, make func(group uint64) *core.Machine) *Driver {
 	return d
 }
 
-// NewWithStreams makes a Driver as New does, of the feature level that has streams.
-func NewWithStreams(t TB) *Driver {
-	d := begin(t, func(group uint64) *core.Machine {
-		m := core.New(group)
-		m.ReadLevel(entry.LevelStreams)
-		return m
-	})
-	d.Control(&entry.LevelRaise{Level: entry.LevelStreams})
-	return d
-}
-
 // NewReleased makes a Driver whose machine does what the first release's does, until its feature level is raised.
 func NewReleased(t TB) *Driver { return begin(t, core.New) }
 

@@ -6,8 +6,8 @@ import "fmt"
 // LevelRaise that names it; 0 for what it may hold before the first.
 const Level = 2
 
-// LevelStreams is the one from which on there are streams. It is above Level while seeds, standbys and backups do not carry them.
-const LevelStreams = 3
+// LevelStreams is the one from which on there are streams.
+const LevelStreams = 2
 
 // LevelRaise says that what follows in the group's log may need a feature level to be read. It is a control command, proposed
 // once every member of the cluster, and of its standbys, reads that level. The present level or a lower one does nothing.

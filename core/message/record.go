@@ -133,3 +133,6 @@ type Numbered struct {
 	Offset uint64
 	Record []byte
 }
+
+// ErrStreamOver tells who reads a stream that it was deleted.
+var ErrStreamOver = errors.New("the stream is deleted")

@@ -25,7 +25,6 @@ type broker struct {
 	fx    []core.Effect
 	tags  []uint64 // unsettled
 	stamp int64
-	level uint64 // that the machine reads, 0 for the usual one
 
 	linked bool // the files of streams are another store's too
 }
@@ -47,7 +46,7 @@ func (b *broker) open() {
 	b.t.Helper()
 	b.log.sums[0] = core.New(brokerGroup).Fingerprint()
 	var err error
-	b.db, err = Open(b.fs, b.dir, Options{Level: b.level, Linked: b.linked, Fatal: func(err error) { b.t.Errorf("fatal: %v", err) }})
+	b.db, err = Open(b.fs, b.dir, Options{Linked: b.linked, Fatal: func(err error) { b.t.Errorf("fatal: %v", err) }})
 	b.must(err)
 	b.g, err = b.db.Group(brokerGroup, GroupOptions{
 		ReadEntry: func(index uint64, offset, size int) ([]byte, error) { return b.log.read(index, offset, size) },

@@ -15,7 +15,7 @@ import (
 
 // newStreams makes a broker with the stream s, and a queue whose dead letters go there.
 func newStreams(t testing.TB, fs vfs.FS) *broker {
-	b := &broker{t: t, fs: fs, dir: "store", log: newToyLog(), level: entry.LevelStreams}
+	b := &broker{t: t, fs: fs, dir: "store", log: newToyLog()}
 	b.open()
 	t.Cleanup(func() { b.close() })
 	b.apply(0, 0, encode(&entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"}, &entry.LevelRaise{Level: entry.LevelStreams}))
@@ -62,6 +62,7 @@ func TestAStreamHasEveryMessageWhateverCrashesAndWhateverTheLogLetsGoOf(t *testi
 	var want, open []string // of the stream, and of the transaction
 	for i := range 600 {
 		body := fmt.Sprint("message ", i)
+		b.stamp += 50 // segments that small last a second
 		record := coretest.Record("", "s", nil, body)
 		switch rng.IntN(12) {
 		case 0: // in pieces, an entry each
@@ -124,7 +125,7 @@ func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 	source.must(errors.Join(err, s.Close()))
 
 	mem := vfs.NewCrashableMem()
-	to := &broker{t: t, fs: mem, dir: "store", log: newToyLog(), level: entry.LevelStreams}
+	to := &broker{t: t, fs: mem, dir: "store", log: newToyLog()}
 	to.open()
 	t.Cleanup(func() { to.close() })
 	for cut := 100; cut < seed.Len(); cut += seed.Len() / 7 {
@@ -167,7 +168,7 @@ func TestAnEntryOfRaftsOwnWritesNothing(t *testing.T) {
 	_, err = s.WriteWhole(&seed)
 	b.must(errors.Join(err, s.Close()))
 
-	to := &broker{t: t, fs: vfs.NewMem(), dir: "store", log: newToyLog(), level: entry.LevelStreams}
+	to := &broker{t: t, fs: vfs.NewMem(), dir: "store", log: newToyLog()}
 	to.open()
 	t.Cleanup(func() { to.close() })
 	b.must(to.g.Seed(t.Context(), &seed, []byte("one voter")))
@@ -189,7 +190,7 @@ func TestACopyThatGoesOnWritesToFilesOfItsOwn(t *testing.T) {
 	before, err := mem.Stat(name)
 	b.must(err)
 
-	to := &broker{t: t, fs: mem, dir: "copy", log: b.log, level: b.level, linked: true}
+	to := &broker{t: t, fs: mem, dir: "copy", log: b.log, linked: true}
 	to.open()
 	t.Cleanup(func() { to.close() })
 	to.do(&entry.Publish{Ref: channelOne, Record: coretest.Record("", "s", nil, "after")})

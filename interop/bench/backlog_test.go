@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"flag"
-	"sync"
 	"testing"
 	"time"
 
@@ -38,13 +37,9 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 		}
 		t.Logf("%s: %d MB resident", when, bytes/1e6)
 	}
-	until := func(what string, m *meter, reached func() int64, drive ...func(context.Context)) {
-		ctx, cancel := context.WithCancel(t.Context())
-		var wg sync.WaitGroup
+	until := func(what string, m *meter, reached func() int64, clients ...func(context.Context)) {
 		begin := time.Now()
-		for _, f := range drive {
-			wg.Go(func() { f(ctx) })
-		}
+		defer drive(t, clients...)()
 		for reached() < n {
 			if err := m.hold(10 * time.Millisecond); err != nil {
 				t.Error(err)
@@ -52,8 +47,6 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 			}
 		}
 		t.Logf("%s: %.0f messages/s", what, float64(n)/time.Since(begin).Seconds())
-		cancel()
-		wg.Wait()
 	}
 	m := newMeter()
 	produce := func(ctx context.Context) { rawProduce(ctx, l, m, c.URLs()[0], queues) }

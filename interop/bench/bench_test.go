@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"flag"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,12 +16,16 @@ import (
 var (
 	measuring = flag.Bool("measure", false, "measure all loads for -duration each")
 	duration  = flag.Duration("duration", 10*time.Second, "measured time per load")
-	only      = flag.String("only", "", "only the load of this name")
+	only      = flag.String("only", "", "only the loads of these names, with commas between them")
 	urls      = flag.String("url", "", "measure the broker that serves at these amqp:// URLs, with quorum queues, instead of nodes of ours")
+	rabbit    = flag.Bool("rabbitmq", false, "measure the RabbitMQ that is installed, with quorum queues, instead of nodes of ours")
 	pid       = flag.Int("pid", 0, "the process whose processor time is that broker's")
 )
 
 func TestMain(m *testing.M) {
+	if os.Getenv(nullVariable) != "" {
+		serveNull()
+	}
 	flag.Parse()
 	os.Exit(harness.Main(m))
 }
@@ -33,6 +38,7 @@ var loads = []load{
 	{name: "raw", nodes: 1, raw: true, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 100},
 	{name: "raw10", nodes: 1, raw: true, v10: true, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 100},
 	{name: "raw-4", nodes: 1, raw: true, queues: 4, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 100},
+	{name: "lib10", nodes: 1, v10: true, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 	{name: "lib3", nodes: 3, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 	{name: "lib3-500", nodes: 3, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 500},
 	{name: "raw3", nodes: 3, raw: true, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 100},
@@ -43,8 +49,11 @@ var loads = []load{
 	{name: "1MiB", nodes: 1, queues: 1, bytes: 1 << 20, window: 10, prefetch: 10, ackEvery: 1},
 	{name: "1MiB-3", nodes: 3, queues: 1, bytes: 1 << 20, window: 10, prefetch: 10, ackEvery: 1},
 	{name: "5000-clients", nodes: 1, queues: 2500, bytes: 256, window: 10, prefetch: 100, ackEvery: 1, rate: 2},
+	{name: "5000-clients-3", nodes: 3, queues: 2500, bytes: 256, window: 10, prefetch: 100, ackEvery: 1, rate: 2},
 	{name: "10000-queues", nodes: 1, queues: 10_000, share: 500, bytes: 256, window: 100, prefetch: 100, ackEvery: 1, rate: 500},
+	{name: "10000-queues-3", nodes: 3, queues: 10_000, share: 500, bytes: 256, window: 100, prefetch: 100, ackEvery: 1, rate: 500},
 	{name: "fan-out", nodes: 1, queues: 1000, share: 250, fanout: true, bytes: 256, window: 2, prefetch: 100, ackEvery: 50},
+	{name: "fan-out-3", nodes: 3, queues: 1000, share: 250, fanout: true, bytes: 256, window: 2, prefetch: 100, ackEvery: 50},
 	{name: "half", nodes: 1, queues: 1, halved: true, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 	{name: "half-3", nodes: 3, queues: 1, halved: true, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 }
@@ -57,7 +66,7 @@ func TestLoadsRunToTheirEnd(t *testing.T) {
 		chosen, warmup, lasts = loads, 3*time.Second, *duration
 	}
 	for _, l := range chosen {
-		if *only != "" && *only != l.name {
+		if !wanted(l.name) {
 			continue
 		}
 		t.Run(l.name, func(t *testing.T) {
@@ -80,11 +89,34 @@ func TestLoadsRunToTheirEnd(t *testing.T) {
 
 // begin starts the broker that a load is for, or answers the one that -url names.
 func begin(t *testing.T, l *load) broker {
-	if *urls == "" {
-		return nodes{harness.Start(t, harness.Options{Nodes: l.nodes, Direct: true})}
+	if *urls == "" && !*rabbit {
+		return ours(t, l.nodes)
 	}
-	l.arguments = quorum
-	return other{urls: strings.Split(*urls, ","), pid: *pid}
+	if l.arguments = quorum; *rabbit {
+		return rabbitMQ(t, l.nodes)
+	}
+	b := other{urls: strings.Split(*urls, ",")}
+	if *pid != 0 {
+		b.pids = []int{*pid}
+	}
+	return b
+}
+
+func wanted(name string) bool { return *only == "" || slices.Contains(strings.Split(*only, ","), name) }
+
+func ours(t *testing.T, n int) nodes {
+	return nodes{harness.Start(t, harness.Options{Nodes: n, Direct: true})}
+}
+
+func rabbitMQ(t *testing.T, n int) (b other) {
+	for _, r := range harness.StartRabbitMQs(t, n) {
+		b.urls, b.pids = append(b.urls, r.URL), append(b.pids, r.Pid())
+	}
+	return b
+}
+
+func named(name string) load {
+	return loads[slices.IndexFunc(loads, func(l load) bool { return l.name == name })]
 }
 
 func TestABodyOfAnotherSizeOrOutOfItsOrderIsRefused(t *testing.T) {

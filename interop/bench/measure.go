@@ -20,6 +20,7 @@ type load struct {
 	nodes     int
 	raw       bool
 	v10       bool // over AMQP 1.0
+	null      bool // for a broker that has one queue whatever it is called, and knows no declarations
 	traced    bool // every message has a traceparent; with raw, not over AMQP 1.0
 	queues    int  // each with one producer and one consumer, unless clients share them
 	share     int  // queues that a producer publishes to in turn, and a consumer consumes from; 0 for 1. Not with raw
@@ -133,18 +134,19 @@ func (m *meter) hold(d time.Duration) error {
 
 // start declares the queues and starts the drivers, spread over the nodes: producers once all consumers are there.
 func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitGroup) error {
-	conn, ch, err := dialLib(urls[0])
-	if err != nil {
+	all := []string{l.queue(0)}
+	err := l.arrange(urls[0], func(ch *amqp.Channel) (err error) {
+		all, err = l.declare(ch)
 		return err
-	}
-	defer func() { _ = conn.Close() }()
-	all, err := l.declare(ch)
+	})
 	if err != nil {
 		return err
 	}
 	produce, consume := libProduce, libConsume
 	if l.raw {
 		produce, consume = rawProduce, rawConsume
+	} else if l.v10 {
+		produce, consume = lib10Produce, lib10Consume
 	}
 	shares := slices.Collect(slices.Chunk(all, max(l.share, 1)))
 	m.consuming.Add(len(shares))
@@ -158,6 +160,27 @@ func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitG
 		}
 	}
 	return nil
+}
+
+// arrange does something about the load's queues.
+func (l load) arrange(url string, do func(*amqp.Channel) error) error {
+	if l.null {
+		return nil
+	}
+	conn, ch, err := dialLib(url)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	return do(ch)
+}
+
+// remove deletes the load's queues.
+func (l load) remove(ch *amqp.Channel) (err error) {
+	for i := 0; i < l.queues && err == nil; i++ {
+		_, err = ch.QueueDelete(l.queue(i), false, false, i < l.queues-1)
+	}
+	return err
 }
 
 func (l load) queue(i int) string { return fmt.Sprintf("bench-%s-%d", l.name, i) }

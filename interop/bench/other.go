@@ -13,7 +13,7 @@ import (
 // other is a broker of another making, which somebody has started: its processor time is that of a process and of all that it has begun.
 type other struct {
 	urls []string
-	pid  int // 0 for none
+	pids []int
 }
 
 // quorum has other brokers replicate and sync, too.
@@ -21,12 +21,15 @@ var quorum = amqp.Table{"x-queue-type": "quorum"}
 
 func (o other) URLs() []string { return o.urls }
 
-func (o other) spent() (counters, error) {
-	if o.pid == 0 {
-		return counters{}, nil
+func (o other) spent() (sum counters, _ error) {
+	for _, pid := range o.pids {
+		cpu, err := cpuOf(pid)
+		if err != nil {
+			return sum, err
+		}
+		sum.cpu += cpu
 	}
-	cpu, err := cpuOf(o.pid)
-	return counters{cpu: cpu}, err
+	return sum, nil
 }
 
 // cpuOf is the processor time of a process and of its children.

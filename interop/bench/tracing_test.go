@@ -26,7 +26,7 @@ func TestTracingCost(t *testing.T) {
 	receivers := map[string]*spans.Receiver{}
 	start := func(name, against string, o harness.Options) *side {
 		o.Direct = true
-		return &side{name: name, against: against, c: harness.Start(t, o)}
+		return &side{name: name, against: against, broker: nodes{harness.Start(t, o)}, load: l}
 	}
 	tracing := func(name, against string, fault http.Handler) *side {
 		r := listen(t, "127.0.0.1:0")
@@ -44,12 +44,8 @@ func TestTracingCost(t *testing.T) {
 			tracing("absent", "on", nil))
 		_ = receivers["absent"].Close()
 	}
-	for round := range times {
-		for i := range all {
-			if err := all[(round+i)%len(all)].take(l, warmup, lasts); err != nil {
-				t.Fatal(err)
-			}
-		}
+	if err := all.take(times, warmup, lasts); err != nil {
+		t.Fatal(err)
 	}
 	t.Logf("%d rounds of %v, messages of %d bytes with a traceparent:%v", times, lasts, l.bytes, all)
 	for name, r := range receivers {

@@ -6,6 +6,16 @@ type difference struct{ ours, rabbitmq, reason string }
 // differences are all that are accepted, by the key with which a test asks. The answers are beginnings of frames, or what
 // the test makes of them.
 var differences = map[string]difference{
+	"stream with arguments of queues": {
+		ours:     "channel.close 406 PRECONDITION_FAILED - invalid arg 'x-",
+		rabbitmq: "queue.declare-ok",
+		reason:   "as RabbitMQ 4; 3.10 takes them to no effect",
+	},
+	"stream without prefetch": {
+		ours:     "consumer prefetch count is not set for stream ",
+		rabbitmq: "consumer prefetch count is not set for '",
+		reason:   "the words of RabbitMQ 4",
+	},
 	"A7 bad x-match value": {
 		ours:     `406 PRECONDITION_FAILED - invalid x-match field value "foo"; expected all, any, all-with-x, or any-with-x`,
 		rabbitmq: `406 PRECONDITION_FAILED - Invalid x-match field value <<"foo">>; expected`,

@@ -13,9 +13,6 @@ import (
 // reports are how many there are in each section.
 var reports = map[string]int{"A": 30, "B": 20, "C": 22, "D": 10, "E": 19, "F": 38, "S": 6, "U": 31}
 
-// missing are those about streams, which are not there.
-var missing = map[string]bool{"U9": true, "U10": true}
-
 var (
 	testName   = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\)`)
 	reportName = regexp.MustCompile(`(?:^Test|^Test\w\d+And)([A-FSU]\d+)(?:[A-Z_]|$)`)
@@ -64,7 +61,7 @@ func TestEveryReportHasATest(t *testing.T) {
 	}
 	for section, n := range reports {
 		for i := 1; i <= n; i++ {
-			if r := fmt.Sprint(section, i); !proven[r] && !missing[r] {
+			if r := fmt.Sprint(section, i); !proven[r] {
 				t.Errorf("report %s has no test of its name and no row in interop/README.md", r)
 			}
 		}

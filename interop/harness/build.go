@@ -16,9 +16,6 @@ var (
 	buildCuttableOnce = sync.OnceValues(func() (string, error) {
 		return ready("UNDERSTUDY_POWERCUT_BINARY", "understudy-powercut", "-tags", "powercut")
 	})
-	buildStreamsOnce = sync.OnceValues(func() (string, error) {
-		return ready("UNDERSTUDY_STREAMS_BINARY", "understudy-streams", "-tags", "streams")
-	})
 )
 
 // Binary answers the path of the broker's binary, built on first use. UNDERSTUDY_BINARY names a ready one instead.
@@ -38,16 +35,6 @@ func cuttable(t testing.TB) string {
 	path, err := buildCuttableOnce()
 	if err != nil {
 		t.Fatalf("building the broker whose power can be cut: %v", err)
-	}
-	return path
-}
-
-// WithStreams is the binary of clusters that have streams from their beginning. UNDERSTUDY_STREAMS_BINARY names a ready one.
-func WithStreams(t testing.TB) string {
-	t.Helper()
-	path, err := buildStreamsOnce()
-	if err != nil {
-		t.Fatalf("building the broker with streams: %v", err)
 	}
 	return path
 }

@@ -17,54 +17,95 @@ import (
 // rabbitMQBoot is how long RabbitMQ may take to start on a busy machine.
 const rabbitMQBoot = 2 * time.Minute
 
-// StartRabbitMQ starts the RabbitMQ that is installed, with its management plugin and others that are named, in folders and on ports of its own, and answers
-// the URLs of its HTTP API and of its AMQP port. It ends with the test.
+// RabbitMQ is a node of the RabbitMQ that is installed, in folders and on ports of its own. It ends with the test.
+type RabbitMQ struct {
+	Admin, URL string // of its HTTP API and of its AMQP port
+
+	t   testing.TB
+	dir string
+	env []string
+	cmd *exec.Cmd // nil while it does not run
+}
+
+// StartRabbitMQ starts a RabbitMQ of one node, and answers the URLs of its HTTP API and of its AMQP port.
 func StartRabbitMQ(t testing.TB, plugins ...string) (admin, amqp string) {
+	t.Helper()
+	r := StartRabbitMQs(t, 1, plugins...)[0]
+	return r.Admin, r.URL
+}
+
+// StartRabbitMQs starts a cluster of so many nodes, with the management plugin and others that are named.
+func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) (all []*RabbitMQ) {
+	t.Helper()
+	home, epmd := t.TempDir(), port(loopback.Addresses(t, 1)[0])
+	t.Cleanup(func() { _ = exec.Command("epmd", "-port", epmd, "-kill").Run() })
+	for i := range nodes {
+		dir, addresses, name := t.TempDir(), loopback.Addresses(t, 3), "tools"
+		settings := fmt.Sprintf("listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %s\n", addresses[0], port(addresses[1]))
+		if i > 0 {
+			name = fmt.Sprint(name, i)
+			settings += "cluster_formation.peer_discovery_backend = classic_config\ncluster_formation.classic_config.nodes.1 = tools@localhost\n"
+		}
+		for file, text := range map[string]string{"rabbitmq.conf": settings, "enabled_plugins": "[" + strings.Join(append(plugins, "rabbitmq_management"), ",") + "].\n"} {
+			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r := &RabbitMQ{Admin: "http://" + addresses[1], URL: "amqp://guest:guest@" + addresses[0] + "/", t: t, dir: dir}
+		r.env = append(os.Environ(), "HOME="+home, "RABBITMQ_NODENAME="+name+"@localhost", "RABBITMQ_CONF_ENV_FILE=/dev/null",
+			"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
+			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
+			"RABBITMQ_DIST_PORT="+port(addresses[2]), "ERL_EPMD_PORT="+epmd, "ERL_EPMD_ADDRESS=127.0.0.1",
+			"ERL_EPMD_RELAXED_COMMAND_CHECK=1") // epmd, which is in no group, is to end although it thinks that RabbitMQ lives
+		t.Cleanup(r.Kill9)
+		r.Start()
+		all = append(all, r)
+	}
+	return all
+}
+
+// Start starts it with what it has on disk, and waits until it serves.
+func (r *RabbitMQ) Start() {
+	t := r.t
 	t.Helper()
 	programs, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server")
 	if err != nil || len(programs) == 0 {
-		t.Fatalf("no RabbitMQ to compare with (`make interop CLIENT=tools` installs it with apt-get): %v", err)
+		t.Fatalf("no RabbitMQ to compare with (`make clients FOR=differential` installs it with apt-get): %v", err)
 	}
-	dir, addresses := t.TempDir(), loopback.Addresses(t, 4)
-	for name, text := range map[string]string{
-		"rabbitmq.conf":   fmt.Sprintf("listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %s\n", addresses[0], port(addresses[1])),
-		"enabled_plugins": "[" + strings.Join(append(plugins, "rabbitmq_management"), ",") + "].\n",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	log, err := os.Create(filepath.Join(dir, "out"))
+	log, err := os.Create(filepath.Join(r.dir, "out"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(programs[0])
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.Env = append(os.Environ(), "HOME="+dir, "RABBITMQ_NODENAME=tools@localhost", "RABBITMQ_CONF_ENV_FILE=/dev/null",
-		"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
-		"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
-		"RABBITMQ_DIST_PORT="+port(addresses[2]), "ERL_EPMD_PORT="+port(addresses[3]), "ERL_EPMD_ADDRESS=127.0.0.1",
-		"ERL_EPMD_RELAXED_COMMAND_CHECK=1") // epmd, which is in no group, is to end although it thinks that RabbitMQ lives
+	defer log.Close()
+	cmd := exec.Command("sh", "-c", `ulimit -n "$(ulimit -Hn)"; exec "$0"`, programs[0]) // some loads have thousands of clients
+	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, r.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the whole group
-		_ = cmd.Wait()
-		_ = exec.Command("epmd", "-port", port(addresses[3]), "-kill").Run()
-		_ = log.Close()
-	})
-	admin, amqp = "http://"+addresses[1], "amqp://guest:guest@"+addresses[0]+"/"
+	r.cmd = cmd
 	for end := time.Now().Add(rabbitMQBoot); ; time.Sleep(200 * time.Millisecond) {
 		// It answers before it knows anything of itself.
-		if text, err := ask(t.Context(), http.MethodGet, admin+"/api/nodes", nil); err == nil && strings.Contains(string(text), `"os_pid"`) {
-			return admin, amqp
+		text, err := ask(t.Context(), http.MethodGet, r.Admin+"/api/nodes?columns=name,os_pid", nil)
+		if n := strings.Count(string(text), `"os_pid"`); err == nil && n > 0 && n == strings.Count(string(text), `"name"`) {
+			return
 		}
 		if time.Now().After(end) {
 			text, _ := os.ReadFile(log.Name())
 			t.Fatalf("RabbitMQ has not started in %v:\n%s", rabbitMQBoot, text)
 		}
+	}
+}
+
+// Pid is the id of the process that all its others come from.
+func (r *RabbitMQ) Pid() int { return r.cmd.Process.Pid }
+
+// Kill9 ends all its processes with SIGKILL, if it runs.
+func (r *RabbitMQ) Kill9() {
+	if r.cmd != nil {
+		_ = syscall.Kill(-r.Pid(), syscall.SIGKILL)
+		_ = r.cmd.Wait()
+		r.cmd = nil
 	}
 }
 

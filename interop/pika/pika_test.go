@@ -8,14 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// version of pika that is tested with.
-const version = "1.4.4"
-
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-func client(t *testing.T) programs.Client {
-	return programs.Python(t, "pika-"+version, "pika=="+version)
-}
+func client(t *testing.T) programs.Client { return programs.Pika(t) }
 
 func TestTutorialsWithPika(t *testing.T) { client(t).Tutorials(t, programs.Broker(t)) }
 

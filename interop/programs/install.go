@@ -91,6 +91,13 @@ func Python(t testing.TB, key string, packages ...string) Client {
 	}
 }
 
+// Pika is Python with the version of pika that is tested.
+func Pika(t testing.TB) Client {
+	t.Helper()
+	const version = "1.4.4"
+	return Python(t, "pika-"+version, "pika=="+version)
+}
+
 // Maven answers a Java class path of the jar files that a pom.xml pins, kept under a hash of it.
 func Maven(t testing.TB, pom string) string {
 	t.Helper()

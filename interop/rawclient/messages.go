@@ -75,11 +75,14 @@ func (c *Conn) Confirm() (tag uint64, multiple bool, err error) {
 }
 
 // Consume starts a consumer with manual acknowledgement.
-func (c *Conn) Consume(queue string, prefetch int) error {
+func (c *Conn) Consume(queue string, prefetch int) error { return c.ConsumeWith(queue, prefetch, nil) }
+
+// ConsumeWith starts one that has arguments.
+func (c *Conn) ConsumeWith(queue string, prefetch int, arguments Table) error {
 	if err := c.call(basicQosOk, basicQos, u32(0), []byte{byte(prefetch >> 8), byte(prefetch), 0}); err != nil {
 		return err
 	}
-	c.send(1, basicConsume, []byte{0, 0}, short(queue), short("raw"), []byte{0}, u32(0))
+	c.send(1, basicConsume, []byte{0, 0}, short(queue), short("raw"), []byte{0}, AppendTable(nil, arguments))
 	return c.Flush() // consume-ok is passed over by Next
 }
 

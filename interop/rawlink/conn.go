@@ -45,12 +45,17 @@ func Dial(amqpURL string) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
-	c := &Conn{nc: nc, r: bufio.NewReaderSize(nc, 256<<10), w: bufio.NewWriterSize(nc, 64<<10)}
-	c.moved = sync.NewCond(&c.mu)
+	c := newConn(nc)
 	if err := c.shakeHands(u); err != nil {
 		return nil, errors.Join(fmt.Errorf("dial %s: %w", u.Host, err), nc.Close())
 	}
 	return c, nil
+}
+
+func newConn(nc net.Conn) *Conn {
+	c := &Conn{nc: nc, r: bufio.NewReaderSize(nc, 256<<10), w: bufio.NewWriterSize(nc, 64<<10)}
+	c.moved = sync.NewCond(&c.mu)
+	return c
 }
 
 func (c *Conn) shakeHands(u *url.URL) error {

@@ -3,7 +3,8 @@
 //
 // Guarantees: credit and the session's window are kept. What the broker ends is an error with its condition and description.
 //
-// A Worker has many links and transactions over them instead, for tests of what becomes of those.
+// A Worker has many links and transactions over them instead, for tests of what becomes of those. ServeNull is the other end: a broker
+// that does next to nothing.
 //
 // Not guaranteed: signs of life (a connection has traffic), more than one link per connection but for a Worker, messages of many frames.
 //

@@ -17,6 +17,13 @@ type Publisher struct {
 	sent  uint32
 }
 
+// idAt is where the frame of a transferHead has the delivery's id: behind the frame's head, the list's and the handle.
+const idAt = 8 + 12 + 5 + 1
+
+func transferHead() []byte {
+	return composite(nil, transfer, uint32Of(0), uint32Of(0), binaryOf("0000"), uint32Of(0), boolean(false))
+}
+
 // Publisher attaches the link and prepares the frame.
 func (c *Conn) Publisher(queue string, bodyBytes int) (*Publisher, error) {
 	if bodyBytes > frameBytesMax-256 {
@@ -27,9 +34,7 @@ func (c *Conn) Publisher(queue string, bodyBytes int) (*Publisher, error) {
 	if _, err := c.expect(flow); err != nil {
 		return nil, err
 	}
-	const idAt = 8 + 12 + 5 + 1 // behind the frame's head, the list's and the handle
-	f := composite(nil, transfer, uint32Of(0), uint32Of(0), binaryOf("0000"), uint32Of(0), boolean(false))
-	f = composite(f, header, boolean(true))
+	f := composite(transferHead(), header, boolean(true))
 	f = binary.BigEndian.AppendUint32(append(f, 0x00, 0x53, data, 0xb0), uint32(bodyBytes))
 	f = frameOf(0, append(f, make([]byte, bodyBytes)...))
 	return &Publisher{conn: c, frame: f, body: f[len(f)-bodyBytes:], id: idAt}, nil

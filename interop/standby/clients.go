@@ -196,6 +196,9 @@ func (p *publisher) make(at place) *outgoing {
 
 func (p *publisher) send(ch *amqp.Channel, m *outgoing) error {
 	headers := amqp.Table{"x-dedup-id": m.id}
+	if m.letter.route == work {
+		headers["CC"] = []any{journal}
+	}
 	if m.letter.delay > 0 {
 		headers["x-delay"] = m.letter.delay.Milliseconds()
 	}

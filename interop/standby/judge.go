@@ -58,18 +58,19 @@ func (v *verdict) fault(name, format string, args ...any) {
 
 // trial is what is judged: what clients saw, and what the promotion's reports and the former source say.
 type trial struct {
-	kind    kind
-	h       *history
-	contact time.Time              // the last contact with the source
-	cutOff  time.Time              // when the source was killed or cut off, if it was: later contacts are with one that came back
-	since   map[uint64]time.Time   // by group: what was confirmed before is said to be here; none: nothing is said
-	back    time.Time              // from when on the source served though the standby took over; zero: it never did
-	fenced  map[int][]span         // when the source's nodes are known to be fenced
-	next    time.Time              // since when the promoted cluster serves
-	group   func(vhost int) uint64 // where a vhost lies
-	lives   map[string]*life
-	batches map[int][]*message
-	verdict verdict
+	kind     kind
+	h        *history
+	contact  time.Time              // the last contact with the source
+	cutOff   time.Time              // when the source was killed or cut off, if it was: later contacts are with one that came back
+	since    map[uint64]time.Time   // by group: what was confirmed before is said to be here; none: nothing is said
+	back     time.Time              // from when on the source served though the standby took over; zero: it never did
+	fenced   map[int][]span         // when the source's nodes are known to be fenced
+	next     time.Time              // since when the promoted cluster serves
+	group    func(vhost int) uint64 // where a vhost lies
+	journals []readers              // by vhost
+	lives    map[string]*life
+	batches  map[int][]*message
+	verdict  verdict
 }
 
 // life is how a message was seen.
@@ -110,6 +111,9 @@ func judge(t trial) verdict {
 	t.gaps(oldest)
 	t.doubled()
 	t.torn()
+	for vhost, x := range t.journals {
+		t.journal(vhost, x)
+	}
 	return t.verdict
 }
 

@@ -146,20 +146,21 @@ type round struct {
 	powered bool
 	rng     *rand.Rand
 	extent
-	h       *history
-	ahead   atomic.Bool // until the switch some messages are delayed to after it
-	places  []place
-	groups  map[int]uint64 // of vhosts
-	holders []*holder
-	plan    plan
-	noting  sync.Mutex // guards res.midst
-	fences  fences
-	other   <-chan error      // what became of a second switchover, or one that a promotion came before; nil: there was none
-	forced  bool              // the promotion came before a switchover
-	cut     harness.Promotion // the report of the node that was asked
-	lost    time.Time         // when the source was killed or cut off; zero: never
-	back    time.Time         // when the fallen source was started again, or the standby of one that lives was promoted
-	res     *result
+	h        *history
+	ahead    atomic.Bool // until the switch some messages are delayed to after it
+	places   []place
+	groups   map[int]uint64 // of vhosts
+	holders  []*holder
+	journals []readers // by vhost
+	plan     plan
+	noting   sync.Mutex // guards res.midst
+	fences   fences
+	other    <-chan error      // what became of a second switchover, or one that a promotion came before; nil: there was none
+	forced   bool              // the promotion came before a switchover
+	cut      harness.Promotion // the report of the node that was asked
+	lost     time.Time         // when the source was killed or cut off; zero: never
+	back     time.Time         // when the fallen source was started again, or the standby of one that lives was promoted
+	res      *result
 
 	publishing, consuming         context.Context
 	stopPublishing, stopConsuming context.CancelFunc
@@ -202,7 +203,7 @@ func (r *round) all(ctx context.Context) error {
 		do   func(context.Context) error
 	}{
 		{"preparing", r.prepare}, {"before the switch", r.trouble}, {"taking over", r.takeOver}, {"after the switch", r.afterwards},
-		{"the verdict", r.judge}, {"at the cut", r.compare},
+		{"reading the streams", r.readJournals}, {"the verdict", r.judge}, {"at the cut", r.compare},
 	} {
 		if err := step.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
@@ -264,6 +265,10 @@ func (r *round) populate(ctx context.Context, i int) error {
 	}
 	r.holders = append(r.holders, h)
 	publish, consume := r.cast(i)
+	if !r.kind.released {
+		x := readers{r.newReader(i, "steady"), r.newReader(i, "late")}
+		r.journals, consume = append(r.journals, x), append(consume, x.steady.run)
+	}
 	for _, p := range publish {
 		r.publishersDone.Go(func() { p(r.publishing) })
 	}
@@ -304,7 +309,10 @@ func (r *round) makeVhost(ctx context.Context, i int) error {
 		if err != nil {
 			return err
 		}
-		return furnish(ch)
+		if !r.kind.released {
+			_, err = ch.QueueDeclare(journal, true, false, false, false, amqp.Table{"x-queue-type": "stream"})
+		}
+		return errors.Join(err, furnish(ch))
 	})
 }
 
@@ -321,6 +329,9 @@ func (r *round) trouble(ctx context.Context) error {
 		if err := c.WaitReady(harness.Patience); err != nil {
 			return err
 		}
+	}
+	if err := harness.Await(harness.Patience, r.placesNoted); err != nil {
+		return err
 	}
 	since := time.Now()
 	return harness.Await(harness.Patience, func(ctx context.Context) error {
@@ -347,7 +358,7 @@ func (r *round) judge(ctx context.Context) error {
 	}
 	t := trial{
 		kind: r.kind, h: r.h, group: func(v int) uint64 { return r.groups[v] }, since: map[uint64]time.Time{}, back: r.back, fenced: r.fences.spans,
-		cutOff: r.lost,
+		cutOff: r.lost, journals: r.journals,
 	}
 	if r.forced { // what it says of itself counts
 		t.kind.lossless = r.cut.Kind == "planned"

@@ -278,7 +278,7 @@ func (r *round) waitQuiet() error {
 		quiet = 0
 		queues, err := r.Standby.Node(1).Queues(ctx)
 		for _, q := range queues {
-			if q.Messages > 0 {
+			if q.Messages > 0 && q.Name != journal {
 				return fmt.Errorf("queue %s of vhost %s still has %d messages", q.Name, q.Vhost, q.Messages)
 			}
 		}

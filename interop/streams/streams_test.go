@@ -115,8 +115,9 @@ func read(t *testing.T, url, last string) (bodies []string) {
 	}
 }
 
-func TestNothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3, Binary: harness.WithStreams(t)})
+func TestStreamCase3NothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 3})
 	ctx, stop := context.WithTimeout(t.Context(), 5*patience)
 	defer stop()
 	done := make(chan struct{})

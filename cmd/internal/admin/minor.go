@@ -114,6 +114,8 @@ var featureFlags = []api.FeatureFlag{
 	flag("empty_basic_get_metric", "A basic.get of an empty queue is counted"),
 	flag("implicit_default_bindings", "Every queue is bound to the default exchange without a binding of its own"),
 	flag("quorum_queue", "Queues of the type quorum"),
+	flag("stream_filtering", "A reader of a stream may ask for some filter values only"),
+	flag("stream_queue", "Queues of the type stream"),
 	flag("user_limits", "Limits of a user's connections and channels"),
 	flag("virtual_host_metadata", "Vhosts have a description, tags and a default type of queues"),
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
-	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // quick is a pace for tests: what takes days takes moments.
@@ -26,7 +25,7 @@ var quick = Pace{
 
 func options(t *testing.T, c config.Config) node.Options {
 	return node.Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), Newer: entry.LevelStreams - entry.Level,
+		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
 		Fatal: func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
 		Gauges: func() alarm.Reading {
 			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}

@@ -46,7 +46,7 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 	case !ok:
 		return api.Peeked{}, admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case about.Stream != nil:
-		return api.Peeked{}, fmt.Errorf("queue '%s' is a stream: a consumer that begins at an offset shows what it has", queue)
+		return api.Peeked{}, fmt.Errorf("queue '%s' is a stream: `understudy consume --offset first` shows what it has, and takes nothing away", queue)
 	}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]

@@ -151,11 +151,11 @@ func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) err
 		cmd.QueueType = *v.DefaultQueueType
 	}
 	switch cmd.QueueType {
-	case "", "classic", "quorum":
+	case "", "classic", "quorum", "stream":
 	case "undefined": // as RabbitMQ's own exports may have it
 		cmd.QueueType = ""
 	default:
-		return fmt.Errorf("default queue type '%s' is not supported: there are classic and quorum", cmd.QueueType)
+		return fmt.Errorf("default queue type '%s' is not supported: there are classic, quorum and stream", cmd.QueueType)
 	}
 	if len(cmd.Description) > descriptionBytesMax {
 		return fmt.Errorf("a description has at most %d bytes", descriptionBytesMax)

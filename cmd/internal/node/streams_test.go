@@ -13,7 +13,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // streamArguments are those of a stream.
@@ -88,7 +87,7 @@ func readStream(t *testing.T, c *amqp.Connection, name string, offset any, first
 func TestAStreamIsReadTwiceAndOutlivesItsNode(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c := settings(t, 1)
-	n := startNewer(t, c)
+	n := start(t, c)
 	ready(t, n)
 	client := dial(t, n)
 	fillStream(t, client, "s", 0, 5)
@@ -96,7 +95,7 @@ func TestAStreamIsReadTwiceAndOutlivesItsNode(t *testing.T) {
 		readStream(t, client, "s", "first", 0, 5)
 	}
 	stop(t, n)
-	n = startNewer(t, c)
+	n = start(t, c)
 	ready(t, n)
 	client = dial(t, n)
 	fillStream(t, client, "s", 5, 8)
@@ -106,7 +105,7 @@ func TestAStreamIsReadTwiceAndOutlivesItsNode(t *testing.T) {
 
 func TestTheLastOfAStreamAndAQueueSettlesBoth(t *testing.T) {
 	t.Parallel() // it waits for the most part
-	n := startNewer(t, settings(t, 1))
+	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)
 	fillStream(t, client, "s", 0, 4)
@@ -158,9 +157,9 @@ func TestTheLastOfAStreamAndAQueueSettlesBoth(t *testing.T) {
 	}
 }
 
-func TestANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
+func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
 	t.Parallel() // it waits for the most part
-	first := startNewer(t, settings(t, 1))
+	first := start(t, settings(t, 1))
 	ready(t, first)
 	client := dial(t, first)
 	fillStream(t, client, "s", 0, 1000)
@@ -194,7 +193,7 @@ func TestANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
 
 	c := settings(t, 2)
 	c.Join = "http://" + address(first, protocolHTTP)
-	second := startNewer(t, c)
+	second := start(t, c)
 	ready(t, second)
 	readStream(t, dial(t, second), "s", int32(400), 400, 600)
 	fillStream(t, client, "s", 1000, 1010)
@@ -204,7 +203,7 @@ func TestANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(c.Data, streamsDir)); err != nil {
 		t.Fatal(err)
 	}
-	second = startNewer(t, c)
+	second = start(t, c)
 	ready(t, second)
 	readStream(t, dial(t, second), "s", "first", 0, 1010)
 	eventually(t, "it has all files again", func() bool {
@@ -217,9 +216,9 @@ func TestANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
 	})
 }
 
-func TestReadingBeginsWhereItIsAskedTo(t *testing.T) {
+func TestStreamCase2ReadingBeginsWhereItIsAskedTo(t *testing.T) {
 	t.Parallel() // it waits for the most part
-	n := startNewer(t, settings(t, 1))
+	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)
 	const half = 50_000
@@ -263,9 +262,9 @@ func TestReadingBeginsWhereItIsAskedTo(t *testing.T) {
 	}
 }
 
-func TestAStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
+func TestStreamCase4AStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
 	t.Parallel() // it waits for the most part
-	n := startNewer(t, settings(t, 1))
+	n := start(t, settings(t, 1))
 	ready(t, n)
 	ch, err := dial(t, n).Channel()
 	if err == nil {
@@ -293,7 +292,7 @@ func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
 	g := &gauge{}
 	g.now.Store(&well)
 	o := options(t, settings(t, 1))
-	o.Newer, o.Gauges = newest-entry.Level, func() alarm.Reading { return *g.now.Load() }
+	o.Gauges = func() alarm.Reading { return *g.now.Load() }
 	n := startWith(t, o)
 	ready(t, n)
 	fillStream(t, dial(t, n), "s", 0, 100)

@@ -14,9 +14,6 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ErrOver says that the stream was deleted.
-var ErrOver = errors.New("the stream is deleted")
-
 // readBytes is how much a reader reads at once, unless a block is longer.
 const readBytes = 256 << 10
 
@@ -210,7 +207,7 @@ func (r *Reader) search() (f *file, end int64, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.over {
-		return nil, 0, ErrOver
+		return nil, 0, message.ErrStreamOver
 	}
 	if r.of != nil && r.next < r.of.next {
 		return nil, r.of.bytes, nil // also of one that was removed meanwhile

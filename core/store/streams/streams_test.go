@@ -167,7 +167,7 @@ func TestAReaderThatIsAtTheEndIsWoken(t *testing.T) {
 		t.Errorf("woken %d times, and there is more", woken)
 	}
 	r.set.End(1)
-	if _, err := x.Next(10); !errors.Is(err, ErrOver) {
+	if _, err := x.Next(10); !errors.Is(err, message.ErrStreamOver) {
 		t.Errorf("of a deleted stream: %v", err)
 	}
 }

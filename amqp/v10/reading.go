@@ -1,0 +1,90 @@
+package v10
+
+import (
+	"math"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// reading is the sender's end of a link that reads a stream. The machine says where it begins and counts none of its deliveries: its credit
+// is reckoned here.
+type reading struct {
+	s        *sender
+	l        *outLink
+	given    uint64 // deliveries so far, and credit that drains have given up
+	draining bool   // the client waits for the end of a drain
+}
+
+var _ endpoint.Taker = (*reading)(nil)
+
+// read takes the machine's word that a link's queue is a stream, or that its reader is no more.
+func (s *sender) read(l *outLink, e *session.Event) {
+	if l.reading == nil {
+		l.reading = &reading{s: s, l: l}
+		l.reads.Store(true)
+	}
+	s.shared.readers.Change(e, s.get(), 0, l.reading)
+}
+
+// left is the credit that is not used.
+func (r *reading) left() uint64 {
+	credit := r.l.credit.Load()
+	return min(credit-min(r.given, credit), math.MaxInt32)
+}
+
+// Room implements endpoint.Taker.
+func (r *reading) Room() int {
+	if x := r.l.session; x.free() {
+		return int(min(r.left(), uint64(x.window)))
+	}
+	return 0
+}
+
+// Dry implements endpoint.Taker.
+func (r *reading) Dry() {
+	if r.draining {
+		r.drained()
+		r.s.write()
+	}
+}
+
+// Progress implements endpoint.Taker.
+func (r *reading) Progress(offset uint64) {
+	if r.l.kept != nil {
+		r.l.kept.Progress(terminusChannel, consumerTag, offset)
+		return
+	}
+	r.s.get().Progress(r.l.channel, consumerTag, offset)
+}
+
+// sent counts a delivery whose last frame has gone.
+func (r *reading) sent() {
+	if r.given++; r.draining && r.left() == 0 {
+		r.drained()
+	}
+}
+
+// asked answers a client's question about its credit: a drain once the credit or the stream is at its end.
+func (r *reading) asked(drain bool) {
+	switch {
+	case !drain:
+		r.tell(false)
+	case r.left() == 0:
+		r.drained()
+	default:
+		r.draining = true
+	}
+}
+
+func (r *reading) drained() {
+	r.given, r.draining = max(r.given, r.l.credit.Load()), false
+	r.tell(true)
+}
+
+func (r *reading) tell(drain bool) {
+	r.s.flow(r.l.session, &wire.Flow{
+		Handle: wire.Some(r.l.handle), DeliveryCount: wire.Some(uint32(r.given)), LinkCredit: wire.Some(uint32(r.left())), Drain: drain,
+	})
+}

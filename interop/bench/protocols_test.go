@@ -1,0 +1,71 @@
+package bench
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/interop/rawlink"
+)
+
+// nullVariable has this program be a null broker of AMQP 1.0, on the listener that it is given: a process of its own, as a node is.
+const nullVariable = "UNDERSTUDY_BENCH_NULL"
+
+func serveNull() {
+	l, err := net.FileListener(os.NewFile(3, "listener"))
+	if err == nil {
+		err = rawlink.ServeNull(l)
+	}
+	panic(err)
+}
+
+func startNull(t *testing.T) other {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	defer l.Close()
+	f, err := l.File()
+	must(t, err)
+	defer f.Close()
+	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd.Env, cmd.ExtraFiles, cmd.SysProcAttr = []string{nullVariable + "=1"}, []*os.File{f}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	return other{urls: []string{"amqp://guest:guest@" + l.Addr().String()}, pids: []int{cmd.Process.Pid}}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestProtocols measures AMQP 1.0: plain sockets beside those of AMQP 0-9-1 on the same nodes, and go-amqp beside what it reaches with
+// a null broker. Without -measure it shows that the latter can be measured.
+func TestProtocols(t *testing.T) {
+	warmup, lasts, times := 100*time.Millisecond, 200*time.Millisecond, 1
+	if *measuring {
+		warmup, lasts, times = time.Second/2, *duration, *rounds
+	}
+	for _, name := range []string{"raw10", "raw10-3", "lib10"} {
+		l := named(name)
+		if !wanted(name) || l.raw && !*measuring {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			b := ours(t, l.nodes)
+			mark := &side{name: "0-9-1", broker: b, load: l}
+			if l.raw {
+				mark.load.v10 = false
+			} else {
+				mark.name, mark.broker, mark.load.null = "null", startNull(t), true
+			}
+			all := sides{mark, {name: "1.0", against: mark.name, broker: b, load: l}}
+			must(t, all.take(times, warmup, lasts))
+			t.Logf("%d rounds of %v:%v", times, lasts, all)
+		})
+	}
+}

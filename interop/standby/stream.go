@@ -1,0 +1,151 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+// journal is the stream that gets a copy of a vhost's work. Clusters with a node of a release have none.
+const journal = "journal"
+
+// journalEnd is the id of the message that a journal gets last.
+const journalEnd = "end"
+
+// kept is a message in its place in a journal.
+type kept struct {
+	offset int64
+	id     string
+}
+
+// reader reads a journal in a named session. It asks for the first message wherever it comes back, as libraries do.
+type reader struct {
+	client
+	mu       sync.Mutex
+	read     map[kept]bool
+	promoted []kept // what the promoted cluster has sent it, in order
+
+	noted   int64 // a place of it that the source had in its log
+	notedAt time.Time
+}
+
+func (r *round) newReader(vhost int, session string) *reader {
+	return &reader{client: client{places: r.places, vhost: vhostName(vhost), session: session, at: vhost}, read: map[kept]bool{}}
+}
+
+func (x *reader) run(ctx context.Context) {
+	x.visit(ctx, func(a attached) {
+		defer context.AfterFunc(ctx, func() { drop(a.conn) })()
+		if a.Qos(prefetch, 0, false) != nil {
+			return
+		}
+		in, err := a.Consume(journal, journal, false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+		if err != nil {
+			return
+		}
+		for d := range in {
+			offset, _ := d.Headers["x-stream-offset"].(int64)
+			x.note(kept{offset, d.MessageId}, a.at)
+			_ = d.Ack(false) // a broken connection ends the deliveries
+		}
+	})
+}
+
+func (x *reader) note(k kept, by place) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.read[k] = true; !by.source {
+		x.promoted = append(x.promoted, k)
+	}
+}
+
+func (x *reader) atEnd(context.Context) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if n := len(x.promoted); n == 0 || x.promoted[n-1].id != journalEnd {
+		return fmt.Errorf("%s in %s has read %d messages, and not the last", x.session, x.vhost, len(x.read))
+	}
+	return nil
+}
+
+// readers are those of one journal: one that has read all along, and one that came when all was over.
+type readers struct{ steady, late *reader }
+
+// placesNoted learns how far the source knows the steady readers to be. Nodes that are killed each second never get to say it.
+func (r *round) placesNoted(ctx context.Context) error {
+	for _, x := range r.journals {
+		var consumers []struct{ Offset int64 }
+		if err := r.Source.Node(1).Get(ctx, "/api/consumers/"+x.steady.vhost, &consumers); err != nil {
+			return err
+		}
+		for _, c := range consumers {
+			if c.Offset > x.steady.noted {
+				x.steady.noted, x.steady.notedAt = c.Offset, time.Now()
+			}
+		}
+		if x.steady.noted == 0 {
+			return fmt.Errorf("the place of the reader of %s is not noted", x.steady.vhost)
+		}
+	}
+	return nil
+}
+
+// readJournals ends each journal and has it read to its end.
+func (r *round) readJournals(ctx context.Context) error {
+	for _, x := range r.journals {
+		body := fmt.Sprintf(`{"routing_key":%q,"properties":{"message_id":%q},"payload":"","payload_encoding":"string"}`, journal, journalEnd)
+		if _, err := r.Standby.Node(1).Do(ctx, "POST", "/api/exchanges/"+x.late.vhost+"/amq.default/publish", strings.NewReader(body)); err != nil {
+			return err
+		}
+		r.consumersDone.Go(func() { x.late.run(r.consuming) })
+		if err := errors.Join(harness.Await(harness.Patience, x.late.atEnd), harness.Await(harness.Patience, x.steady.atEnd)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// journal judges what a vhost's stream has on the promoted cluster, and what its steady reader got of it.
+func (t *trial) journal(vhost int, x readers) {
+	has := map[string]bool{}
+	for k := range x.late.read {
+		if has[k.id] {
+			t.verdict.fault("doubled", "%s is twice in its stream", k.id)
+		}
+		if has[k.id] = true; !x.steady.read[k] {
+			t.verdict.fault("skipped", "the reader of %s never got %s at offset %d", vhostName(vhost), k.id, k.offset)
+		}
+	}
+	if s := x.steady; s.promoted[0].offset < s.noted && t.survives(vhost, s.notedAt) {
+		t.verdict.fault("set back", "the reader of %s had come to offset %d, and goes on at %d", s.vhost, s.noted, s.promoted[0].offset)
+	}
+	for _, m := range t.h.messages {
+		switch {
+		case m.route != work || m.vhost != vhost:
+		case !has[m.id] && t.promised(m):
+			t.verdict.fault("not kept", "%s is not in its stream", m.id)
+		case has[m.id] && m.by.source:
+			t.verdict.Over[journal]++
+		}
+	}
+}
+
+// promised says whether the promoted cluster has to have had a message: it has delivered it, or a confirm or its report says so.
+func (t *trial) promised(m *message) bool {
+	if l := t.lives[m.id]; l != nil && l.promoted {
+		return true
+	}
+	return !m.confirmed.IsZero() && (!m.by.source || t.survives(m.vhost, m.confirmed))
+}
+
+// survives says whether the promoted cluster has to have what the source had at a time.
+func (t *trial) survives(vhost int, at time.Time) bool {
+	return t.kind.lossless || at.Before(t.since[t.group(vhost)])
+}

@@ -1,0 +1,141 @@
+package streams
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/upgrade"
+)
+
+var long = flag.Bool("long", false, "50 GB go through a stream of 1 GB")
+
+// files are those of a node's streams, and their size in sum.
+func files(t *testing.T, n *harness.Node) (names []string, bytes int64) {
+	t.Helper()
+	names, err := filepath.Glob(filepath.Join(n.Data, "streams", "*", "*", "*"))
+	must(t, err)
+	for _, name := range names {
+		if info, err := os.Stat(name); err == nil { // else it has just gone
+			bytes += info.Size()
+		}
+	}
+	return names, bytes
+}
+
+func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
+	t.Parallel()
+	limit, times := int64(10e6), 3
+	if *long {
+		limit, times = 1e9, 50
+	}
+	n := harness.Start(t, harness.Options{}).Node(1)
+	c := connect(t, n.URL(), nil)
+	must(t, c.declare(amqp.Table{"x-max-length-bytes": limit}))
+	m := amqp.Publishing{Body: make([]byte, 100_000)}
+	var most, rest int64
+	for range times * 10 {
+		c.fill(0, int(limit)/10/len(m.Body), func(int) amqp.Publishing { return m })
+		_, kept := files(t, n)
+		all, err := n.DataBytes()
+		must(t, err)
+		most, rest = max(most, kept), max(rest, all-kept)
+	}
+	t.Logf("%d MB through a limit of %d MB: its files took %d MB at most, all else %d MB", int64(times)*limit/1e6, limit/1e6, most/1e6, rest/1e6)
+	if most > limit+300e6 || rest > 2e9 { // files go with the next checkpoint
+		t.Error("that is too much")
+	}
+	await(t, func() error {
+		if _, kept := files(t, n); kept < limit*8/10 || kept > limit*11/10 {
+			return fmt.Errorf("the files have %d bytes, the limit is %d", kept, limit)
+		}
+		return nil
+	})
+}
+
+func TestStreamCase8ANamedSessionGoesOnWhereItWasWhenItsNodeDies(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	filled(t, c.Node(2).URL(), 5)
+	r := connect(t, c.Node(1).URL(), named()).read(from("first"))
+	must(t, r.want(0, 3).Ack(true))
+	r.want(3, 5)
+	awaitProgress(t, c.Node(2), 3)
+	c.Node(1).Kill9()
+	connect(t, c.Node(3).URL(), named()).read(from("first")).want(3, 5)
+}
+
+func TestStreamCase9AReaderAheadOfAPromotedStandbyMissesNothingNew(t *testing.T) {
+	t.Parallel()
+	p := harness.StartPair(t, harness.PairOptions{})
+	source, standby := p.Source.Node(1), p.Standby.Node(1)
+	w := filled(t, source.URL(), 100)
+	r := connect(t, source.URL(), named()).read(from("first"))
+	must(t, r.want(0, 90).Ack(true))
+	awaitProgress(t, source, 90)
+	must(t, p.WaitCaughtUp(patience))
+	p.CutLinks()
+	w.fill(100, 150, number)
+	r.want(90, 150)
+	source.Kill9()
+	_, err := standby.Promote(t.Context(), "promote")
+	must(t, err)
+	connect(t, standby.URL(), nil).fill(1000, 1100, number)
+
+	connect(t, standby.URL(), nil).read(from(150)).want(1000, 1100)
+	r = connect(t, standby.URL(), named()).read(from("first"))
+	r.want(90, 100)
+	r.want(1000, 1100)
+}
+
+func TestStreamCase11ReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
+	t.Parallel()
+	c := harness.Start(t, harness.Options{Nodes: 3})
+	n := c.Node(2)
+	filled(t, n.URL(), 1000)
+	must(t, c.Fingerprints(patience))
+	names, size := files(t, n)
+	f, err := os.OpenFile(names[0], os.O_WRONLY, 0)
+	must(t, err)
+	_, err = f.WriteAt([]byte("8"), size-1) // of "999"
+	must(t, errors.Join(err, f.Close()))
+	connect(t, n.URL(), nil).read(from("first")).want(0, 1000)
+}
+
+func TestStreamCase12AFilterLetsOnlyItsOwnThrough(t *testing.T) {
+	t.Parallel()
+	r := filled(t, harness.Start(t, harness.Options{}).Node(1).URL(), 2000).read(amqp.Table{"x-stream-offset": "first", "x-stream-filter": "42"})
+	for i := 42; i < 2000; i += 100 {
+		r.want(i, i+1)
+	}
+}
+
+func TestStreamCase13StreamsWaitForTheLastNodeOfTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	c := harness.New(t, harness.Options{Nodes: 3})
+	old := c.Node(3)
+	old.SetBinary(upgrade.Releases(t)[0].Binary(t))
+	for _, n := range c.Members() {
+		must(t, n.Start())
+	}
+	must(t, c.WaitReady(patience))
+	for _, url := range c.URLs() {
+		var refusal *amqp.Error
+		if err := connect(t, url, nil).declare(nil); !errors.As(err, &refusal) || refusal.Code != amqp.PreconditionFailed {
+			t.Fatalf("%s answers %v, want 406", url, err)
+		}
+	}
+	must(t, c.Fingerprints(patience))
+	must(t, old.Replace(t.Context(), harness.Binary(t)))
+	await(t, func() error {
+		_, err := old.Do(t.Context(), "POST", "/api/upgrade/finish", nil)
+		return err
+	})
+	filled(t, old.URL(), 5).read(from("first")).want(0, 5)
+}
