@@ -11,7 +11,7 @@ var copyHeaders = [...]string{"CC", "BCC"}
 
 // mayHaveCopies is a cheap look for the headers' names, so that messages without them are not decoded.
 func mayHaveCopies(properties []byte) bool {
-	return bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC"))
+	return bytes.IndexByte(properties, 'C') >= 0 && (bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC")))
 }
 
 // routeCopies finds the routes of the publish at hand by all its keys.

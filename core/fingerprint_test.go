@@ -18,13 +18,14 @@ func populated(t *testing.T) *Machine {
 	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	record := append(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("q"), BodySize: 1}), 'x')
 	index, seq := uint64(0), uint64(0)
+	now := int64(1000)
 	apply := func(node, incarnation, seq uint64, cmds ...entry.Command) {
 		index++
 		var b []byte
 		for _, c := range cmds {
 			b = entry.Append(b, c)
 		}
-		data := entry.AppendBatch(entry.AppendHeader(nil, 1000), node, incarnation, seq, b)
+		data := entry.AppendBatch(entry.AppendHeader(nil, now), node, incarnation, seq, b)
 		if err := m.Apply(index, data, &Effects{}); err != nil {
 			t.Fatal(err)
 		}
@@ -75,6 +76,7 @@ func populated(t *testing.T) *Machine {
 	for range 2 {
 		seq++
 		apply(1, 1, seq, &entry.Publish{Ref: ref, Record: append(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("s"), BodySize: 1}), 'x')})
+		now += 1000 // a small segment ends no sooner
 	}
 	return m
 }
@@ -86,7 +88,7 @@ func delayedRecord() []byte {
 
 // derived are the fields beside rows that need not be in the fingerprint, each with its reason.
 var derived = map[string]string{
-	"vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
+	"vhost.sieve": "counts of vhost.traced", "vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
 	"Machine.replayed": "of the entry at hand", "Machine.trouble": "of the command at hand", "Machine.multiple": "of the command at hand",
 
 	"vhost.sharing": "memory", "vhost.settings": "memory",

@@ -1,7 +1,10 @@
 package core
 
 import (
+	"encoding/binary"
 	"fmt"
+	"math"
+	"math/bits"
 
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -21,7 +24,35 @@ func (o *chunkOwner) code(c *rowCoder, count *uint64) {
 	c.u64(count)
 }
 
+// usualRef decodes a reference that is well formed, or does nothing. A node that starts decodes one for each message that waits.
+func (c *rowCoder) usualRef(r *ready.Ref) bool {
+	var x [4]uint64
+	b := c.buf
+	for i := range x {
+		if len(b) < 8 {
+			return false
+		}
+		v := binary.LittleEndian.Uint64(b)
+		ends := ^v & 0x8080808080808080
+		if ends == 0 {
+			return false
+		}
+		v &= ends ^ (ends - 1) // the bytes of this number, whose sevens of bits are then moved together
+		v = v&0x007f007f007f007f | v&0x7f007f007f007f00>>1
+		v = v&0x00003fff00003fff | v&0x3fff00003fff0000>>2
+		x[i], b = v&0x000000000fffffff|v&0x0fffffff00000000>>4, b[bits.TrailingZeros64(ends)/8+1:]
+	}
+	if x[0] == 0 || x[2]|x[3] > math.MaxUint32 {
+		return false
+	}
+	r.Number, r.Loc, r.Size, r.Flags, c.buf = x[0], x[1], uint32(x[2]), uint32(x[3]), b
+	return true
+}
+
 func (c *rowCoder) ref(r *ready.Ref) {
+	if !c.encoding && c.usualRef(r) {
+		return
+	}
 	c.u64(&r.Number)
 	if r.Number == 0 {
 		return

@@ -118,12 +118,13 @@ type vhost struct {
 	annotations   sideRows[*annotations]
 	remarks       sideRows[*remarks]
 	traced        map[uint64]*traced // by message
-	sharing       sharing            // of particulars
-	settings      *settings          // of the queue configured last
-	rejecting     int                // queues that refuse messages when they are full
-	deadLettering int                // queues that dead-letter
-	replies       int                // queues of direct reply-to
-	byHeaders     int                // bindings of headers exchanges
+	sieve         *sieve
+	sharing       sharing   // of particulars
+	settings      *settings // of the queue configured last
+	rejecting     int       // queues that refuse messages when they are full
+	deadLettering int       // queues that dead-letter
+	replies       int       // queues of direct reply-to
+	byHeaders     int       // bindings of headers exchanges
 	lastQueue     *queue
 	lastConsumer  *consumer
 	lastExchange  *exchange

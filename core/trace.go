@@ -154,7 +154,18 @@ func (t *tracedRow) attempt(queue uint32) uint32 {
 func (m *Machine) follows() bool { return len(m.traced.list) > 0 }
 
 // tracedBy answers the row of a message, nil for almost all.
-func (v *vhost) tracedBy(number uint64) *traced { return v.traced[number] }
+func (v *vhost) tracedBy(number uint64) *traced {
+	if v.sieve == nil || v.sieve[number%sieveSize] == 0 {
+		return nil
+	}
+	return v.traced[number]
+}
+
+// sieve counts a vhost's traced messages by the remainders of their numbers. It spares the others a look into the map, at each
+// delivery and each settlement; its size is a prime, since samplers take every n-th message.
+type sieve [sieveSize]uint32
+
+const sieveSize = 1021
 
 // follow begins to follow a message that refs queues are about to get, where x says that it is traced, or is made of one that is.
 func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *beside) {
@@ -181,14 +192,16 @@ func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *beside) {
 
 func (m *Machine) addTraced(v *vhost, t *traced) {
 	if v.traced == nil {
-		v.traced = map[uint64]*traced{}
+		v.traced, v.sieve = map[uint64]*traced{}, &sieve{}
 	}
+	v.sieve[t.Number%sieveSize]++
 	t.vhost, v.traced[t.Number] = v, t
 	m.traced.add(t)
 }
 
 func (m *Machine) unfollow(t *traced) {
 	delete(t.vhost.traced, t.Number)
+	t.vhost.sieve[t.Number%sieveSize]--
 	t.gone = true
 	m.touch(t)
 	m.traced.tidy()

@@ -16,7 +16,7 @@ const (
 	// clients feel back-pressure before raft drops anything.
 	windowBytes = 8 << 20
 	// bufferBytes is the largest batch buffer kept for reuse, buffersKept how many.
-	bufferBytes = 2 * batchBytes
+	bufferBytes = 3 * batchBytes
 	buffersKept = 16
 	// laterDelay is how long commands that nobody waits for may be held back for others to share an entry with, and a
 	// disk's sync: at 500 messages a second the acknowledgements then cost none of their own.

@@ -34,7 +34,7 @@ type forward struct {
 }
 
 func (f forward) encode() []byte {
-	b := make([]byte, 0, len(f.commands)+3*binary.MaxVarintLen64)
+	b := make([]byte, 0, 3*binary.MaxVarintLen64) // append makes room for the commands without clearing it
 	b = binary.AppendUvarint(b, f.incarnation)
 	b = binary.AppendUvarint(b, f.seq)
 	return appendBytes(b, f.commands)

@@ -64,9 +64,10 @@ type Session struct {
 	dedup     *recogniser // nil for an anonymous session, and for one that asked for none
 	takenOver atomic.Bool // another connection has the session now
 
-	buf []byte // commands encoded since the last Flush
-	n   int    // how many
-	err error  // why an earlier hand-over failed
+	buf   []byte // commands encoded since the last Flush
+	n     int    // how many
+	later bool   // what was handed on last may be waiting for company
+	err   error  // why an earlier hand-over failed
 
 	pending []Event // of the dispatch that is going on
 
@@ -202,19 +203,31 @@ func (s *Session) encoded() {
 
 // Flush hands on what was encoded. It blocks while the group has too much under way: back-pressure on this connection.
 // An error means that the node may not speak for the group now; Endpoint.Closed says why.
-func (s *Session) Flush() error { return s.handOn(s.group.submitter.Submit) }
+func (s *Session) Flush() error {
+	if s.n == 0 && !s.later {
+		return s.err
+	}
+	s.later = false
+	return s.handOn(s.group.submitter.Submit)
+}
 
 // FlushLater is Flush for commands that nobody waits for, as are the acknowledgements of a client that has deliveries
-// enough to go on with.
-func (s *Session) FlushLater() error { return s.handOn(s.group.submitter.SubmitLater) }
+// enough to go on with. The next Flush ends their wait, also where it has nothing of its own.
+func (s *Session) FlushLater() error {
+	if s.n == 0 {
+		return s.err
+	}
+	s.later = true
+	return s.handOn(s.group.submitter.SubmitLater)
+}
 
 func (s *Session) handOn(submit func([]byte, int) error) error {
-	if s.err != nil || s.n == 0 {
+	if s.err != nil {
 		return s.err
 	}
 	s.err = submit(s.buf, s.n)
 	s.n = 0
-	if s.buf = s.buf[:0]; cap(s.buf) > 4*flushBytes {
+	if s.buf = s.buf[:0]; cap(s.buf) > 6*flushBytes {
 		s.buf = nil // one big fragment must not make every connection big
 	}
 	if s.err != nil {

@@ -1,6 +1,8 @@
 package endpoint
 
 import (
+	"time"
+
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -11,10 +13,15 @@ type Commands struct {
 	Session
 	settled  settlement
 	patience patience
+	linger   *linger // nil: no publish waits
+	waited   bool    // the last burst was not urgent
 }
 
 // NewCommands gathers the commands of s.
 func NewCommands(s Session) *Commands { return &Commands{Session: s} }
+
+// Commands gathers those of the connection's own session, whose publishes may wait for each other too.
+func (c *Status) Commands(s Session) *Commands { return &Commands{Session: s, linger: &c.linger} }
 
 // Do encodes a command.
 func (c *Commands) Do(cmd entry.Addressed) {
@@ -24,7 +31,12 @@ func (c *Commands) Do(cmd entry.Addressed) {
 
 // Publish encodes a publish; rec is copied.
 func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
-	c.urgent()
+	if c.linger == nil {
+		c.urgent()
+	} else {
+		c.settled.flush(c.Session)
+		c.linger.published++
+	}
 	c.Session.Publish(channel, mandatory, fragmented, rec)
 }
 
@@ -62,10 +74,19 @@ func (c *Commands) Prefetch(n uint64) { c.patience.asked(n) }
 // Flush hands on what was encoded: at once, or later where nobody waits for it.
 func (c *Commands) Flush() error {
 	c.settled.flush(c.Session)
-	if c.patience.take() {
-		return c.Session.Flush()
+	l, now := c.linger, time.Now()
+	if l != nil && l.waits() && l.over(now) {
+		c.patience.urgent = true
 	}
-	return c.Session.FlushLater()
+	if !c.patience.take() {
+		c.waited = true
+		return c.Session.FlushLater()
+	}
+	if l != nil {
+		l.end(now, c.waited)
+	}
+	c.waited = false
+	return c.Session.Flush()
 }
 
 // End closes the session in good order, behind all that was encoded.

@@ -64,6 +64,8 @@ type Status struct {
 	Blocked  atomic.Bool   // publishes are kept back
 	Channels atomic.Int32  // that are open
 	FrameMax atomic.Uint32 // as agreed
+
+	linger linger
 }
 
 // Conn drives one connection: the only part with a socket, a clock or goroutines.
@@ -188,7 +190,9 @@ func (c *Conn) part() {
 
 // Events takes what the machine told. It never blocks.
 func (c *Conn) Events(events []session.Event) {
-	c.tempo.heed(events)
+	if n := c.tempo.heed(events); n > 0 {
+		c.status.linger.answered.Add(n)
+	}
 	c.out.Push(events)
 }
 

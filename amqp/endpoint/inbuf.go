@@ -41,7 +41,8 @@ type inbuf struct {
 	from       *[]byte // the same, as it was borrowed; nil while there is none
 	size       int     // of that one, or of the next; 0 for the smallest
 	start, end int
-	small      int // reads in a row that a small buffer would have held
+	small      int  // reads in a row that a small buffer would have held
+	brimful    bool // the last read filled most of the buffer, to its end: more may wait
 }
 
 // room is where the next read goes. It is never empty behind arrange.
@@ -65,7 +66,7 @@ func (b *inbuf) change(next *[]byte) {
 // idle is called while nothing comes: without octets in hand there is no need for a buffer.
 func (b *inbuf) idle() {
 	if b.from != nil && b.start == b.end {
-		b.start, b.end = 0, 0
+		b.start, b.end, b.brimful = 0, 0, false
 		b.change(nil)
 	}
 }
@@ -76,6 +77,7 @@ func (b *inbuf) octets() []byte { return b.buf[b.start:b.end] }
 // filled says that a read has put n octets into the room.
 func (b *inbuf) filled(n int) {
 	b.end += n
+	b.brimful = b.end == len(b.buf) && n > len(b.buf)/2
 	if b.small++; n > readBytesMin/2 {
 		b.small = 0
 	}
@@ -88,7 +90,7 @@ func (b *inbuf) taken(n int) { b.start += n }
 // frameMax the most that one does.
 func (b *inbuf) arrange(frame, frameMax int) {
 	left := b.octets()
-	if len(left) == 0 {
+	if len(left) == 0 && !b.brimful {
 		if b.start, b.end = 0, 0; b.small >= smallReadsMax && b.size > readBytesMin {
 			b.change(nil)
 			b.size = readBytesMin
@@ -99,11 +101,12 @@ func (b *inbuf) arrange(frame, frameMax int) {
 		return
 	}
 	limit := max(readBytesMax, frameMax)
-	if b.start >= len(b.buf)/2 || len(b.buf) >= limit {
+	if b.start >= len(b.buf)/2 && !b.brimful || len(b.buf) >= limit {
 		b.start, b.end = 0, copy(b.buf, left)
 		return
 	}
 	next := borrow(min(4*len(b.buf), limit))
 	b.start, b.end = 0, copy(*next, left)
+	b.brimful = false
 	b.change(next)
 }

@@ -9,7 +9,8 @@ func TestReadBufferGrowsOnlyWithWhatComes(t *testing.T) {
 	if len(in.room()) != readBytesMin {
 		t.Fatalf("it begins with %d octets", len(in.room()))
 	}
-	in.filled(readBytesMin)
+	in.filled(readBytesMin - 100)
+	in.filled(100)
 	copy(in.buf[readBytesMin-4:], "tail")
 	in.taken(readBytesMin - 4)
 	if in.arrange(0, frameMax); len(in.buf) != readBytesMin || string(in.octets()) != "tail" {
@@ -62,5 +63,16 @@ func TestWhoWaitsHasABufferOnlyForWhatIsInHand(t *testing.T) {
 	in.taken(12)
 	if in.idle(); in.buf != nil || in.from != nil {
 		t.Error("it keeps its buffer")
+	}
+}
+
+func TestReadBufferGrowsWhileSmallFramesFillIt(t *testing.T) {
+	var in inbuf
+	for _, want := range []int{readBytesMin, 4 * readBytesMin, readBytesMax, readBytesMax} {
+		if in.filled(len(in.room())); len(in.buf) != want {
+			t.Fatalf("it has %d octets, want %d", len(in.buf), want)
+		}
+		in.taken(len(in.octets()) - 4)
+		in.arrange(100, 131072)
 	}
 }

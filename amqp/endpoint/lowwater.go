@@ -8,27 +8,29 @@ import (
 )
 
 const (
-	// lowWaterSpan of a client's stream is what its reader is woken for.
-	lowWaterSpan = 250 * time.Microsecond
-	// lowWaterMeasure is how long a stream is measured before it is judged.
-	lowWaterMeasure = 4 * lowWaterSpan
+	// lowWaterSpan of a client's stream is what its reader is woken for, and up to lowWaterSpanMost of one whose commands would linger anyway.
+	lowWaterSpan     = 250 * time.Microsecond
+	lowWaterSpanMost = time.Millisecond
+	// lowWaterSpans are measured before a stream is judged.
+	lowWaterSpans = 4
 	// lowWaterWait is how long octets below the mark may wait for company that does not come.
 	lowWaterWait = time.Millisecond
 
 	lowWaterLeast = 64       // octets: a lower mark is not worth a timer
-	lowWaterMost  = 32 << 10 // octets
+	lowWaterMost  = 64 << 10 // octets
 )
 
 // lowWater has the socket of a busy client wake its reader for what comes in some 250 us (SO_RCVLOWAT, socket(7)),
 // and not for each of the client's writes: libraries write every publish and every acknowledgement by itself, and to
 // be woken costs both sides more than a small message does. The mark follows the rate, so it is lower than a client's
 // window of unconfirmed publishes takes, and nothing for who waits for each answer. Whoever reads must not wait for
-// longer than lowWaterWait while the mark is raised, and must lower it then.
+// longer than wait says while the mark is raised, and must lower it then.
 type lowWater struct {
 	set    func(octets int) // nil where there is no such mark
 	mark   int              // 0 for none
 	octets int              // that came since
 	since  time.Time
+	more   time.Duration // than lowWaterSpan
 }
 
 // lowWaterOf makes the mark of a connection. Only a bare TCP connection has one: what TLS has in hand the socket does
@@ -51,11 +53,11 @@ func lowWaterOf(nc net.Conn) lowWater {
 // came takes note of octets that were read, and moves the mark where the stream has become faster or slower.
 func (l *lowWater) came(octets int, now time.Time) {
 	l.octets += octets
-	took := now.Sub(l.since)
-	if l.set == nil || took < lowWaterMeasure {
+	took, span := now.Sub(l.since), lowWaterSpan+l.more
+	if l.set == nil || took < lowWaterSpans*span {
 		return
 	}
-	mark := int(min(int64(l.octets)*int64(lowWaterSpan)/int64(took), lowWaterMost))
+	mark := int(min(int64(l.octets)*int64(span)/int64(took), lowWaterMost))
 	l.octets, l.since = 0, now
 	switch {
 	case mark < lowWaterLeast:
@@ -65,6 +67,12 @@ func (l *lowWater) came(octets int, now time.Time) {
 		l.set(mark)
 	}
 }
+
+// lingers says for how long the client's commands wait for each other: it is enough to look twice in that time.
+func (l *lowWater) lingers(d time.Duration) { l.more = max(min(d/2, lowWaterSpanMost)-lowWaterSpan, 0) }
+
+// wait is how long the reader may wait while the mark is raised.
+func (l *lowWater) wait() time.Duration { return lowWaterWait + l.more }
 
 // raised says whether octets may lie in the socket unnoticed.
 func (l *lowWater) raised() bool { return l.mark > 0 }

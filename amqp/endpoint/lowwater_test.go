@@ -25,7 +25,7 @@ func TestTheMarkIsWhatComesInAQuarterOfAMillisecond(t *testing.T) {
 		{"who waits for each answer, with big messages", 4200, 500 * time.Microsecond, 64, 4199},
 		{"acknowledgements one by one", 21, 28 * time.Microsecond, 150, 220},
 		{"small publishes one by one", 330, 10 * time.Microsecond, 6000, 10000},
-		{"big publishes one by one", 4200, 20 * time.Microsecond, lowWaterMost, lowWaterMost},
+		{"big publishes one by one", 4200, 10 * time.Microsecond, lowWaterMost, lowWaterMost},
 	} {
 		got := 1 // as the socket has it
 		l := lowWater{set: func(octets int) { got = octets }}

@@ -8,13 +8,14 @@ import (
 
 // read takes frames until the connection is over.
 func (c *Conn) read() error {
-	receiver, in, mark := c.protocol.Receiver, &c.in, &c.mark
+	receiver, in, mark, linger := c.protocol.Receiver, &c.in, &c.mark, &c.status.linger
 	in.open(c.nc)
 	*mark = lowWaterOf(c.nc)
 	defer in.change(nil)
 	for {
 		in.arrange(receiver.FrameSize(in.octets()))
-		if c.expectOctets(mark.raised()) {
+		soon := mark.raised() || linger.waits()
+		if c.expectOctets(soon) {
 			c.answerCalls()
 			c.burst()
 			if receiver.Finished() {
@@ -27,16 +28,21 @@ func (c *Conn) read() error {
 		if n > 0 {
 			in.taken(receiver.Input(in.octets()))
 			c.burst()
+			linger.silent = false
 		}
 		switch {
 		case receiver.Finished():
 			return nil
-		case errors.Is(err, os.ErrDeadlineExceeded) && mark.raised():
+		case errors.Is(err, os.ErrDeadlineExceeded) && soon:
 			mark.lower()
+			if linger.silent = true; linger.waits() {
+				c.burst()
+			}
 		case err != nil && !c.interrupted(err):
 			return err
 		case c.attached && !c.Ending():
 			now := time.Now()
+			mark.lingers(linger.lasts)
 			mark.came(n, now)
 			if d := c.tempo.pause(n, now); d > 0 {
 				time.Sleep(d)
@@ -115,9 +121,9 @@ func (c *Conn) makeCalls() {
 }
 
 // expectOctets sets until when the client must be heard of: any octet counts. The time that the broker itself kept
-// the connection waiting does not. Where some may lie in the socket unnoticed it is waited for a moment only. It
+// the connection waiting does not. Where some may lie in the socket unnoticed, or publishes linger, it is waited for a moment only. It
 // answers whether the reader is called: that comes first.
-func (c *Conn) expectOctets(unnoticed bool) bool {
+func (c *Conn) expectOctets(soon bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.calls {
@@ -128,8 +134,8 @@ func (c *Conn) expectOctets(unnoticed bool) bool {
 	switch d := time.Duration(c.silence.Load()); {
 	case !c.attached && !c.Ending():
 		until = c.due
-	case unnoticed:
-		until = time.Now().Add(lowWaterWait)
+	case soon:
+		until = time.Now().Add(c.mark.wait())
 	case d > 0:
 		until = time.Now().Add(2 * d)
 	}

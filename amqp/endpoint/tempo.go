@@ -17,6 +17,8 @@ const (
 	buffered = 20_000
 	// hastyBytes a second come from a client that may be slowed. Others wait for nothing.
 	hastyBytes = 8 << 20
+	// speedMeasure is how long a client is watched to know its speed.
+	speedMeasure = 50 * time.Millisecond
 	// pauseMost is how long a client is not read at a time.
 	pauseMost = 10 * time.Millisecond
 )
@@ -27,33 +29,57 @@ const (
 type tempo struct {
 	waiting  atomic.Uint32 // messages, as the newest confirm told
 	consumes atomic.Bool
-	read     time.Time // when the client was read last; the reader's
+
+	// The reader's.
+	speed  float64   // in octets a second, when nothing slows the client
+	since  time.Time // from when on that is measured anew
+	octets int       // that came since
+	slowed bool      // since
+	due    time.Time // when all that was read would have come, at the speed that it is allowed
 }
 
-// heed takes note of what the machine told.
-func (p *tempo) heed(events []session.Event) {
+// heed takes note of what the machine told, and counts the publishes that it answers.
+func (p *tempo) heed(events []session.Event) (answered uint64) {
 	for i := range events {
 		switch e := &events[i]; e.Kind {
 		case core.EffectDelivered:
 			if !p.consumes.Load() {
 				p.consumes.Store(true)
 			}
-			return
 		case core.EffectConfirmed:
 			p.waiting.Store(e.Messages)
+			answered += uint64(e.Count)
+		case core.EffectNacked:
+			answered += uint64(e.Count)
 		}
 	}
+	return answered
 }
 
 // pause is how long the client is not to be read, of which so many octets have come.
 func (p *tempo) pause(octets int, now time.Time) time.Duration {
-	took := now.Sub(p.read)
-	p.read = now
+	p.measure(octets, now)
 	n := p.waiting.Load()
-	if n <= promptMessages || n > buffered || p.consumes.Load() || time.Duration(octets)*time.Second < took*hastyBytes {
+	if n <= promptMessages || n > buffered || p.consumes.Load() || p.speed < hastyBytes {
+		p.due = now
 		return 0
 	}
-	d := min(took*time.Duration(min(n-promptMessages, slowMessages))/slowMessages, pauseMost)
-	p.read = now.Add(d)
-	return d
+	// By octets, and not by the time between reads: a client that is not read goes on writing, and the next read has that much more.
+	allowed := p.speed / (1 + float64(min(n-promptMessages, slowMessages))/slowMessages)
+	ahead := p.due.Sub(now) + time.Duration(float64(octets)/allowed*float64(time.Second))
+	ahead = min(max(ahead, -pauseMost), pauseMost)
+	p.due, p.slowed = now.Add(ahead), p.slowed || ahead > 0
+	return max(ahead, 0)
+}
+
+func (p *tempo) measure(octets int, now time.Time) {
+	p.octets += octets
+	took := now.Sub(p.since)
+	if took < speedMeasure {
+		return
+	}
+	if speed := float64(p.octets) / took.Seconds(); !p.slowed || speed > p.speed {
+		p.speed = speed
+	}
+	p.since, p.octets, p.slowed = now, 0, false
 }

@@ -26,21 +26,39 @@ func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
 		{"the client is slow itself", []session.Event{confirmed(buffered)}, 4 << 10, 0},
 		{"it consumes too", []session.Event{{Kind: core.EffectDelivered}, confirmed(buffered)}, 64 << 10, 0},
 	} {
+		var p tempo
 		begin := time.Unix(1, 0)
-		p := tempo{read: begin}
+		for range 100 {
+			begin = begin.Add(4 * time.Millisecond)
+			p.pause(c.octets, begin)
+		}
 		for i := range c.events {
 			p.heed(c.events[i : i+1])
 		}
-		if got := p.pause(c.octets, begin.Add(4*time.Millisecond)); got != c.want {
+		if got := p.pause(c.octets, begin.Add(4*time.Millisecond)); got.Round(time.Microsecond) != c.want {
 			t.Errorf("%s: not read for %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
 func TestNobodyIsLeftUnreadForLong(t *testing.T) {
-	p := tempo{read: time.Unix(1, 0)}
+	p := tempo{since: time.Unix(1, 0), due: time.Unix(1, 0)}
 	p.waiting.Store(buffered)
 	if got := p.pause(1<<30, time.Unix(2, 0)); got != pauseMost {
 		t.Errorf("not read for %v", got)
+	}
+}
+
+func TestAClientThatWritesOnWhileItIsNotReadComesToHalfItsSpeed(t *testing.T) {
+	const speed, read = 32 << 20, 128 << 10
+	begin := time.Unix(1, 0)
+	p := tempo{speed: speed, since: begin, due: begin}
+	p.waiting.Store(buffered)
+	now := begin
+	for range speed / read { // its socket is always full
+		now = now.Add(p.pause(read, now))
+	}
+	if took := now.Sub(begin).Round(time.Millisecond); took != 2*time.Second {
+		t.Errorf("what it writes in a second was read in %v", took)
 	}
 }

@@ -69,9 +69,11 @@ func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 		if !ch.transacted && settles(frameMethod(f)) {
 			return false
 		}
+	case ch.content.state != idle || frameMethod(f) != wire.IDBasicPublish:
+		return false
 	default:
 		reason, blocked := r.opts.Flow.Blocked(r.vhost)
-		if !blocked || frameMethod(f) != wire.IDBasicPublish || ch.content.state != idle {
+		if !blocked {
 			return false
 		}
 		r.tellBlocked(reason)

@@ -197,7 +197,7 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		}
 		return f
 	}
-	r.session, r.grant, r.vhost = endpoint.NewCommands(s), s.Grant(), m.VirtualHost
+	r.session, r.grant, r.vhost = r.shared.Commands(s), s.Grant(), m.VirtualHost
 	r.phase = running
 	ok := &wire.ConnectionOpenOk{}
 	if r.grant.Named {

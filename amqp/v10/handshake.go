@@ -123,7 +123,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	if err != nil {
 		return refusal(err)
 	}
-	r.session = newCommands(s)
+	r.session = newCommands(r.shared.Commands(s))
 	r.world.Heartbeats(idleTimeOut, idle)
 	r.phase = running
 	r.FlowChanged()

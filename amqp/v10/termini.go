@@ -63,8 +63,8 @@ type commands struct {
 	termini map[uint16]*terminus
 }
 
-func newCommands(s endpoint.Session) *commands {
-	return &commands{endpoint.NewCommands(s), map[uint16]*terminus{}}
+func newCommands(own *endpoint.Commands) *commands {
+	return &commands{own, map[uint16]*terminus{}}
 }
 
 // Do encodes a command.

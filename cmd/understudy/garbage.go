@@ -13,7 +13,7 @@ const (
 	// garbageBytes is how much may gather where a lot lives: long queues would otherwise take three times the memory that they need.
 	garbageBytes = 80 << 20
 	// garbageLeast bounds how often a very big heap is walked, in percent too.
-	garbageLeast = 25
+	garbageLeast = 10
 )
 
 // collectGarbage sets how often garbage is collected, and does so anew after each collection.
@@ -21,19 +21,21 @@ func collectGarbage() {
 	now := garbageMost
 	debug.SetGCPercent(now)
 	afterGC(func() {
-		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(live)
 		// To set it stops the program for a moment, so small differences are let be.
-		if next := garbagePercent(live[0].Value.Uint64()); next < now*9/10 || next > now*11/10 {
+		if next := garbagePercent(live[0].Value.Uint64(), live[1].Value.Uint64()); next < now*9/10 || next > now*11/10 {
 			now = next
 			debug.SetGCPercent(now)
 		}
 	})
 }
 
-// garbagePercent is how much garbage may gather beside so many bytes that live.
-func garbagePercent(live uint64) int {
-	return int(min(max(garbageBytes*100/max(live, 1), garbageLeast), garbageMost))
+// garbagePercent is how much garbage may gather beside so many bytes that live, of which a collection has to walk some. Long queues
+// have no pointers: where they are most of the heap, it is cheap to collect more often.
+func garbagePercent(live, walked uint64) int {
+	bytes := max(garbageBytes-min(live/5, garbageBytes), walked/2)
+	return int(min(max(bytes*100/max(live, 1), garbageLeast), garbageMost))
 }
 
 // afterGC calls f after each collection: nothing refers to the object that it makes, so each one finds that dead.

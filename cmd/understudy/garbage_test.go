@@ -7,10 +7,16 @@ import (
 )
 
 func TestLongQueuesDoNotTakeThreeTimesTheirMemory(t *testing.T) {
-	for live, want := range map[uint64]int{0: 200, 20 << 20: 200, 80 << 20: 100, 240 << 20: 33, 4 << 30: 25} {
-		if got := garbagePercent(live); got != want {
+	for live, want := range map[uint64]int{0: 200, 20 << 20: 200, 80 << 20: 80, 240 << 20: 13, 4 << 30: 10} {
+		if got := garbagePercent(live, 0); got != want {
 			t.Errorf("%d MiB live: %d %%, want %d", live>>20, got, want)
 		}
+	}
+}
+
+func TestAHeapOfPointersIsWalkedSeldom(t *testing.T) {
+	if got := garbagePercent(1<<30, 1<<30); got != 50 {
+		t.Errorf("%d %%, want 50", got)
 	}
 }
 

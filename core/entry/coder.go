@@ -31,6 +31,10 @@ func (c *coder) u64(v *uint64) {
 		c.buf = binary.AppendUvarint(c.buf, *v)
 		return
 	}
+	if b := c.buf; len(b) > 0 && b[0] < 0x80 { // most are
+		*v, c.buf = uint64(b[0]), b[1:]
+		return
+	}
 	x, n := binary.Uvarint(c.buf)
 	if n <= 0 {
 		c.fail("varint")

@@ -37,26 +37,48 @@ func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte
 // CheckProperties.
 func Header(props []byte, name string) []byte {
 	_, table := headersAt(props)
-	s := scanner{b: table, left: TableElementsMax}
-	for s.at < len(table) {
-		key := table[s.at+1 : s.at+1+int(table[s.at])]
-		s.at += 1 + len(key)
-		if from := s.at; !s.value(len(table), 1) || string(key) == name {
-			return table[from:s.at]
+	for len(table) > 0 {
+		end := 1 + int(table[0])
+		key, rest := table[1:end], table[end:]
+		n, ok := valueBytes(rest)
+		if !ok || string(key) == name {
+			return rest[:n]
 		}
+		table = rest[n:]
 	}
 	return nil
 }
 
 // headersAt finds the content of a property list's headers table; nil where it has none.
 func headersAt(props []byte) (start int, table []byte) {
-	w, err := walkProperties(props)
-	for err == nil && w.flags >= PropHeaders && w.next(&err) {
-		if w.property == PropHeaders {
-			return w.at - len(w.value), w.value
+	if len(props) < 2 {
+		return 0, nil
+	}
+	flags, at := Property(binary.BigEndian.Uint16(props)), 2
+	for p := PropContentType; p > PropHeaders && at < len(props); p >>= 1 { // two short strings may stand before it
+		if flags&p != 0 {
+			at += 1 + int(props[at])
 		}
 	}
+	if at += 4; flags&PropHeaders == 0 || at > len(props) {
+		return 0, nil
+	}
+	if n := binary.BigEndian.Uint32(props[at-4:]); uint64(n) <= uint64(len(props)-at) {
+		return at, props[at : at+int(n)]
+	}
 	return 0, nil
+}
+
+// valueBytes is the length of the table's value that b begins with.
+func valueBytes(b []byte) (n int, ok bool) {
+	if len(b) >= 5 && b[0] == 'S' { // most are texts
+		if n := binary.BigEndian.Uint32(b[1:]); uint64(n) <= uint64(len(b)-5) {
+			return 5 + int(n), true
+		}
+	}
+	s := scanner{b: b, left: TableElementsMax}
+	ok = s.value(len(b), 1)
+	return s.at, ok
 }
 
 // Value decodes one value of a table, of the types that Table lists. The bytes must be of a table that Check has passed.

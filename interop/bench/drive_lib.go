@@ -43,6 +43,7 @@ func libProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 	defer stop()
 	body, begin := make([]byte, l.bytes), time.Now()
 	for tag := uint64(1); w.enter(func() {}); tag++ {
+		m.await(ctx, func() {})
 		now := time.Now()
 		if l.rate > 0 {
 			// Latency counts from when the publish was due, so that a stall is not hidden.
@@ -51,7 +52,7 @@ func libProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 		}
 		w.stamp(tag, now)
 		binary.BigEndian.PutUint64(body, uint64(now.UnixNano()))
-		if ch.PublishWithContext(ctx, l.exchange(), queues[tag%uint64(len(queues))], false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}) != nil {
+		if ch.PublishWithContext(ctx, l.exchange(), queues[tag%uint64(len(queues))], false, false, amqp.Publishing{Headers: l.headers(tag), DeliveryMode: amqp.Persistent, Body: body}) != nil {
 			break // the reader of the confirms tells
 		}
 		m.published.Add(1)

@@ -34,6 +34,7 @@ func lib10Produce(ctx context.Context, l load, m *meter, url string, queues []st
 		message := &amqp10.Message{Header: &amqp10.MessageHeader{Durable: true, Priority: 4}, Data: [][]byte{make([]byte, l.bytes)}}
 		receipts := make([]amqp10.SendReceipt, l.window)
 		for n := 0; err == nil; n++ {
+			m.await(ctx, func() {})
 			if n >= l.window {
 				state, err := receipts[n%l.window].Wait(ctx)
 				if _, ok := state.(*amqp10.StateAccepted); !ok {
@@ -43,6 +44,7 @@ func lib10Produce(ctx context.Context, l load, m *meter, url string, queues []st
 			}
 			binary.BigEndian.PutUint64(message.Data[0], uint64(time.Now().UnixNano()))
 			receipts[n%l.window], err = link.SendWithReceipt(ctx, message, nil)
+			m.published.Add(1)
 		}
 		return err
 	})

@@ -64,6 +64,7 @@ func rawProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 	defer stop()
 	flush := func() { _ = conn.Flush() } // an error comes to the reader too
 	for tag := uint64(1); w.enter(flush); tag++ {
+		m.await(ctx, flush)
 		now := time.Now()
 		w.stamp(tag, now)
 		binary.BigEndian.PutUint64(p.Body(), uint64(now.UnixNano()))

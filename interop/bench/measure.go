@@ -21,7 +21,7 @@ type load struct {
 	raw       bool
 	v10       bool // over AMQP 1.0
 	null      bool // for a broker that has one queue whatever it is called, and knows no declarations
-	traced    bool // every message has a traceparent; with raw, not over AMQP 1.0
+	traced    bool // every message has a traceparent; not over AMQP 1.0
 	queues    int  // each with one producer and one consumer, unless clients share them
 	share     int  // queues that a producer publishes to in turn, and a consumer consumes from; 0 for 1. Not with raw
 	fanout    bool // one producer publishes to all queues at once
@@ -173,14 +173,6 @@ func (l load) arrange(url string, do func(*amqp.Channel) error) error {
 	}
 	defer func() { _ = conn.Close() }()
 	return do(ch)
-}
-
-// remove deletes the load's queues.
-func (l load) remove(ch *amqp.Channel) (err error) {
-	for i := 0; i < l.queues && err == nil; i++ {
-		_, err = ch.QueueDelete(l.queue(i), false, false, i < l.queues-1)
-	}
-	return err
 }
 
 func (l load) queue(i int) string { return fmt.Sprintf("bench-%s-%d", l.name, i) }

@@ -14,7 +14,8 @@ type meter struct {
 	on                             atomic.Bool
 	published, confirmed, consumed atomic.Int64
 	failed                         chan error
-	consuming                      sync.WaitGroup // until all consumers are there
+	consuming                      sync.WaitGroup                // until all consumers are there
+	resting                        atomic.Pointer[chan struct{}] // producers wait until it is closed; nil while they work
 
 	mu             sync.Mutex
 	confirms, e2es []time.Duration // samples
@@ -27,6 +28,22 @@ func (m *meter) fail(err error) {
 	select {
 	case m.failed <- err:
 	default:
+	}
+}
+
+// rest has producers wait until resume is called.
+func (m *meter) rest() { m.resting.Store(new(make(chan struct{}))) }
+
+func (m *meter) resume() { close(*m.resting.Swap(nil)) }
+
+// await is called by a producer ahead of each publish; idle is called first if it must wait.
+func (m *meter) await(ctx context.Context, idle func()) {
+	if over := m.resting.Load(); over != nil {
+		idle()
+		select {
+		case <-*over:
+		case <-ctx.Done():
+		}
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // other is a broker of another making, which somebody has started: its processor time is that of a process and of all that it has begun.
@@ -34,22 +36,9 @@ func (o other) spent() (sum counters, _ error) {
 
 // cpuOf is the processor time of a process and of its children.
 func cpuOf(pid int) (time.Duration, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	sum, err := harness.CPU(pid)
 	if err != nil {
 		return 0, err
-	}
-	f := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
-	if len(f) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat has %d fields behind the name", pid, len(f))
-	}
-	const ticksPerSecond = 100 // USER_HZ, the same on every Linux that Go runs on
-	var sum time.Duration
-	for _, field := range f[11:13] {
-		ticks, err := strconv.Atoi(field)
-		if err != nil {
-			return 0, err
-		}
-		sum += time.Duration(ticks) * time.Second / ticksPerSecond
 	}
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) // it may have ended meanwhile
 	for _, child := range strings.Fields(string(children)) {

@@ -43,7 +43,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestProtocols measures AMQP 1.0: plain sockets beside those of AMQP 0-9-1 on the same nodes, and go-amqp beside what it reaches with
+// TestProtocols measures AMQP 1.0: plain sockets beside those of AMQP 0-9-1, and go-amqp beside what it reaches with
 // a null broker. Without -measure it shows that the latter can be measured.
 func TestProtocols(t *testing.T) {
 	warmup, lasts, times := 100*time.Millisecond, 200*time.Millisecond, 1
@@ -56,14 +56,13 @@ func TestProtocols(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			b := ours(t, l.nodes)
-			mark := &side{name: "0-9-1", broker: b, load: l}
+			mark := &side{name: "0-9-1", load: l}
 			if l.raw {
-				mark.load.v10 = false
+				mark.load.v10, mark.broker = false, ours(t, l.nodes)
 			} else {
 				mark.name, mark.broker, mark.load.null = "null", startNull(t), true
 			}
-			all := sides{mark, {name: "1.0", against: mark.name, broker: b, load: l}}
+			all := sides{mark, {name: "1.0", against: mark.name, broker: ours(t, l.nodes), load: l}}
 			must(t, all.take(times, warmup, lasts))
 			t.Logf("%d rounds of %v:%v", times, lasts, all)
 		})

@@ -1,10 +1,16 @@
 package bench
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // side is one of several brokers that get the same load in turn.
@@ -13,6 +19,10 @@ type side struct {
 	broker        broker
 	load          load
 	rounds        []figures
+
+	meter    *meter
+	spent    counters // up to the end of the last round
+	consumed int64    // likewise
 }
 
 // sides are compared round by round, so that what the machine does besides meets all of them.
@@ -22,7 +32,7 @@ func (all sides) String() string {
 	var text strings.Builder
 	for _, s := range all {
 		m := medians(s.rounds)
-		fmt.Fprintf(&text, "\n  %-9s %v  confirm p50 %.2f ms", s.name, short(m), m.confirm.p50)
+		fmt.Fprintf(&text, "\n  %-9s %v", s.name, short(m))
 		for _, other := range all {
 			if other.name == s.against {
 				fmt.Fprintf(&text, "\n            against %s: %s", other.name, ratios(s.rounds, other.rounds))
@@ -47,20 +57,75 @@ func ratios(a, b []figures) string {
 		tell("allocations", func(f figures) float64 { return f.allocations })
 }
 
-// take puts each side's load on it so many times, in turn, and leaves it empty.
+// spell is how long one side works before the next one does. The speed of a virtual machine changes by a third from one second to the
+// next: sides that took whole rounds in turn could not be told apart by a few percent.
+const spell = 100 * time.Millisecond
+
+// take measures so many rounds, in each of which every side works for the duration.
 func (all sides) take(times int, warmup, duration time.Duration) error {
-	for round := range times {
-		for i := range all {
-			s := all[(round+i)%len(all)]
-			f, err := measure(s.broker, s.load, warmup, duration)
-			if err == nil {
-				err = s.load.arrange(s.broker.URLs()[0], s.load.remove)
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
-			}
-			s.rounds = append(s.rounds, f)
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	for _, s := range all {
+		s.meter = newMeter()
+		s.meter.rest()
+		if err := s.load.start(ctx, s.broker.URLs(), s.meter, &wg); err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
+	err := all.round(warmup)
+	for _, s := range all {
+		s.rounds = nil
+	}
+	for i := 0; i < times && err == nil; i++ {
+		err = all.round(duration)
+	}
+	return err
+}
+
+func (all sides) round(duration time.Duration) error {
+	took := make([]time.Duration, len(all))
+	for range max(duration/spell, 1) {
+		for _, i := range rand.Perm(len(all)) { // nobody always follows the same one
+			begin := time.Now()
+			if err := all[i].work(); err != nil {
+				return fmt.Errorf("%s: %w", all[i].name, err)
+			}
+			took[i] += time.Since(begin)
+		}
+	}
+	for i, s := range all {
+		spent, err := s.broker.spent()
+		if err != nil {
+			return err
+		}
+		consumed := s.meter.consumed.Load()
+		f := spent.minus(s.spent).per(float64(consumed - s.consumed))
+		f.consumeRate = float64(consumed-s.consumed) / took[i].Seconds()
+		s.rounds, s.spent, s.consumed = append(s.rounds, f), spent, consumed
+	}
 	return nil
+}
+
+// work lets the side's clients work for a spell, and waits until all is consumed.
+func (s *side) work() error {
+	m, before := s.meter, s.meter.published.Load()
+	m.resume()
+	err := errors.Join(m.hold(spell), m.until(func() bool { return m.published.Load() > before }))
+	m.rest()
+	if err != nil {
+		return err
+	}
+	return m.until(func() bool { return m.consumed.Load() >= m.published.Load() })
+}
+
+// until waits for what the clients are about to do.
+func (m *meter) until(done func() bool) (err error) {
+	for end := time.Now().Add(harness.Patience); err == nil && !done(); err = m.hold(200 * time.Microsecond) {
+		if time.Now().After(end) {
+			return errors.New("the load stands still")
+		}
+	}
+	return err
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -21,20 +22,28 @@ func TestStreams(t *testing.T) {
 	if *measuring {
 		n, lasts = int64(*messages), *duration
 	}
+	paces := []streamPace{{publisher: 20_000}, {}}
+	if *measuring {
+		t.Run("rabbitmq", func(t *testing.T) {
+			// Readers that take all they can take the processors that they share with the publisher, too.
+			paces = append(paces, streamPace{readers: 2.1 * measureStream(t, rabbitMQ(t, 1), n, lasts, paces, func() {})})
+		})
+	}
 	t.Run("understudy", func(t *testing.T) {
 		b := ours(t, 1)
-		measureStream(t, b, n, lasts, func() {
+		measureStream(t, b, n, lasts, paces, func() {
 			bytes, err := b.Node(1).VmRSS()
 			must(t, err)
 			t.Logf("  %d MB resident", bytes/1e6)
 		})
 	})
-	if *measuring {
-		t.Run("rabbitmq", func(t *testing.T) { measureStream(t, rabbitMQ(t, 1), n, lasts, func() {}) })
-	}
 }
 
-func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, look func()) {
+// streamPace is in messages a second, of readers in sum; 0 for as many as can be.
+type streamPace struct{ publisher, readers float64 }
+
+// measureStream answers how many messages a second the readers got at the last pace.
+func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces []streamPace, look func()) (read float64) {
 	l := load{name: "stream", raw: true, queues: 1, bytes: 100, window: 1000, prefetch: 1000, ackEvery: 100, arguments: amqp.Table{"x-queue-type": "stream"}}
 	url, m, queues := b.URLs()[0], newMeter(), []string{l.queue(0)}
 	must(t, l.arrange(url, func(ch *amqp.Channel) error { _, err := l.declare(ch); return err }))
@@ -47,31 +56,35 @@ func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, look fu
 		t.Logf("%d messages", m.confirmed.Load())
 		look()
 	}
-	rates := func() (published, read float64) {
-		must(t, m.hold(lasts/4))
-		confirmed, consumed, begin := m.confirmed.Load(), m.consumed.Load(), time.Now()
-		must(t, m.hold(lasts))
-		took := time.Since(begin).Seconds()
-		return float64(m.confirmed.Load()-confirmed) / took, float64(m.consumed.Load()-consumed) / took
-	}
-	reader := func(ctx context.Context) {
-		for ctx.Err() == nil {
-			if err := readStream(ctx, l, m, url, n); err != nil && ctx.Err() == nil {
-				m.fail(err)
-				return
+	for _, pace := range paces {
+		l.rate = int(pace.publisher)
+		readers := newMeter()
+		readers.rest()
+		reader := func(ctx context.Context) {
+			for ctx.Err() == nil {
+				if err := readStream(ctx, l, readers, url, n, pace.readers/streamReaders); err != nil && ctx.Err() == nil {
+					m.fail(err)
+					return
+				}
 			}
 		}
-	}
-	for _, l.rate = range []int{20_000, 0} {
-		stop := drive(t, func(ctx context.Context) { libProduce(ctx, l, m, url, queues) })
-		alone, _ := rates()
-		stopReaders := drive(t, slices.Repeat([]func(context.Context){reader}, streamReaders)...)
-		beside, read := rates()
-		t.Logf("a publisher of %.0f messages/s (set to %d) keeps %.2f of that while %d readers get %.0f/s", alone, l.rate, beside/alone, streamReaders, read)
+		stop := drive(t, append(slices.Repeat([]func(context.Context){reader}, streamReaders), func(ctx context.Context) { libProduce(ctx, l, m, url, queues) })...)
+		var published, took [2]float64 // beside readers, and alone
+		for range max(lasts/(2*spell), 1) {
+			for i, turn := range []func(){readers.resume, readers.rest} {
+				confirmed, begin := m.confirmed.Load(), time.Now()
+				turn()
+				must(t, m.hold(2*spell))
+				published[i] += float64(m.confirmed.Load() - confirmed)
+				took[i] += time.Since(begin).Seconds()
+			}
+		}
+		read = float64(readers.consumed.Load()) / took[0]
+		t.Logf("at %.0f: %d readers get %.0f messages/s; the publisher makes %.0f/s beside them, %.0f/s alone", pace, streamReaders, read, published[0]/took[0], published[1]/took[1])
 		look()
-		stopReaders()
 		stop()
 	}
+	return read
 }
 
 // drive runs clients until stop is called.
@@ -84,8 +97,8 @@ func drive(t *testing.T, clients ...func(context.Context)) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// readStream reads the first n messages of the load's stream.
-func readStream(ctx context.Context, l load, m *meter, url string, n int64) error {
+// readStream reads the first n messages of the load's stream, so many a second or with 0 as fast as it can.
+func readStream(ctx context.Context, l load, m *meter, url string, n int64, rate float64) error {
 	conn, err := rawclient.Dial(url)
 	if err != nil {
 		return err
@@ -93,11 +106,17 @@ func readStream(ctx context.Context, l load, m *meter, url string, n int64) erro
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	err = conn.ConsumeWith(l.queue(0), l.prefetch, rawclient.Table{"x-stream-offset": "first"})
+	var due time.Time
 	for i := 1; int64(i) <= n && err == nil; i++ {
 		var d rawclient.Delivery
 		if d, err = conn.Next(); err == nil && i%l.ackEvery == 0 {
 			m.consumed.Add(int64(l.ackEvery))
 			conn.Ack(d.Tag, true)
+			m.await(ctx, func() { due = time.Time{} })
+		}
+		if rate > 0 && i%l.prefetch == 0 {
+			due = cmp.Or(due, time.Now()).Add(time.Duration(float64(l.prefetch) / rate * float64(time.Second)))
+			wait(ctx, time.Until(due))
 		}
 		if err == nil && !conn.Pending() {
 			err = conn.Flush()

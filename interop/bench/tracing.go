@@ -3,11 +3,29 @@ package bench
 import (
 	"encoding/binary"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
 // sampledOneOf is of how many messages with a traceparent one says that it is sampled.
 const sampledOneOf = 100
+
+// A traceparent, but for the digit that says whether it is sampled.
+const traceHeader, traceParent = "traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-0"
+
+var unsampled, sampled = amqp.Table{traceHeader: traceParent + "0"}, amqp.Table{traceHeader: traceParent + "1"}
+
+// headers are those of the n-th message that a library publishes.
+func (l load) headers(n uint64) amqp.Table {
+	switch {
+	case !l.traced:
+		return nil
+	case n%sampledOneOf == 0:
+		return sampled
+	}
+	return unsampled
+}
 
 // tracedPublisher publishes messages with a traceparent.
 type tracedPublisher struct {
@@ -16,7 +34,7 @@ type tracedPublisher struct {
 }
 
 func publishTraced(c *rawclient.Conn, queue string, bodyBytes int) (*tracedPublisher, error) {
-	const key, parent = "traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
+	const key, parent = traceHeader, traceParent + "0"
 	field := append([]byte{byte(len(key))}, key...)
 	field = append(binary.BigEndian.AppendUint32(append(field, 'S'), uint32(len(parent))), parent...)
 	p, err := c.PublisherOf(queue, bodyBytes, append(binary.BigEndian.AppendUint32(nil, uint32(len(field))), field...))

@@ -2,6 +2,8 @@ package bench
 
 import (
 	"context"
+	"flag"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,6 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
+var failing = flag.Bool("failing", true, "measure tracing with collectors that fail, too")
+
 // returns is how soon spans come once a collector is there again.
 const returns = 10 * time.Second
 
@@ -21,7 +25,15 @@ const returns = 10 * time.Second
 // that hang, refuse or are not there, against one that is (case 16 of the design). Without -measure it shows that this can be measured.
 func TestTracingCost(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1000")
-	l := load{name: "traced", raw: true, traced: true, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1}
+	for _, name := range []string{"lib", "raw"} {
+		if l := named(name); wanted(name) && (l.raw || *measuring) {
+			l.traced, l.ackEvery = true, 1
+			t.Run(name, func(t *testing.T) { tracingCost(t, l) })
+		}
+	}
+}
+
+func tracingCost(t *testing.T, l load) {
 	warmup, lasts, times := 200*time.Millisecond, 300*time.Millisecond, 1
 	receivers := map[string]*spans.Receiver{}
 	start := func(name, against string, o harness.Options) *side {
@@ -34,15 +46,23 @@ func TestTracingCost(t *testing.T) {
 		receivers[name] = r
 		return start(name, against, harness.Options{Args: []string{"--otlp-endpoint", r.URL()}})
 	}
-	all := sides{start("off", "0.1.0", harness.Options{}), tracing("on", "off", nil),
-		tracing("hangs", "on", http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() }))}
+	all := sides{start("off", "0.1.0", harness.Options{}), tracing("on", "off", nil)}
 	if *measuring {
-		warmup, lasts, times = time.Second/2, *duration, *rounds
+		warmup, lasts, times = time.Second, *duration, *rounds
 		released := upgrade.Releases(t)[0]
-		all = append(all, start(released.Version, "", harness.Options{Binary: released.Binary(t)}),
-			tracing("refuses", "on", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })),
-			tracing("absent", "on", nil))
+		all = append(all, start(released.Version, "", harness.Options{Binary: released.Binary(t)}))
+	}
+	if *failing {
+		all = append(all, tracing("hangs", "on", http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() })))
+	}
+	if *failing && *measuring {
+		all = append(all, tracing("absent", "on", nil),
+			tracing("refuses", "on", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })))
 		_ = receivers["absent"].Close()
+	}
+	if *measuring { // the collector shares a process with the clients: what it reads and keeps would slow them
+		receivers["on"].Fail(http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) { _, _ = io.Copy(io.Discard, q.Body) }))
+		delete(receivers, "on")
 	}
 	if err := all.take(times, warmup, lasts); err != nil {
 		t.Fatal(err)

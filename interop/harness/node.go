@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Node is one broker process and what it keeps over restarts: its data folder, its ports, its log.
@@ -274,20 +275,16 @@ func (n *Node) VmHWM() (int64, error) { return procStatusBytes(n.Pid(), "VmHWM:"
 func (n *Node) VmRSS() (int64, error) { return procStatusBytes(n.Pid(), "VmRSS:") }
 
 // CPU is the processor time that the process has used.
-func (n *Node) CPU() (time.Duration, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.Pid()))
-	if err != nil {
-		return 0, err
+func (n *Node) CPU() (time.Duration, error) { return CPU(n.Pid()) }
+
+// CPU is the processor time that any process has used, to the nanosecond.
+func CPU(pid int) (time.Duration, error) {
+	if pid == 0 {
+		return 0, errors.New("no process runs")
 	}
-	_, after, _ := bytes.Cut(data, []byte(") "))
-	f := strings.Fields(string(after))
-	if len(f) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat has %d fields after the name", n.Pid(), len(f))
-	}
-	user, err1 := strconv.ParseInt(f[11], 10, 64)
-	system, err2 := strconv.ParseInt(f[12], 10, 64)
-	const ticksPerSecond = 100 // USER_HZ, the same on every Linux that Go runs on
-	return time.Duration(user+system) * time.Second / ticksPerSecond, errors.Join(err1, err2)
+	var used unix.Timespec
+	err := unix.ClockGettime(int32(^pid<<3|2), &used) // the clock that clock_getcpuclockid(3) answers
+	return time.Duration(used.Nano()), os.NewSyscallError("clock_gettime", err)
 }
 
 // IO answers a counter of /proc/PID/io: syscr, syscw, read_bytes, write_bytes.

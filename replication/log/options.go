@@ -19,7 +19,7 @@ type Options struct {
 	// TailBytes bounds the newest entries kept in memory, all groups together; 32 MiB if 0. Entries that are not written yet
 	// are always in memory.
 	TailBytes int64
-	// CheckBytes of the log, from its end back, are read and checked when it is opened; 1 GiB if 0. Of sealed segments before
+	// CheckBytes of the log, from its end back, are read and checked when it is opened; 256 MiB if 0. Of sealed segments before
 	// that only the records' heads are: the data in them is checked when it is read. What is held for a standby can be much.
 	CheckBytes int64
 
@@ -47,7 +47,7 @@ func (o *Options) EnsureDefaults() {
 		o.TailBytes = 32 << 20
 	}
 	if o.CheckBytes == 0 {
-		o.CheckBytes = 1 << 30
+		o.CheckBytes = 256 << 20
 	}
 	if o.Full == nil {
 		o.Full = func(error) {}

@@ -25,7 +25,7 @@ func TestTheManualHasEveryMetric(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.WatchSpans(func() (x Spans) { return })
-	m.Step("publish", 0, "")
+	m.Step("publish", 0, [16]byte{})
 	scrape(t, m, emptySources)
 	families, err := m.registry.Gather()
 	if err != nil {

@@ -79,6 +79,7 @@ type Metrics struct {
 	checkpoint                 prometheus.Histogram
 	checkpointBytes, evacuated prometheus.Counter
 	steps                      *prometheus.HistogramVec
+	examples                   []example
 	logger                     *slog.Logger
 	scraped                    chan struct{} // holds one while objects are
 }

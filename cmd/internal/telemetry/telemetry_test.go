@@ -132,7 +132,7 @@ func (traced) Format(s fmt.State, _ rune) { fmt.Fprint(s, "no room at file.go:7"
 func TestOpenMetricsHasTheSameNamesAndTraces(t *testing.T) {
 	m := NewMetrics(slog.New(slog.DiscardHandler))
 	plain := scrape(t, m, emptySources)
-	m.Step("publish", 3*time.Millisecond, "0af7651916cd43dd8448eb211c80319c")
+	m.Step("publish", 3*time.Millisecond, [16]byte([]byte("\x0a\xf7\x65\x19\x16\xcd\x43\xdd\x84\x48\xeb\x21\x1c\x80\x31\x9c")))
 	ask := func(traced bool) string {
 		q := httptest.NewRequest("GET", "/metrics", nil)
 		q.Header.Set("Accept", "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")

@@ -1,6 +1,8 @@
 package telemetry
 
 import (
+	"encoding/hex"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -32,7 +34,28 @@ func newSteps() *prometheus.HistogramVec {
 	}, []string{"step"})
 }
 
-// Step notes that a traced message has come to a step of its way, so long after its publish.
-func (m *Metrics) Step(step string, age time.Duration, trace string) {
-	m.steps.WithLabelValues(step).(prometheus.ExemplarObserver).ObserveWithExemplar(max(0, age).Seconds(), prometheus.Labels{"trace_id": trace})
+// Step notes that a traced message has come to a step of its way, so long after its publish. One goroutine calls it.
+//
+// An exemplar costs more than a span does, and a scrape shows one for each bucket. So there is one a second, and one for each step that
+// is twice as late as that.
+func (m *Metrics) Step(step string, age time.Duration, trace [16]byte) {
+	at := slices.IndexFunc(m.examples, func(x example) bool { return x.step == step })
+	if at < 0 {
+		at, m.examples = len(m.examples), append(m.examples, example{step: step, to: m.steps.WithLabelValues(step)})
+	}
+	x, age := &m.examples[at], max(0, age)
+	if age <= 2*x.age && time.Since(x.given) < time.Second {
+		x.to.Observe(age.Seconds())
+		return
+	}
+	x.age, x.given = age, time.Now()
+	x.to.(prometheus.ExemplarObserver).ObserveWithExemplar(age.Seconds(), prometheus.Labels{"trace_id": hex.EncodeToString(trace[:])})
+}
+
+// example is the newest exemplar of a kind of step.
+type example struct {
+	step  string
+	to    prometheus.Observer
+	age   time.Duration
+	given time.Time
 }

@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"encoding/binary"
+	"encoding/hex"
 	"strings"
 	"time"
 
@@ -26,20 +27,20 @@ type parent struct {
 	sampled bool
 }
 
-// parentOf reads the headers of a message. What is no context counts as none; malformed says that there was one.
-func parentOf(properties []byte) (p parent, found, malformed bool) {
+// read reads the headers of a message. What is no context counts as none; malformed says that there was one.
+func (p *parent) read(properties []byte) (found, malformed bool) {
 	if !message.HasAny(properties, message.PropHeaders) {
-		return p, false, false
+		return false, false
 	}
 	value := message.Header(properties, headerParent)
 	if value == nil {
 		value = message.Header(properties, headerActivity)
 	}
 	if value == nil {
-		return p, false, false
+		return false, false
 	}
 	found = len(value) <= parentBytesMost && (value[0] == 'S' || value[0] == 'x') && p.parse(value[5:])
-	return p, found, !found
+	return found, !found
 }
 
 // parse reads 00-TRACE-SPAN-FLAGS. Of later versions, which may say more behind that, it takes the same.
@@ -48,25 +49,33 @@ func (p *parent) parse(b []byte) bool {
 	if len(b) < length || b[2] != '-' || b[35] != '-' || b[52] != '-' {
 		return false
 	}
-	var version, flags [1]byte
-	good := fromHex(version[:], b) && fromHex(p.trace[:], b[3:]) && fromHex(p.span[:], b[36:]) && fromHex(flags[:], b[53:])
-	p.sampled = flags[0]&1 != 0
-	if len(b) > length && (version[0] == 0 || b[length] != '-') {
+	version, flags := digits[b[0]]<<4|digits[b[1]], digits[b[54]]
+	if digits[b[0]]|digits[b[1]]|digits[b[53]]|flags > 15 || version == 0xff || len(b) > length && (version == 0 || b[length] != '-') {
 		return false
 	}
-	return good && version[0] != 0xff && p.trace.IsValid() && p.span.IsValid()
+	if !isID(b[3:35]) || !isID(b[36:52]) {
+		return false
+	}
+	if p.sampled = flags&1 != 0; p.sampled { // the ids of others are of no use
+		_, _ = hex.Decode(p.trace[:], b[3:35])
+		_, _ = hex.Decode(p.span[:], b[36:52])
+	}
+	return true
 }
 
-// fromHex fills dst with what b says in lower-case digits. Most messages of some publishers come by here.
-func fromHex(dst, b []byte) bool {
-	b = b[:2*len(dst)]
-	all := byte(0)
-	for i := range dst {
-		high, low := digits[b[2*i]], digits[b[2*i+1]]
-		dst[i] = high<<4 | low
-		all |= high | low
+// isID says whether b is lower-case digits, and not zeros alone. Every message of an instrumented publisher comes by here, so it looks
+// at eight at once: adding 0x80-c to an ASCII character sets its high bit if it is c or above.
+func isID(b []byte) bool {
+	const each, high = 0x0101010101010101, 0x8080808080808080
+	good, some := uint64(high), uint64(0)
+	for ; len(b) >= 8; b = b[8:] {
+		x := binary.LittleEndian.Uint64(b)
+		digit := (x + each*(0x80-'0')) &^ (x + each*(0x7f-'9'))
+		letter := (x + each*(0x80-'a')) &^ (x + each*(0x7f-'f'))
+		good &= (digit | letter) &^ x
+		some |= x ^ each*'0'
 	}
-	return all <= 15
+	return good == high && some != 0
 }
 
 // digits are the values of characters, 0xff for those that are none.

@@ -40,7 +40,7 @@ func above(of trace.TraceID, x *core.Step) trace.SpanID {
 }
 
 func hashed(of trace.TraceID, vhost string, what ...uint64) (id trace.SpanID) {
-	b := append([]byte(nil), of[:]...)
+	b := append(make([]byte, 0, 128), of[:]...)
 	for _, n := range what {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}

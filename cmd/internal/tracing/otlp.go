@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -18,7 +19,10 @@ func (m *wire) octets(field protowire.Number, b []byte) {
 
 // text leaves out what is not UTF-8: a collector would refuse the whole request for it.
 func (m *wire) text(field protowire.Number, s string) {
-	*m = protowire.AppendString(protowire.AppendTag(*m, field, protowire.BytesType), strings.ToValidUTF8(s, "\ufffd"))
+	if !utf8.ValidString(s) {
+		s = strings.ToValidUTF8(s, "\ufffd")
+	}
+	*m = protowire.AppendString(protowire.AppendTag(*m, field, protowire.BytesType), s)
 }
 
 func (m *wire) number(field protowire.Number, n uint64) {
@@ -73,8 +77,26 @@ func (a attributes) add(key string, value func()) {
 	})
 }
 
-func (a attributes) text(key, v string) { a.add(key, func() { a.wire.text(valueOfText, v) }) }
-func (a attributes) number(key string, n uint64) {
-	a.add(key, func() { a.wire.number(valueOfWord, n) })
+// shortMost is how long a key and its value may be together, for all lengths in an attribute to take one octet.
+const shortMost = 120
+
+// short is add for an attribute of that size, up to its value. Nearly all are, and they are most of a span.
+func (a attributes) short(key string, valueBytes int) []byte {
+	const long = byte(protowire.BytesType)
+	b := append(*a.wire, byte(spanAttributes)<<3|long, byte(4+len(key)+valueBytes), byte(attributeKey)<<3|long, byte(len(key)))
+	return append(append(b, key...), byte(attributeValue)<<3|long, byte(valueBytes))
 }
-func (a attributes) truth(key string) { a.add(key, func() { a.wire.number(valueOfTruth, 1) }) }
+
+func (a attributes) text(key, v string) {
+	if len(key)+len(v) > shortMost || !utf8.ValidString(v) {
+		a.add(key, func() { a.wire.text(valueOfText, v) })
+		return
+	}
+	*a.wire = append(append(a.short(key, 2+len(v)), byte(valueOfText)<<3|byte(protowire.BytesType), byte(len(v))), v...)
+}
+
+func (a attributes) number(key string, n uint64) {
+	*a.wire = protowire.AppendVarint(append(a.short(key, 1+protowire.SizeVarint(n)), byte(valueOfWord)<<3), n)
+}
+
+func (a attributes) truth(key string) { *a.wire = append(a.short(key, 2), byte(valueOfTruth)<<3, 1) }

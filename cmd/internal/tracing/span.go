@@ -25,7 +25,7 @@ func (t *Tracer) span(m *wire, x *told) bool {
 	}
 	m.within(spansOfScope, func() { x.write(m, &o, parent) })
 	if t.step != nil {
-		t.step(operations[x.Kind], x.over.Sub(o.began), o.trace.String())
+		t.step(operations[x.Kind], x.over.Sub(o.began), o.trace)
 	}
 	return true
 }

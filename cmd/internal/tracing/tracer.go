@@ -26,14 +26,14 @@ type Options struct {
 	Version      string
 	Logger       *slog.Logger
 	// Step hears of each step of a traced message: what its span is called, how long after the publish it was over, and the trace's id.
-	Step func(step string, age time.Duration, trace string)
+	Step func(step string, age time.Duration, trace [16]byte)
 }
 
 // Tracer makes spans and sends them.
 type Tracer struct {
 	node     uint64
 	sampling core.Sampling
-	step     func(string, time.Duration, string)
+	step     func(string, time.Duration, [16]byte)
 	begun    limit
 
 	told   chan told
@@ -94,7 +94,8 @@ func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []b
 	if s.Off {
 		return nil
 	}
-	p, found, malformed := parentOf(r.Properties)
+	var p parent
+	found, malformed := p.read(r.Properties)
 	if malformed {
 		t.malformed.Add(1)
 	}

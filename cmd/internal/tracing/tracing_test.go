@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"net"
@@ -84,7 +85,8 @@ func TestAPublishersContextIsFoundWhereItsLibraryWritesIt(t *testing.T) {
 		"a number":                 {r: record("traceparent", int64(7)), bad: true},
 		"other marks between them": {r: record("traceparent", strings.ReplaceAll(sampledParent, "-", "_")), bad: true},
 	} {
-		p, found, malformed := parentOf(c.r.Properties)
+		var p parent
+		found, malformed := p.read(c.r.Properties)
 		if found == (c.bad || c.absent) || malformed != c.bad || found && p.sampled != c.sampled {
 			t.Errorf("%s: %+v, found %v, malformed %v", name, p, found, malformed)
 		}
@@ -213,7 +215,8 @@ func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
 	r := receiver(t)
 	var noted []string // by the first, in its worker
 	one := tracer(t, r, func(o *Options) {
-		o.Step = func(step string, age time.Duration, trace string) {
+		o.Step = func(step string, age time.Duration, id [16]byte) {
+			trace := hex.EncodeToString(id[:])
 			noted = append(noted, fmt.Sprint(step, age >= 0, trace))
 		}
 	})
