@@ -463,7 +463,7 @@ func (m *Machine) deliver(q *queue, c *consumer) {
 // describe fills in which message an effect is about.
 func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	e.Redelivered = r.Flags&flagRedelivered != 0
-	e.Content = m.contentOf(q.vhost, r)
+	m.locate(&e.Content, q.vhost, r)
 	if r.Flags&^(flagRedelivered|flagFragmented) != 0 {
 		e.Extra = m.extraOf(q, r)
 	}

@@ -70,14 +70,19 @@ func (contentTable) load(m *Machine, t table, c *rowCoder) bool {
 }
 
 // contentOf says where a message's content is. The record itself comes along where the entry at hand carries it.
-func (m *Machine) contentOf(v *vhost, r *ready.Ref) Content {
-	c := Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size}
+func (m *Machine) contentOf(v *vhost, r *ready.Ref) (c Content) {
+	m.locate(&c, v, r)
+	return c
+}
+
+// locate is contentOf in place, for what is done for each message.
+func (m *Machine) locate(c *Content, v *vhost, r *ready.Ref) {
+	c.Number, c.Loc, c.Size = r.Number, message.Loc(r.Loc), r.Size
 	if c.Loc.Index() == m.index {
 		at := c.Loc.Offset()
 		c.Record = m.data[at : at+int(r.Size)]
 	}
 	c.Parts = v.partsOf(r)
-	return c
 }
 
 // partsOf are the pieces of a big message's body, nil of another one's.

@@ -236,6 +236,8 @@ func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
 		return nil
 	}
 	s.lastEffect = len(m.fx.List)
-	m.fx.List = append(m.fx.List, Effect{Kind: kind, Channel: channel, Session: s.ID, Epoch: s.Epoch, Node: s.Node})
-	return &m.fx.List[s.lastEffect]
+	m.fx.List = append(m.fx.List, Effect{})
+	e := &m.fx.List[s.lastEffect] // filled in place: a literal would be made aside and copied
+	e.Kind, e.Channel, e.Session, e.Epoch, e.Node = kind, channel, s.ID, s.Epoch, s.Node
+	return e
 }

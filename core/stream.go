@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -180,6 +181,16 @@ func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
 			}
 		}
 	}
+}
+
+// StreamName names the stream of a number and its vhost, for people; "" if there is none.
+func (m *Machine) StreamName(stream uint64) string {
+	for _, v := range m.vhosts {
+		if q := v.queue[uint32(stream)]; q != nil && q.stream != nil && q.stream.number() == stream {
+			return fmt.Sprintf("'%s' of vhost '%s'", q.Name, v.Name)
+		}
+	}
+	return ""
 }
 
 func (s *streamState) runs() (list [][2]uint64) {

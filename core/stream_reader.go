@@ -176,3 +176,13 @@ func (m *Machine) endReading(c *consumer) {
 		e.Name = c.Tag
 	}
 }
+
+// StreamPlace answers the number of a stream (Kept.Stream), and the offset of the message that has so many before it.
+func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64, ok bool) {
+	v := m.vhost[vhost]
+	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {
+		return 0, 0, false
+	}
+	s := v.queueByName[queue].stream
+	return s.number(), s.fromEnd(s.count - min(uint64(before), s.count)), true
+}

@@ -417,7 +417,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var s *Session // of the event before: events come in runs
-	for i := range fx.List {
+	for i := 0; i < len(fx.List); i++ {
 		e := &fx.List[i]
 		switch e.Kind {
 		case core.EffectAttached:
@@ -452,17 +452,34 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 		if e.Kind == core.EffectConsumerCancelled {
 			s.reading.remove(e.Channel, e.Name)
 		}
-		if len(s.pending) == 0 {
-			g.touched = append(g.touched, s)
-			s.pending = g.takeSpare()
-		}
-		s.pending = append(s.pending, *e)
+		i += g.gather(s, fx.List[i:]) - 1
 	}
 	for i, s := range g.touched {
 		g.deliver(s)
 		g.touched[i] = nil
 	}
 	g.touched = g.touched[:0]
+}
+
+// runLeast deliveries in a row are worth a call of their endpoint by themselves, which spares copying them once.
+const runLeast = 32
+
+// gather takes the first event for its session, with the deliveries of that one right behind it, and answers how many those are.
+func (g *group) gather(s *Session, list []Event) (n int) {
+	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id; {
+		n++
+	}
+	if n >= runLeast {
+		g.deliver(s)
+		s.endpoint.Events(list[:n])
+		return n
+	}
+	if len(s.pending) == 0 {
+		g.touched = append(g.touched, s)
+		s.pending = g.takeSpare()
+	}
+	s.pending = append(s.pending, list[:n]...)
+	return n
 }
 
 // Bounds of what the group keeps for the next round: slices, and events in each.

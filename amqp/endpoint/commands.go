@@ -29,6 +29,12 @@ func (c *Commands) Do(cmd entry.Addressed) {
 	c.Session.Do(cmd)
 }
 
+// DoLater encodes one that nobody waits for.
+func (c *Commands) DoLater(cmd entry.Addressed) {
+	c.settled.flush(c.Session)
+	c.Session.Do(cmd)
+}
+
 // Publish encodes a publish; rec is copied.
 func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
 	if c.linger == nil {
@@ -60,6 +66,7 @@ func (c *Commands) urgent() {
 
 // Settle encodes the fate of deliveries. The client gets credit for them: Credited says how much.
 func (c *Commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
+	c.patience.urgent = c.patience.urgent || o != entry.Accepted // another consumer may wait for it
 	c.settled.add(c.Session, settlement{channel: channel, outcome: o, first: first, last: last}, multiple)
 }
 

@@ -5,7 +5,9 @@ import "github.com/understudy-mq/understudy/session"
 // Bounds of what a channel's deliveries may come to before the machine hears that they were written.
 const (
 	reportCount = 500
-	reportBytes = 1 << 20
+	// reportCountSettled is for those that their client settles, which tells the machine as much, and mostly sooner.
+	reportCountSettled = 1500
+	reportBytes        = 1 << 20
 )
 
 // Reports counts the deliveries of a session that the machine wants to hear of when they have reached the socket, and
@@ -18,6 +20,7 @@ type Reports struct {
 type unreported struct {
 	count, bytes int
 	tag          uint64
+	most         int // of count
 }
 
 // Add counts a delivery that was written.
@@ -27,7 +30,10 @@ func (r *Reports) Add(e *session.Event) {
 	}
 	x := &r.channels[e.Channel]
 	if x.count == 0 {
-		r.some = append(r.some, e.Channel)
+		r.some, x.most = append(r.some, e.Channel), reportCountSettled
+	}
+	if e.NoAck || !e.Windowed {
+		x.most = reportCount
 	}
 	x.count++
 	x.bytes += int(e.Size)
@@ -51,7 +57,7 @@ func (r *Reports) Tell(all bool, s Session) (left bool) {
 		if x.count == 0 {
 			continue
 		}
-		if gone || !all && x.count < reportCount && x.bytes < reportBytes {
+		if gone || !all && x.count < x.most && x.bytes < reportBytes {
 			kept = append(kept, number)
 			continue
 		}

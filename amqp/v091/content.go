@@ -233,15 +233,10 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 func (r *receiver) finishPublish(ch *channel, body []byte) {
 	a := &ch.content
 	key := int(a.exchange) + int(a.key)
-	r.record = message.Record{
-		Form:       message.FormAMQP091,
-		Exchange:   a.names[:a.exchange],
-		RoutingKey: a.names[a.exchange:key],
-		Properties: a.names[key:],
-		BodySize:   a.size,
-		Body:       body,
-	}
-	r.session.Publish(ch.number, a.mandatory, a.fragmented, &r.record)
-	r.record = message.Record{}
+	rec := &r.record // field by field: a literal would be made aside and copied
+	rec.Form, rec.BodySize, rec.Body = message.FormAMQP091, a.size, body
+	rec.Exchange, rec.RoutingKey, rec.Properties = a.names[:a.exchange], a.names[a.exchange:key], a.names[key:]
+	r.session.Publish(ch.number, a.mandatory, a.fragmented, rec)
+	*rec = message.Record{}
 	r.content.drop(a)
 }

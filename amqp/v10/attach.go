@@ -26,6 +26,7 @@ type inLink struct {
 	settled []entry.Modify // of a consumer that is back: what it has settled
 	closed  bool           // nothing of it stays
 	count   uint64         // of a consumer: deliveries that it has seen
+	hurried uint64         // of a consumer: the credit that the machine was told of at once
 	asks    message.Table  // of a stream's reader: its filters, as arguments of a consumer
 }
 

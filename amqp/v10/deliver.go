@@ -59,14 +59,22 @@ func (s *sender) pump(x *outSession) {
 			s.transferFrame(x, o)
 			s.room()
 		}
-		if e := &o.event; o.link.reading != nil {
-			o.link.reading.sent()
-		} else if e.Kind == core.EffectDelivered && (e.NoAck || e.Windowed) {
-			s.reports.Add(e)
-		}
+		s.sent(o.link, &o.event)
 		*o = outgoing{}
 	}
 }
+
+// sent takes note of a message whose last frame has gone.
+func (s *sender) sent(l *outLink, e *session.Event) {
+	if l.reading != nil {
+		l.reading.sent()
+	} else if e.Kind == core.EffectDelivered && (e.NoAck || e.Windowed) {
+		s.reports.Add(e)
+	}
+}
+
+// frameRoom is how much of a message goes into one frame.
+func (s *sender) frameRoom() int { return int(s.shared.FrameMax.Load()) - performativeBytes }
 
 // next takes up the first message that waits.
 func (s *sender) next(x *outSession) bool {
@@ -92,14 +100,17 @@ func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 	if o.pieces = append(o.store[:0], e.Record); e.Kind == core.EffectDelivered && !s.content(o, &l.last) {
 		return false
 	}
+	o.id, o.link, o.settled = l.number(e), l, e.NoAck
+	return true
+}
+
+// number counts a delivery and gives it its id, before the client can settle it.
+func (l *outLink) number(e *session.Event) uint32 {
 	channel := e.Channel
-	if e.NoAck {
+	if l.count++; e.NoAck {
 		channel = 0
 	}
-	o.id = x.deliveries.add(channel, e.Tag) // before the client can settle it
-	o.link, o.settled = l, e.NoAck
-	l.count++
-	return true
+	return l.session.deliveries.add(channel, e.Tag)
 }
 
 // content makes the pieces of a message as the client is to see it. Where it cannot be read the connection is closed: its
@@ -156,7 +167,7 @@ func (s *sender) inject(d *convert.Delivery, context string) {
 
 // transferFrame sends as much of a message as goes into one frame.
 func (s *sender) transferFrame(x *outSession, o *outgoing) {
-	room, size := int(s.shared.FrameMax.Load())-performativeBytes, 0
+	room, size := s.frameRoom(), 0
 	for _, p := range o.pieces {
 		size += len(p)
 	}

@@ -28,6 +28,8 @@ type page struct {
 type deliveries struct {
 	mu    sync.Mutex
 	pages map[int64]*page
+	last  *page   // the newest, nil once it is empty
+	high  int64   // its number
 	spare []*page // empty ones, to be used again
 	low   int64   // the first page that may be there
 	next  int64   // number of the next delivery
@@ -42,24 +44,29 @@ func (d *deliveries) add(channel uint16, tag uint64) (id uint32) {
 	if channel == 0 {
 		return uint32(n)
 	}
+	if d.last == nil || d.high != n/pageSize {
+		d.last, d.high = d.open(n/pageSize), n/pageSize
+	}
+	d.last.left++
+	d.last.list[n%pageSize] = delivery{channel, tag}
+	return uint32(n)
+}
+
+// open adds an empty page.
+func (d *deliveries) open(number int64) (p *page) {
 	if d.pages == nil {
 		d.pages = map[int64]*page{}
 	}
 	if len(d.pages) == 0 {
-		d.low = n / pageSize
+		d.low = number
 	}
-	p := d.pages[n/pageSize]
-	if p == nil {
-		if n := len(d.spare); n > 0 {
-			p, d.spare = d.spare[n-1], d.spare[:n-1]
-		} else {
-			p = &page{}
-		}
-		d.pages[n/pageSize] = p
+	if n := len(d.spare); n > 0 {
+		p, d.spare = d.spare[n-1], d.spare[:n-1]
+	} else {
+		p = &page{}
 	}
-	p.left++
-	p.list[n%pageSize] = delivery{channel, tag}
-	return uint32(n)
+	d.pages[number] = p
+	return p
 }
 
 // number is the one nearest to the next whose id this is.
@@ -72,15 +79,13 @@ func (d *deliveries) settle(first, last uint32, each func(uint32, delivery)) {
 	for len(d.pages) > 0 && d.pages[d.low] == nil {
 		d.low++
 	}
-	for n, end := max(d.number(first), d.low*pageSize), min(d.number(last)+1, d.next); n < end; n++ {
+	for n, end := max(d.number(first), d.low*pageSize), min(d.number(last)+1, d.next); n < end; n = (n/pageSize + 1) * pageSize {
 		p := d.pages[n/pageSize]
-		if p == nil {
-			n |= pageSize - 1
-			continue
-		}
-		if x := &p.list[n%pageSize]; x.channel != 0 {
-			each(uint32(n), *x)
-			d.clear(n/pageSize, p, x)
+		for k := n; p != nil && k < min(end, (n/pageSize+1)*pageSize); k++ {
+			if x := &p.list[k%pageSize]; x.channel != 0 {
+				each(uint32(k), *x)
+				d.clear(k/pageSize, p, x)
+			}
 		}
 	}
 }
@@ -88,7 +93,9 @@ func (d *deliveries) settle(first, last uint32, each func(uint32, delivery)) {
 func (d *deliveries) clear(number int64, p *page, x *delivery) {
 	*x = delivery{}
 	if p.left--; p.left == 0 {
-		delete(d.pages, number)
+		if delete(d.pages, number); p == d.last {
+			d.last = nil
+		}
 		if len(d.spare) < sparesMax {
 			d.spare = append(d.spare, p)
 		}

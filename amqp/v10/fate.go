@@ -37,7 +37,6 @@ func (r *receiver) settle(d delivery, how fate) {
 		return
 	}
 	if how.remarks == "" {
-		r.session.Credited(how.Outcome, 0, 0) // credit comes by flows, but what is given back is waited for
 		r.session.Settle(d.channel, how.Outcome, false, d.tag, d.tag)
 		return
 	}

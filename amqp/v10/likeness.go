@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session"
@@ -23,18 +25,42 @@ type inLikeness struct {
 	list       []byte // the property list of AMQP 0-9-1
 }
 
-// like takes a message that has all of the last one's sections ahead of one of data, and nothing behind that.
-func (a *assembly) like(k *inLikeness, b []byte) (body []byte, ok bool) {
+// body answers where that of a message begins which has all of the last one's sections ahead of one of data, and nothing behind that.
+func (k *inLikeness) body(b []byte) (at int, ok bool) {
 	if !k.known || !bytes.HasPrefix(b, k.sections) {
-		return nil, false
+		return 0, false
 	}
-	at := len(k.sections)
-	head, size, ok := amqp10.LoneData(b[at:])
-	if at += head; !ok || uint64(len(b)-at) != size {
-		return nil, false
+	head, size, ok := amqp10.LoneData(b[len(k.sections):])
+	at = len(k.sections) + head
+	return at, ok && uint64(len(b)-at) == size
+}
+
+// takeAlike publishes such a message where it comes in one frame with nothing unusual about it, without an assembly. False: nothing was done.
+func (r *receiver) takeAlike(l *inLink, x *wire.Transfer, b []byte) bool {
+	if l.message.under || l.kept != nil || !l.usual(x) || uint64(len(b)) > r.opts.MaxMessageBytes || l.received.Load() >= l.granted.Load() {
+		return false
 	}
-	a.sections, a.head.Properties = b[:at:at], k.properties
-	return b[at:], true
+	at, ok := l.last.body(b)
+	if !ok || r.address(l, l.last.properties) != nil {
+		return false
+	}
+	l.received.Add(1)
+	l.unsettled.add(x.DeliveryID.Value, x.Settled)
+	rec := &r.record
+	rec.Form, rec.Properties, rec.Sections, rec.BodySize, rec.Body = message.FormData, l.last.list, b[:at], uint64(len(b)-at), b[at:]
+	r.session.Publish(l.channel, !l.at.topic, false, rec)
+	rec.Sections, rec.Body = nil, nil
+	return true
+}
+
+// usual says whether a transfer is a whole delivery outside of transactions, with nothing wrong.
+func (l *inLink) usual(x *wire.Transfer) bool {
+	return x.DeliveryID.Set && len(x.DeliveryTag) <= tagMax && x.State == nil && !x.More && !x.Aborted && !x.Resume && l.allows(x.Settled)
+}
+
+// allows says whether the link's snd-settle-mode lets a message be settled, or not be.
+func (l *inLink) allows(settled bool) bool {
+	return settled && l.mode != modeUnsettled || !settled && l.mode != modeSettled
 }
 
 // learn keeps what was made of a message with data alone.
@@ -61,6 +87,29 @@ func (k *outLikeness) body(e *session.Event, record []byte) (body []byte, ok boo
 		return nil, false
 	}
 	return record[len(k.record):], true
+}
+
+// sendAlike sends such a delivery where one frame takes it; nothing is ahead of it. False: it is not sent, and may have its record now.
+func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
+	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.reading != nil {
+		return false
+	}
+	if e.Record == nil {
+		e.Record, _, _ = s.get().Content(e) // what fails is tried again, and told then
+	}
+	body, ok := l.last.body(e, e.Record)
+	if !ok || len(l.last.head)+len(body) > s.frameRoom() {
+		return false
+	}
+	x := l.session
+	dst, at := wire.BeginFrame(s.buf, wire.TypeAMQP, x.channel)
+	dst = wire.AppendDelivery(dst, l.handle, l.number(e), e.Tag, e.NoAck)
+	s.buf = wire.FinishFrame(append(append(dst, l.last.head...), body...), at, 0)
+	x.next++
+	x.window--
+	s.room()
+	s.sent(l, e)
+	return true
 }
 
 // learn keeps what a delivery looks like, unless that depends on its body or on more than its record.

@@ -89,13 +89,13 @@ func (s *sender) tellOutcomes() {
 	s.frame(wire.TypeAMQP, o.session.channel, &wire.Disposition{Receiver: true, First: o.first, Last: wire.Some(o.last), Settled: true, State: o.state})
 }
 
-// grant gives a publisher credit: when half of it is used up, or at once. While publishers have to wait it gets none.
+// grant gives a publisher credit: when a tenth of it is used up, or at once. While publishers have to wait it gets none.
 func (s *sender) grant(l *outLink, now bool) {
 	most, granted, received := l.answered+creditMax, l.granted.Load(), l.received.Load()
 	if s.shared.Blocked.Load() {
 		most = granted
 	}
-	if !now && most-granted < creditMax/2 {
+	if !now && most-granted < creditMax/10 {
 		return
 	}
 	l.granted.Store(most) // before the client can use it

@@ -42,6 +42,7 @@ type receiver struct {
 	session      *commands
 	call         func(func(*receiver)) // has it called by the receiver's goroutine, soon
 	sessions     map[uint16]*inSession // by channel
+	recent       *inSession            // of the last frame, nil once it has ended
 	channels     channels
 	transactions map[string]*transaction // by id
 	declared     uint32                  // transactions so far
@@ -51,7 +52,7 @@ type receiver struct {
 
 	record message.Record // scratch: a local one would escape
 	list   []byte         // scratch: a property list
-	names  [2][]byte      // scratch: an exchange's and a routing key
+	names  []byte         // scratch: an exchange's and a routing key
 	x      wire.Transfer
 	flow   wire.Flow
 	states wire.Disposition

@@ -58,6 +58,7 @@ type sender struct {
 	err       error // of the writer
 	sessions  map[uint16]*outSession
 	links     map[uint16]*outLink // by channel of the machine
+	recent    *outLink            // of the last delivery
 	reports   endpoint.Reports
 	traced    endpoint.Traced
 	outcomes  outcomes
@@ -161,6 +162,10 @@ func (s *sender) flow(x *outSession, f *wire.Flow) {
 
 // event sends what the machine told.
 func (s *sender) event(e *session.Event) {
+	if l := s.recent; l != nil && e.Kind == core.EffectDelivered && l.channel == e.Channel && !l.ended {
+		s.hold(l, nil, e)
+		return
+	}
 	if e.Kind == core.EffectRefused && (e.Code.Hard() || e.Channel == 0) {
 		s.shared.Closing.Store(true)
 		s.notice(closeNotice{&wire.Close{Error: encoded(refused(e.Code, e.Text))}})
@@ -183,6 +188,7 @@ func (s *sender) event(e *session.Event) {
 	}
 	switch e.Kind {
 	case core.EffectDelivered:
+		s.recent = l
 		s.hold(l, nil, e)
 	case core.EffectReading:
 		s.read(l, e)

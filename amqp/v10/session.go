@@ -29,7 +29,10 @@ type inSession struct {
 
 // sessionFrame takes a frame of an open connection.
 func (r *receiver) sessionFrame(channel uint16, code wire.Code, list, payload []byte) *fault {
-	s := r.sessions[channel]
+	if r.recent == nil || r.recent.channel != channel {
+		r.recent = r.sessions[channel]
+	}
+	s := r.recent
 	if code == wire.CodeBegin {
 		return r.begin(channel, list)
 	}
@@ -113,6 +116,7 @@ func (r *receiver) overrun(channel uint16, c *counts, next uint32) {
 
 func (r *receiver) endedByClient(s *inSession) {
 	delete(r.sessions, s.channel)
+	r.recent = nil
 	if !s.ended {
 		r.dropLinks(s)
 		r.out.Notify(endNotice{channel: s.channel})
@@ -194,7 +198,7 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	}
 	l.count += uint64(int64(int32(x.DeliveryCount.Or(0) - uint32(l.count)))) // it wraps
 	credit := l.count + uint64(x.LinkCredit.Or(0))
-	l.credit.Store(credit)
+	before := l.credit.Swap(credit)
 	if l.at.management {
 		r.out.Notify(limitNotice{l.link, credit, x.Drain, x.Echo})
 		return nil
@@ -209,8 +213,19 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 		r.shared.readers.Wake()
 		return nil
 	}
-	r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: credit, Echo: x.Echo})
+	r.grant(l, before, x)
 	return nil
+}
+
+// grant tells the machine of a consumer's credit. What tops it up by less than a quarter may wait for company, as settlements do.
+func (r *receiver) grant(l *inLink, before uint64, x *wire.Flow) {
+	cmd := &entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: l.credit.Load(), Echo: x.Echo}
+	if !x.Echo && l.kept == nil && cmd.Count > before && 4*(cmd.Count-l.hurried) < uint64(x.LinkCredit.Or(0)) {
+		r.session.DoLater(cmd)
+		return
+	}
+	l.hurried = cmd.Count
+	r.session.Do(cmd)
 }
 
 // drain has the machine give up what is left of a consumer's credit.
@@ -232,6 +247,10 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	if untold := state == nil && x.Settled; f != nil || !terminal && !untold {
 		return f
 	}
+	if x.Settled && t == nil && terminal && told.remarks == "" && !r.shared.readers.Any() {
+		r.settleRuns(s, x, told.Outcome)
+		return nil
+	}
 	var second []answers
 	s.deliveries.settle(x.First, x.Last.Or(x.First), func(id uint32, d delivery) {
 		how := told
@@ -251,6 +270,25 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		r.settleSecond(s, second, slices.Clone(x.State))
 	}
 	return nil
+}
+
+// settleRuns takes the usual disposition, which says an outcome and no more: deliveries that follow each other are settled as one.
+func (r *receiver) settleRuns(s *inSession, x *wire.Disposition, o entry.Outcome) {
+	var first delivery
+	var n uint64
+	flush := func() {
+		if n > 0 {
+			r.session.Settle(first.channel, o, false, first.tag, first.tag+n-1)
+		}
+	}
+	s.deliveries.settle(x.First, x.Last.Or(x.First), func(_ uint32, d delivery) {
+		if d.channel != first.channel || d.tag != first.tag+n {
+			flush()
+			first, n = d, 0
+		}
+		n++
+	})
+	flush()
 }
 
 // answers are deliveries of a link, in runs that are told as settled.

@@ -104,6 +104,8 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 		return refuse(unattachedHandle, "transfer on link %d, which is not attached", x.Handle)
 	case !l.publisher:
 		return refuse(notAllowed, "transfer on link %d, on which the client receives", x.Handle)
+	case r.takeAlike(l, x, payload):
+		return nil
 	}
 	if f := r.content(s, l, x, payload); f != nil {
 		r.refuseLink(s, l, f)
@@ -126,7 +128,7 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	case x.Aborted, x.Resume && x.Settled && !x.More && a.octets == 0 && len(payload) == 0: // a sender that knows the outcome has nothing to send
 		r.abandon(l, nil)
 		return nil
-	case !x.More && (a.settled && l.mode == modeUnsettled || !a.settled && l.mode == modeSettled):
+	case !x.More && !l.allows(a.settled):
 		return refuse(invalidField, "settled is %v on a link of snd-settle-mode %d", a.settled, l.mode)
 	}
 	if a.octets += uint64(len(payload)); a.octets > r.largest(l) {
@@ -176,12 +178,6 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 // handOn gives what has come of a message to the session: all of it, or pieces of a big one.
 func (r *receiver) handOn(s *inSession, l *inLink, b []byte, whole bool) *fault {
 	a := &l.message
-	if whole && !a.begun {
-		if body, ok := a.like(&l.last, b); ok {
-			r.record = message.Record{Form: message.FormData, Properties: l.last.list, Sections: a.sections, BodySize: uint64(len(body)), Body: body}
-			return r.publish(l)
-		}
-	}
 	if !a.begun {
 		var f *fault
 		if b, f = a.begin(b, !whole); f != nil {
@@ -267,7 +263,7 @@ func (r *receiver) finish(s *inSession, l *inLink, b []byte) *fault {
 // publish hands the record of a whole message to the session.
 func (r *receiver) publish(l *inLink) *fault {
 	a := &l.message
-	if f := r.address(l, &a.head); f != nil {
+	if f := r.address(l, a.head.Properties); f != nil {
 		if !l.at.byTo || a.settled {
 			return f
 		}
@@ -308,31 +304,35 @@ func (r *receiver) destination(to []byte) (at place, f *fault) {
 }
 
 // address fills in where a message goes, and looks whether its sender may say what it says of itself.
-func (r *receiver) address(l *inLink, h *amqp10.Head) *fault {
-	at := l.at
-	f := amqp10.FieldsOf(h.Properties)
-	_, user, to, subject := f.Next(), f.Next(), f.Next(), f.Next()
+func (r *receiver) address(l *inLink, properties []byte) *fault {
+	var user, to, subject []byte
+	if properties != nil {
+		f := amqp10.FieldsOf(properties)
+		_, user, to, subject = f.Next(), f.Next(), f.Next(), f.Next()
+	}
 	if user != nil {
 		name, _ := amqp10.Parse(user)
 		if b, _ := name.(amqp10.Binary); string(b) != r.user && !r.session.Impersonates() {
 			return refuse(unauthorized, "user-id '%s' of a message from user '%s'", b, r.user)
 		}
 	}
-	if at.byTo {
-		var wrong *fault
-		if at, wrong = r.destination(to); wrong != nil {
+	exchange, key, bySubject := l.at.exchange, l.at.key, l.at.bySubject
+	if l.at.byTo {
+		at, wrong := r.destination(to)
+		if wrong != nil {
 			wrong.tag = l.message.tag
 			return wrong
 		}
+		exchange, key, bySubject = at.exchange, at.key, at.bySubject
 	}
-	if at.bySubject {
-		at.key, _ = textOf(subject)
+	if bySubject {
+		key, _ = textOf(subject)
 	}
-	if len(at.exchange) > 255 || len(at.key) > 255 {
+	if len(exchange) > 255 || len(key) > 255 {
 		return refuse(invalidField, "an exchange's name and a routing key have 255 octets at most")
 	}
-	r.names = [2][]byte{append(r.names[0][:0], at.exchange...), append(r.names[1][:0], at.key...)}
-	r.record.Exchange, r.record.RoutingKey = r.names[0], r.names[1]
+	r.names = append(append(r.names[:0], exchange...), key...)
+	r.record.Exchange, r.record.RoutingKey = r.names[:len(exchange)], r.names[len(exchange):]
 	if l.at.byTo { // other messages may go where it is allowed
 		if text := r.session.Forbids(&r.record); text != "" {
 			return &fault{condition: unauthorized, text: text, tag: l.message.tag}

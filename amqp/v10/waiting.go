@@ -34,7 +34,7 @@ func (x *outSession) free() bool {
 func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	x := l.session
 	if question == nil && x.free() {
-		if s.start(x, l, e) {
+		if !s.sendAlike(l, e) && s.start(x, l, e) {
 			s.pump(x)
 		}
 		return

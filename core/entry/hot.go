@@ -1,5 +1,10 @@
 package entry
 
+import (
+	"encoding/binary"
+	"math"
+)
+
 // PublisherBytesMax is the longest name of a publisher.
 const PublisherBytesMax = 128
 
@@ -77,9 +82,41 @@ func (x *Publish) flags() (flags uint8) {
 
 // DecodePublish is Decode for a *Publish, without allocation.
 func DecodePublish(b []byte, x *Publish) ([]byte, error) {
+	if rest, ok := x.decodePlain(b); ok {
+		return rest, nil
+	}
 	c := coder{buf: b[1:]}
 	x.code(&c)
 	return c.buf, c.err
+}
+
+// decodePlain decodes a well-formed Publish with nothing beside its record, as most are; false for any other.
+func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
+	var n [5]uint64 // session, epoch, channel, flags, length
+	at := 1
+	for i := range n {
+		switch {
+		case at+1 >= len(b):
+			return nil, false
+		case b[at] < 0x80:
+			n[i], at = uint64(b[at]), at+1
+		case i == 3: // flags are one byte
+			return nil, false
+		default:
+			v, width := binary.Uvarint(b[at:])
+			if width <= 0 {
+				return nil, false
+			}
+			n[i], at = v, at+width
+		}
+	}
+	if n[2] > math.MaxUint16 || n[3]&^publishMandatory != 0 || n[4] == 0 || n[4] > uint64(len(b)-at) {
+		return nil, false
+	}
+	end := at + int(n[4])
+	*x = Publish{}
+	x.Session, x.Epoch, x.Channel, x.Mandatory, x.Record = n[0], n[1], uint16(n[2]), n[3] != 0, b[at:end:end]
+	return b[end:], true
 }
 
 // DecodeSettle is Decode for a *Settle, without allocation.
@@ -106,6 +143,10 @@ func AppendPublish(dst []byte, x *Publish) []byte {
 // AppendPublishHead encodes a Publish up to its record, of which recordBytes bytes are to follow: so that a record is
 // built in place. x.Record is not looked at.
 func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
+	if flags := x.flags(); flags&^publishMandatory == 0 {
+		dst = binary.AppendUvarint(binary.AppendUvarint(append(dst, byte(KindPublish)), x.Session), x.Epoch)
+		return binary.AppendUvarint(append(binary.AppendUvarint(dst, uint64(x.Channel)), flags), uint64(recordBytes))
+	}
 	c := coder{buf: append(dst, byte(KindPublish)), encoding: true}
 	x.head(&c)
 	n := uint64(recordBytes)

@@ -87,6 +87,41 @@ func (x *Properties) text(p Property) *string {
 // headers table included, without allocating. Flags without a property and the continuation flag (there are 14 properties,
 // and one flag word holds them) are refused. Errors: ErrProperties, ErrTable.
 func CheckProperties(b []byte) error {
+	if wellFormed(b) {
+		return nil
+	}
+	return faultOf(b)
+}
+
+// wellFormed is CheckProperties without saying why. Every publish comes by here.
+func wellFormed(b []byte) bool {
+	if len(b) < 2 {
+		return false
+	}
+	flags, at := binary.BigEndian.Uint16(b), 2
+	for flags != 0 && at < len(b) {
+		p := Property(1) << (bits.Len16(flags) - 1)
+		switch flags &^= uint16(p); {
+		case p == PropDeliveryMode || p == PropPriority:
+			at++
+		case p == PropTimestamp:
+			at += 8
+		case p < propLast:
+			return false
+		case p == PropHeaders:
+			start, table := headersAt(b)
+			if start == 0 || Check(table) != nil {
+				return false
+			}
+			at = start + len(table)
+		default:
+			at += 1 + int(b[at])
+		}
+	}
+	return flags == 0 && at == len(b)
+}
+
+func faultOf(b []byte) error {
 	w, err := walkProperties(b)
 	for err == nil && w.next(&err) {
 		if w.property == PropHeaders {
@@ -261,6 +296,9 @@ func HasAny(props []byte, p Property) bool {
 // Marks reads the priority (0 where there is none) and the expiration (a view; empty where there is none) of a property
 // list, without allocating.
 func Marks(props []byte) (priority uint8, expiration []byte) {
+	if len(props) == 4 && Property(binary.BigEndian.Uint16(props)) == PropDeliveryMode|PropPriority { // all that a header of AMQP 1.0 gives
+		return props[3], nil
+	}
 	w, err := walkProperties(props)
 	for err == nil && w.next(&err) {
 		switch w.property {

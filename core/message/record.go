@@ -107,6 +107,9 @@ func ParseRecord(b []byte, r *Record) error {
 }
 
 func long(b []byte) (s, rest []byte, ok bool) {
+	if len(b) > 0 && b[0] < 0x80 {
+		return short(b)
+	}
 	n, w := binary.Uvarint(b)
 	if w <= 0 || n > uint64(len(b)-w) {
 		return nil, nil, false

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -36,11 +35,7 @@ func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 	}
 	c := harness.Start(t, harness.Options{Nodes: 1, Direct: true})
 	node := c.Running()[0]
-	for from := 0; from < queues; from += 10_000 {
-		if _, err := node.Do(t.Context(), http.MethodPost, "/api/definitions", strings.NewReader(definitions(from, min(from+10_000, queues)))); err != nil {
-			t.Fatal(err)
-		}
-	}
+	must(t, node.DeclareQueues(t.Context(), queues))
 	conn, ch, err := dialLib(c.URLs()[0])
 	if err != nil {
 		t.Fatal(err)
@@ -61,15 +56,6 @@ func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 		}
 		t.Logf("%-21s answers: %s  confirms: %s", look.name, spread(answers), spread(confirmed))
 	}
-}
-
-// definitions are queues from one number to another.
-func definitions(from, to int) string {
-	var list []string
-	for i := from; i < to; i++ {
-		list = append(list, fmt.Sprintf(`{"vhost":"/","name":"queue-%06d","durable":true}`, i))
-	}
-	return `{"queues":[` + strings.Join(list, ",") + `]}`
 }
 
 // ask asks again and again until ctx is done, once at least, and answers how long each answer took.
@@ -101,7 +87,7 @@ func publishSteadily(ctx context.Context, t *testing.T, ch *amqp.Channel, queues
 	t.Helper()
 	for i := 0; ctx.Err() == nil; i++ {
 		began := time.Now()
-		confirm, err := ch.PublishWithDeferredConfirm("", fmt.Sprintf("queue-%06d", i%queues), true, false, amqp.Publishing{Body: make([]byte, 256)})
+		confirm, err := ch.PublishWithDeferredConfirm("", harness.QueueName(i%queues), true, false, amqp.Publishing{Body: make([]byte, 256)})
 		if err != nil {
 			t.Fatal(err)
 		}

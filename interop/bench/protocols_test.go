@@ -48,7 +48,7 @@ func must(t *testing.T, err error) {
 func TestProtocols(t *testing.T) {
 	warmup, lasts, times := 100*time.Millisecond, 200*time.Millisecond, 1
 	if *measuring {
-		warmup, lasts, times = time.Second/2, *duration, *rounds
+		warmup, lasts, times = time.Second/2, *duration/5, *rounds
 	}
 	for _, name := range []string{"raw10", "raw10-3", "lib10"} {
 		l := named(name)

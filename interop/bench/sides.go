@@ -15,7 +15,7 @@ import (
 
 // side is one of several brokers that get the same load in turn.
 type side struct {
-	name, against string // against is the side that it is compared with, "" for none
+	name, against string // against names the sides that it is compared with, with spaces between them
 	broker        broker
 	load          load
 	rounds        []figures
@@ -34,7 +34,7 @@ func (all sides) String() string {
 		m := medians(s.rounds)
 		fmt.Fprintf(&text, "\n  %-9s %v", s.name, short(m))
 		for _, other := range all {
-			if other.name == s.against {
+			if slices.Contains(strings.Fields(s.against), other.name) {
 				fmt.Fprintf(&text, "\n            against %s: %s", other.name, ratios(s.rounds, other.rounds))
 			}
 		}

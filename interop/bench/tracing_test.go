@@ -19,7 +19,7 @@ var failing = flag.Bool("failing", true, "measure tracing with collectors that f
 // returns is how soon spans come once a collector is there again.
 const returns = 10 * time.Second
 
-// go test ./interop/bench -run TracingCost -count=1 -timeout 40m -v -args -measure [-duration=2s] [-rounds=20]
+// go test ./interop/bench -run TracingCost -count=1 -timeout 40m -v -args -measure
 //
 // TestTracingCost measures what tracing costs: turned off, against the first release; on, with one message of 100 sampled; and with collectors
 // that hang, refuse or are not there, against one that is (case 16 of the design). Without -measure it shows that this can be measured.
@@ -46,9 +46,9 @@ func tracingCost(t *testing.T, l load) {
 		receivers[name] = r
 		return start(name, against, harness.Options{Args: []string{"--otlp-endpoint", r.URL()}})
 	}
-	all := sides{start("off", "0.1.0", harness.Options{}), tracing("on", "off", nil)}
+	all := sides{start("off", "0.1.0", harness.Options{}), tracing("on", "0.1.0 off", nil)}
 	if *measuring {
-		warmup, lasts, times = time.Second, *duration, *rounds
+		warmup, lasts, times = time.Second, *duration/10, 2**rounds
 		released := upgrade.Releases(t)[0]
 		all = append(all, start(released.Version, "", harness.Options{Binary: released.Binary(t)}))
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -169,4 +170,21 @@ func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 		}
 	}
 	return values, lines.Err()
+}
+
+// QueueName is that of one of the queues of DeclareQueues.
+func QueueName(i int) string { return fmt.Sprintf("queue-%06d", i) }
+
+// DeclareQueues makes so many durable queues in the vhost "/".
+func (n *Node) DeclareQueues(ctx context.Context, count int) error {
+	list := make([]string, count)
+	for i := range list {
+		list[i] = fmt.Sprintf(`{"vhost":"/","name":%q,"durable":true}`, QueueName(i))
+	}
+	for some := range slices.Chunk(list, 10_000) {
+		if _, err := n.Do(ctx, http.MethodPost, "/api/definitions", strings.NewReader(`{"queues":[`+strings.Join(some, ",")+`]}`)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

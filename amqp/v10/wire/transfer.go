@@ -32,13 +32,28 @@ func (x *Transfer) append(dst []byte) []byte {
 	return dst
 }
 
+// AppendDelivery appends the transfer of a message of one frame, whose tag is a number.
+func AppendDelivery(dst []byte, handle, id uint32, tag uint64, settled bool) []byte {
+	const form = "\x00\x53\x14\xc0\x17\x05" + "\x70hhhh" + "\x70iiii" + "\xa0\x08tttttttt" + "\x43\x42"
+	dst = append(dst, form...)
+	b := (*[len(form)]byte)(dst[len(dst)-len(form):])
+	binary.BigEndian.PutUint32(b[7:], handle)
+	binary.BigEndian.PutUint32(b[12:], id)
+	binary.BigEndian.PutUint64(b[18:], tag)
+	if settled {
+		b[27] = yes
+	}
+	return dst
+}
+
 // read takes a list that has nothing unusual; false, and x is to be read otherwise.
 func (x *Transfer) read(list []byte) bool {
 	b, left := items(list)
 	q := quick{b: b, left: left}
 	handle := q.uint()
-	*x = Transfer{Handle: handle.Value, DeliveryID: q.uint(), DeliveryTag: q.binary(), MessageFormat: q.uint(), Settled: q.bool(), More: q.bool()}
-	for i := range 5 { // a mode and a state; then flags
+	*x = Transfer{}
+	x.Handle, x.DeliveryID, x.DeliveryTag, x.MessageFormat, x.Settled, x.More = handle.Value, q.uint(), q.binary(), q.uint(), q.bool(), q.bool()
+	for i := range min(5, q.left) { // a mode and a state; then flags
 		if c := q.take(); c != null && (i < 2 || c != no) {
 			return false
 		}

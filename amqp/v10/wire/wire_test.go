@@ -190,3 +190,13 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestADeliveryIsTheTransferThatItsFieldsMake(t *testing.T) {
+	for _, settled := range []bool{false, true} {
+		var got Transfer
+		want := Transfer{Handle: 7, DeliveryID: Some(1 << 31), DeliveryTag: []byte{1, 0, 0, 0, 0, 0, 0, 2}, MessageFormat: Some(0), Settled: settled}
+		if err := Decode(AppendDelivery(nil, 7, 1<<31, 1<<56|2, settled), &got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%+v, %v", got, err)
+		}
+	}
+}

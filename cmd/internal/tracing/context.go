@@ -53,7 +53,8 @@ func (p *parent) parse(b []byte) bool {
 	if digits[b[0]]|digits[b[1]]|digits[b[53]]|flags > 15 || version == 0xff || len(b) > length && (version == 0 || b[length] != '-') {
 		return false
 	}
-	if !isID(b[3:35]) || !isID(b[36:52]) {
+	t1, t2, t3, t4, s1, s2 := word(b[3:]), word(b[11:]), word(b[19:]), word(b[27:]), word(b[36:]), word(b[44:])
+	if strays(t1)|strays(t2)|strays(t3)|strays(t4)|strays(s1)|strays(s2) != 0 || t1|t2|t3|t4 == zeros || s1|s2 == zeros {
 		return false
 	}
 	if p.sampled = flags&1 != 0; p.sampled { // the ids of others are of no use
@@ -63,19 +64,16 @@ func (p *parent) parse(b []byte) bool {
 	return true
 }
 
-// isID says whether b is lower-case digits, and not zeros alone. Every message of an instrumented publisher comes by here, so it looks
-// at eight at once: adding 0x80-c to an ASCII character sets its high bit if it is c or above.
-func isID(b []byte) bool {
-	const each, high = 0x0101010101010101, 0x8080808080808080
-	good, some := uint64(high), uint64(0)
-	for ; len(b) >= 8; b = b[8:] {
-		x := binary.LittleEndian.Uint64(b)
-		digit := (x + each*(0x80-'0')) &^ (x + each*(0x7f-'9'))
-		letter := (x + each*(0x80-'a')) &^ (x + each*(0x7f-'f'))
-		good &= (digit | letter) &^ x
-		some |= x ^ each*'0'
-	}
-	return good == high && some != 0
+// Every message of an instrumented publisher has its ids checked, so they are looked at in words of eight characters.
+const each, zeros = 0x0101010101010101, each * '0'
+
+func word(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
+
+// strays is 0 for a word of lower-case digits. Adding 0x80-c to an ASCII character sets its high bit if it is c or above.
+func strays(x uint64) uint64 {
+	digit := (x + each*(0x80-'0')) &^ (x + each*(0x7f-'9'))
+	letter := (x + each*(0x80-'a')) &^ (x + each*(0x7f-'f'))
+	return (^(digit | letter) | x) & (each * 0x80)
 }
 
 // digits are the values of characters, 0xff for those that are none.

@@ -1,10 +1,11 @@
 package tracing
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/understudy-mq/understudy/core"
 )
@@ -44,8 +45,7 @@ func hashed(of trace.TraceID, vhost string, what ...uint64) (id trace.SpanID) {
 	for _, n := range what {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
-	sum := sha256.Sum256(append(b, vhost...))
-	copy(id[:], sum[:])
+	binary.BigEndian.PutUint64(id[:], xxhash.Sum64(append(b, vhost...)))
 	if !id.IsValid() {
 		id[0] = 1
 	}

@@ -74,6 +74,9 @@ func (s *Set) Retain(has func(id uint64) bool) {
 // Lacking lists what there is to fetch, what readers wait for first, and then the newest of each stream first.
 func (s *Set) Lacking() []Lack { return s.lacks(func(l lack) bool { return l.wanted || !l.lost }) }
 
+// Nowhere lists what nobody had when it was asked for last.
+func (s *Set) Nowhere() []Lack { return s.lacks(func(l lack) bool { return l.lost }) }
+
 // Missing is Lacking with what nobody had when it was asked for last.
 func (s *Set) Missing() []Lack { return s.lacks(func(lack) bool { return true }) }
 
