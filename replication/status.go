@@ -19,7 +19,7 @@ type progress struct {
 func (g *Group) Status() Status {
 	g.statusLock.Lock()
 	s := g.status
-	s.Voters, s.Learners = slices.Clone(s.Voters), slices.Clone(s.Learners)
+	s.Voters, s.Learners, s.Removed = slices.Clone(s.Voters), slices.Clone(s.Learners), slices.Clone(s.Removed)
 	g.statusLock.Unlock()
 	s.FirstIndex, _ = g.log.FirstIndex()
 	s.LastIndex, _ = g.log.LastIndex()
@@ -44,7 +44,7 @@ func (g *Group) publish() {
 	s.Group, s.Leader, s.Term = g.id, g.leader, g.term
 	s.Commit = g.commit
 	s.Applied, s.Fingerprint = g.last.index, g.last.print
-	s.Voters, s.Learners = g.members.raft.GetVoters(), g.members.raft.GetLearners()
+	s.Voters, s.Learners, s.Removed = g.members.raft.GetVoters(), g.members.raft.GetLearners(), g.members.removed
 	s.Addresses = g.members.addresses
 	s.Role = g.roleName()
 	s.Standby, s.Position = g.standby, g.last.position

@@ -138,7 +138,9 @@ func (f *follow) look() error {
 	}
 	here := map[string]api.Queue{}
 	for _, q := range rows {
-		here[q.Name] = q
+		if q.Type != "stream" { // reading empties no stream: `migrate check` says what to do about them
+			here[q.Name] = q
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -45,6 +45,9 @@ func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	if n.Ready(ctx) {
 		t.Error("the node says that it serves clients")
 	}
+	if text, err := n.Do(ctx, "GET", "/api/problems", nil); !strings.Contains(string(text), `"id":"read-only"`) {
+		t.Errorf("its problems are %s, %v", text, err)
+	}
 	room()
 	must(t, n.WaitReady(ctx))
 	c, err := dial()

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -206,4 +207,47 @@ func TestAPlannedTakeOverByThePageLosesNothing(t *testing.T) {
 	b.do(chromedp.SetValue(chromedp.CSS(`dialog[open] input`), name), chromedp.Click(chromedp.CSS(`dialog[open] button.main`)))
 	b.shows("Taking over", "Nothing is missing", "as planned")
 	b.check("taken", looks)
+}
+
+func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
+	b := open(t, "http://"+harness.Start(t, harness.Options{}).Node(1).Admin+"/#/access/policies")
+	b.logIn("guest", "guest")
+	answer := func(fields map[string]string) {
+		for name, value := range fields {
+			b.do(chromedp.SetValue(chromedp.CSS(`dialog[open] [name=`+name+`]`), value))
+		}
+		b.do(chromedp.Click(chromedp.CSS(`dialog[open] button.main`)))
+	}
+	b.follow("Add a policy")
+	answer(map[string]string{"name": "short", "pattern": "^tmp", "definition": "{max-length: 7}"})
+	b.shows("The definition is no JSON")
+	answer(map[string]string{"definition": `{"max-length": 7}`})
+	b.shows("short", `{"max-length":7}`)
+	b.follow("Limits")
+	b.follow("Limit a vhost")
+	answer(map[string]string{"of": "/", "name": "max-queues", "most": "4321"})
+	b.shows("4,321")
+	b.follow("Lift")
+	answer(nil)
+	b.await("no limit", func() bool { return !strings.Contains(b.text(), "4,321") })
+}
+
+// TestTheFullestOfAHundredThousandQueuesShowFirst says how long that took. What it does to confirms `make bench` measures (TestLooks).
+func TestTheFullestOfAHundredThousandQueuesShowFirst(t *testing.T) {
+	node := harness.Start(t, harness.Options{}).Node(1)
+	if err := node.DeclareQueues(t.Context(), 100_000); err != nil {
+		t.Fatal(err)
+	}
+	s := play(t, node)
+	s.publish(s.connect("publisher", nil), harness.QueueName(77_777), 500)
+	b := open(t, "http://"+node.Admin+"/#/access")
+	b.logIn("guest", "guest")
+	b.shows("Add a user")
+	begin := time.Now()
+	b.visit("queues")
+	b.await("a hundred rows, the fullest first", func() bool {
+		rows := ask(b, chromedp.Evaluate[[]string](`[...document.querySelectorAll("tbody tr")].map((r) => r.innerText)`))
+		return len(rows) == 100 && strings.Contains(rows[0], harness.QueueName(77_777))
+	})
+	t.Logf("shown after %v", time.Since(begin))
 }

@@ -40,6 +40,10 @@ func play(t testing.TB, node *harness.Node) *scene {
 	if _, err := ch.Consume("billing", "stuck", false, false, false, false, nil); err != nil { // what comes is never looked at
 		t.Fatal(err)
 	}
+	s.put("/api/policies/%2F/"+escape(nasty), `{"pattern":"^events$","definition":{"max-age":"7D"}}`)
+	s.put("/api/user-limits/"+escape(nasty)+"/max-channels", `{"value":100}`)
+	s.declare(ch, "events", amqp.Table{"x-queue-type": "stream"})
+	s.publish(ch, "events", 3)
 	s.declare(ch, "..", nil) // no browser asks for that as it stands
 	other := s.connect(nasty, amqp.Table{"x-session-id": nasty})
 	s.declare(other, nasty, amqp.Table{"x-max-length": 1000, "x-dead-letter-exchange": nasty})

@@ -361,6 +361,7 @@ type Cluster struct {
 	ReadOnly string   `json:"read_only,omitempty"`
 	Version  string   `json:"version"`
 	Members  []Member `json:"members"`
+	Removed  []uint64 `json:"removed,omitempty"` // ids of former members
 }
 
 // Member is one node of the cluster.

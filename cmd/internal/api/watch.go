@@ -19,6 +19,7 @@ const (
 	ProblemReadOnly     = "read-only"
 	ProblemNoLeader     = "no-leader"
 	ProblemGroupStopped = "group-stopped"
+	ProblemStreamLost   = "stream-damaged"
 	ProblemNodeSilent   = "node-silent"
 	ProblemLinkHalted   = "link-halted"
 	ProblemHold         = "hold-running-out"

@@ -156,7 +156,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.Metrics, "metrics", c.Metrics, "address for /metrics, its /per-object and /detailed, and /health, without TLS and passwords, :15692 as in RabbitMQ (off unless set)")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for the other nodes")
 	f.StringVar(&c.Cluster, "cluster", c.Cluster, "the first members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default this node alone)")
-	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster, URL,...; the node joins it as a learner, asking as --default-user; it waits two minutes for one that is not up yet")
+	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster, URL,...; the node joins it as a learner, asking as --default-user; it waits two minutes for one that is not up yet. Beside --cluster: only a node that is no first member, or was removed, joins, and it becomes a voter by itself")
 	f.IntVar(&c.Groups, "groups", c.Groups, "data groups, 1 to 64, fixed at the first start")
 	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "certificate for --amqps (PEM; read again when it changes)")
 	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "key of --tls-cert (PEM)")

@@ -263,11 +263,14 @@ func TestValidateListsEveryFaultAtOnce(t *testing.T) {
 	for _, key := range []string{
 		"data", "node-id", "amqp", "amqps", "admin", "peer", "groups", "join", "tls-login-from", "peer-tls-cert", "default-user",
 		"max-message-bytes", "memory-high", "disk-free-min", "drain-seconds", "log-level", "log-format", "cluster",
-		"link-source", "standby", "load-definitions", "standby-clients", "link-tls-cert", "link-hold-seconds", "link-hold-disk-percent",
+		"link-source", "load-definitions", "standby-clients", "link-tls-cert", "link-hold-seconds", "link-hold-disk-percent",
 	} {
 		if !strings.Contains("\n"+f.Error(), "\n--"+key+": ") {
 			t.Errorf("no fault of --%s in:\n%v", key, f)
 		}
+	}
+	if c.Cluster = ""; !strings.Contains(c.Validate().Error(), "\n--standby: goes without --join") {
+		t.Errorf("no fault of --standby in:\n%v", c.Validate())
 	}
 }
 

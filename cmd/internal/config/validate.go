@@ -111,15 +111,12 @@ func checkAddress(address string, dialled bool) error {
 }
 
 func (c Config) checkMembers(f *Faults) {
-	if c.Cluster != "" && c.Join != "" {
-		f.add("join", "goes without --cluster: the running cluster names its members")
-	}
 	if c.Cluster != "" {
 		members, err := c.Members()
 		switch {
 		case err != nil:
 			f.add("cluster", "%v", err)
-		case members[c.NodeID] == "":
+		case members[c.NodeID] == "" && c.Join == "":
 			f.add("cluster", "does not name this node (--node-id %d)", c.NodeID)
 		}
 	}
@@ -167,7 +164,7 @@ func (c Config) checkLink(f *Faults) {
 	if c.LinkSource == "" && (c.Standby || c.LinkSeed != 0) {
 		f.add("link-source", "must name the cluster to follow: --standby and --link-seed are set")
 	}
-	if c.Standby && c.Join != "" {
+	if c.Standby && c.Join != "" && c.Cluster == "" {
 		f.add("standby", "goes without --join: a node that joins is what its cluster is")
 	}
 	if c.LoadDefinitions != "" && (c.Standby || c.LinkSeed != 0) {

@@ -25,7 +25,7 @@ func (c *Cluster) Cluster() api.Cluster {
 			up[x.Node], short[x.Node] = x.Up, alarm.Alarms(x.Alarms)
 		}
 	})
-	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups) - 1, Ready: true, Version: c.o.Version}
+	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups) - 1, Ready: true, Version: c.o.Version, Removed: all[0].Removed}
 	if err := c.o.Ready(); err != nil {
 		about.Ready, about.Reason = false, err.Error()
 	}

@@ -63,7 +63,7 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 	_, before := ask(t, n, "/api/definitions")
 	bad := `{"users":[{"name":"u","password_hash":"x","hashing_algorithm":"rot13","tags":[]},{"name":"w","password_hash":"","tags":[]},{"name":"w","password_hash":"","tags":[]},{"name":"bare","tags":[]},
 	 {"name":"k","password_hash":"","tags":[],"limits":{"max-loops":1}},{"name":7}],
-	"vhosts":[{"name":""},{"name":"v","default_queue_type":"stream"}],
+	"vhosts":[{"name":""},{"name":"v","default_queue_type":"mqtt"}],
 	"permissions":[{"user":"nobody","vhost":"/","configure":"(","write":"","read":""},{"user":"w","vhost":"nowhere","configure":"","write":"","read":""}],
 	"topic_permissions":[{"user":"w","vhost":"/","exchange":"x","write":"[","read":""}],
 	"parameters":[{"component":"teleport","vhost":"/","name":"s","value":{}},{"component":"vhost-limits","vhost":"/","name":"limits","value":{"max-loops":1}},
@@ -71,7 +71,7 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 	"global_parameters":[{"name":"mqtt_port","value":1}],
 	"policies":[{"vhost":"/","name":"p","pattern":"(","definition":{"max-length":1}},{"vhost":"/","name":"e","pattern":"","definition":{}}],
 	"queues":[{"name":"there","vhost":"/","durable":true,"auto_delete":false,"arguments":{}},{"name":"new","vhost":"/","durable":true,"auto_delete":false,"arguments":{}},
-	 {"name":"toomany","vhost":"/","durable":true,"auto_delete":false,"arguments":{}},{"name":"stream","vhost":"v","durable":true,"auto_delete":false,"type":"stream","arguments":{}},
+	 {"name":"toomany","vhost":"/","durable":true,"auto_delete":false,"arguments":{}},{"name":"mqtt","vhost":"v","durable":true,"auto_delete":false,"type":"mqtt","arguments":{}},
 	 {"name":"neg","vhost":"v","durable":true,"auto_delete":false,"arguments":{"x-max-length":-1}},{"name":"a\u0001b","vhost":"v","durable":true,"auto_delete":false,"arguments":{}},
 	 {"name":"lost","vhost":"nowhere","durable":true,"auto_delete":false,"arguments":{}}],
 	"exchanges":[{"name":"c","vhost":"v","type":"cubic","durable":true,"auto_delete":false,"internal":false,"arguments":{}},{"name":"amq.mine","vhost":"v","type":"topic","durable":true,"auto_delete":false,"internal":false,"arguments":{}}],
@@ -98,10 +98,10 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 	}
 	for _, want := range []string{
 		"users: 'u': hashing algorithm", "users: 'k': limit max-loops",
-		"vhosts: '': vhost name is empty", "vhosts: 'v': default queue type 'stream'", "permissions: user 'nobody' not found",
+		"vhosts: '': vhost name is empty", "vhosts: 'v': default queue type 'mqtt'", "permissions: user 'nobody' not found",
 		"permissions: 'nobody': ", "permissions: 'w': vhost 'nowhere' not found", "topic_permissions: 'w': ", "component teleport not found",
 		"unknown limit 'max-loops'", "operator policies: 'o' in vhost '/': ", "policies: 'p' in vhost '/': ",
-		"policies: 'e' in vhost '/': a policy needs", "queues: 'toomany': cannot declare queue 'toomany': queue limit", "queues: 'stream': ",
+		"policies: 'e' in vhost '/': a policy needs", "queues: 'toomany': cannot declare queue 'toomany': queue limit", "queues: 'mqtt': ",
 		"queues: 'neg': invalid arg 'x-max-length'", "queues: invalid name", "queues: 'lost': vhost 'nowhere' not found", "exchanges: 'c': unknown exchange type",
 		"exchanges: 'amq.mine': ", "bindings: 'none' to queue 'there': no exchange 'none'", "bindings: 'amq.topic' to queue 'none': no queue 'none'",
 		"bindings: destination_type 'bucket'", "bindings: 'amq.headers' to queue 'there': invalid x-match",

@@ -1,26 +1,23 @@
 package management_test
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// files are those that RabbitMQ takes, with what is left out of each: "" for one that is taken whole.
-var files = map[string]struct{ leftOut, path, want string }{
-	"defs-3.6.5-trailing-commas.json":   {"", "/api/queues/%2F/auto--%3Eack-with-delay", `"durable":true`},
-	"defs-3.7.2-mqtt-mapping.json":      {"", "/api/global-parameters/mqtt_port_to_vhost_mapping", `"1884":"vhost2"`},
-	"defs-4.2-operator-policies.json":   {"", "/api/operator-policies/%2F/limited-queues", `"max-length":5000`},
-	"defs-plain-transient.json":         {"", "/api/exchanges/%2F/device", `"type":"topic"`},
-	"defs-4.1.4-streams.json":           {"stream", "/api/queues/%2F/chatbot-queue", `"x-max-length":2500`},
-	"defs-3.11.11-streams-shovels.json": {"stream", "/api/shovels/vhost/sda/completed", `"type":"dynamic"`},
+// files are those that RabbitMQ takes, each with something that is there afterwards.
+var files = map[string]struct{ path, want string }{
+	"defs-3.6.5-trailing-commas.json":   {"/api/queues/%2F/auto--%3Eack-with-delay", `"durable":true`},
+	"defs-3.7.2-mqtt-mapping.json":      {"/api/global-parameters/mqtt_port_to_vhost_mapping", `"1884":"vhost2"`},
+	"defs-4.2-operator-policies.json":   {"/api/operator-policies/%2F/limited-queues", `"max-length":5000`},
+	"defs-plain-transient.json":         {"/api/exchanges/%2F/device", `"type":"topic"`},
+	"defs-4.1.4-streams.json":           {"/api/queues", `"type":"stream"`},
+	"defs-3.11.11-streams-shovels.json": {"/api/shovels/vhost/sda/completed", `"type":"dynamic"`},
 }
 
-func TestFilesThatRabbitMQTakesAreTakenOrTheRestOfThem(t *testing.T) {
+func TestFilesThatRabbitMQTakesAreTakenWhole(t *testing.T) {
 	paths, err := filepath.Glob("../definitions/testdata/*.json")
 	if err != nil || len(paths) != len(files) {
 		t.Fatalf("%v, %v", paths, err)
@@ -33,22 +30,9 @@ func TestFilesThatRabbitMQTakesAreTakenOrTheRestOfThem(t *testing.T) {
 			}
 			n := start(t, settings(t, 1))
 			ready(t, n)
-			_, before := ask(t, n, "/api/definitions")
 			status, answer := request(t, n, "guest:guest", "POST", "/api/definitions", string(text))
 			file := files[filepath.Base(path)]
-			if status != 204 && file.leftOut != "" {
-				if _, after := ask(t, n, "/api/definitions"); after != before {
-					t.Errorf("a part of the file has come: %s", after)
-				}
-				status, answer = request(t, n, "guest:guest", "POST", "/api/definitions?skip-refused=true", string(text))
-				var done api.Imported
-				if err := json.Unmarshal([]byte(answer), &done); err != nil || status != 200 {
-					t.Fatalf("the rest: %d %s", status, answer)
-				}
-				if left := strings.Join(done.LeftOut, "\n"); !strings.Contains(left, file.leftOut) {
-					t.Errorf("left out is\n%s\nand not %s", left, file.leftOut)
-				}
-			} else if status != 204 {
+			if status != 204 {
 				t.Fatalf("%d %s", status, answer)
 			}
 			user := "guest:guest"

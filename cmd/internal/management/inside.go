@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/store/streams"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -38,15 +40,17 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 	var list []core.MessageInfo
 	out := api.Peeked{Messages: []api.PeekedMessage{}}
 	var about core.QueueInfo
+	var stream, offset uint64
 	c.states[home.Group].View(func(m *core.Machine) {
 		about, _ = m.Queue(vhost, queue)
+		stream, offset, _ = m.StreamPlace(vhost, queue, p.From)
 		list, out.Total, ok = m.Messages(vhost, queue, p.From, p.Count)
 	})
 	switch {
 	case !ok:
 		return api.Peeked{}, admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case about.Stream != nil:
-		return api.Peeked{}, fmt.Errorf("queue '%s' is a stream: `understudy consume --offset first` shows what it has, and takes nothing away", queue)
+		return peekStream(c.o.States[home.Group].Read(stream, offset, 0), p, about.Ready)
 	}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]
@@ -57,6 +61,26 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 		bytes += read
 		row.Redelivered, row.MessageCount = x.Redelivered, uint32(out.Total-x.Place-1)
 		out.Messages = append(out.Messages, api.PeekedMessage{Place: x.Place, Number: x.Number, Message: row})
+	}
+	return out, nil
+}
+
+// peekStream is PeekMessages for a stream with so many messages, whose numbers are their offsets.
+func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
+	defer r.Close()
+	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
+	for place, bytes := p.From, 0; place < total && len(out.Messages) < p.Count && bytes < peekBytesMax; place++ {
+		list, err := r.Next(1)
+		if len(list) == 0 {
+			return out, err
+		}
+		row, err := messageRow(slices.Clone(list[0].Record), nil, nil, api.EncodingAuto, new(min(p.Truncate, peekBytesMax-bytes)))
+		if err != nil {
+			return out, err
+		}
+		bytes += len(list[0].Record)
+		row.MessageCount = uint32(total - place - 1)
+		out.Messages = append(out.Messages, api.PeekedMessage{Place: place, Number: list[0].Offset, Message: row})
 	}
 	return out, nil
 }

@@ -25,6 +25,21 @@ func (c *Cluster) ownLacking() []lacked {
 	return list
 }
 
+// lost counts the messages that no node had when this one asked for them, by stream.
+func (c *Cluster) lost() map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, g := range c.groups {
+		for _, l := range c.o.States[g].Files().Nowhere() {
+			c.states[g].View(func(m *core.Machine) {
+				if name := m.StreamName(l.Stream); name != "" {
+					counts[name] += l.To - l.From
+				}
+			})
+		}
+	}
+	return counts
+}
+
 func lackedOf(group uint64, l streams.Lack) lacked { return lacked{group, l.Stream, l.From, l.To} }
 
 // alone says whether all others that answer lack the same messages of a stream, so that a node may be the only one that has them. So it may where

@@ -51,12 +51,13 @@ type view struct {
 	peer         string            // where other nodes are listened for,
 	peerTLS      bool              // and whether with TLS
 	bridges      []bridge.Status   // that this node runs
+	lost         map[string]uint64 // messages that no node has, by the name of their stream
 	guest        bool              // the user guest has its first password, and is not alone on this machine
 }
 
 // judgements find problems, each of its kind.
 var judgements = []func(v *view) []api.Problem{
-	shortages, groupsInTrouble, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
+	shortages, groupsInTrouble, damagedStreams, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
 }
 
 func shortages(v *view) (list []api.Problem) {
@@ -99,6 +100,17 @@ func groupsInTrouble(v *view) (list []api.Problem) {
 				Remedy: "Start the nodes that are down, and see that the nodes reach each other's peer ports.",
 			})
 		}
+	}
+	return list
+}
+
+func damagedStreams(v *view) (list []api.Problem) {
+	for name, n := range v.lost {
+		list = append(list, api.Problem{
+			ID: api.ProblemStreamLost, Severity: api.Critical, About: name, What: fmt.Sprintf("The stream %s has lost %d messages", name, n),
+			Why:    "No node has a whole copy of them. Readers that come to them are cancelled, and new backups and seeds leave them out.",
+			Remedy: "Have readers begin behind them: the nodes' logs have the offsets. An older backup may have them.",
+		})
 	}
 	return list
 }
@@ -359,6 +371,7 @@ func (c *Cluster) view(now time.Time) *view {
 	v := &view{
 		now: now, node: c.Name(), cluster: c.Cluster(), groups: c.Groups(), alarms: c.o.Gauges(), process: telemetry.ReadProcess(c.cfg.Data), link: c.o.Link(),
 		holdSeconds: c.cfg.LinkHold().Seconds(), certificates: c.Certificates(), peerTLS: c.cfg.PeerTLSCert != "", bridges: c.o.Bridges.Status(), guest: c.hasGuest(),
+		lost: c.lost(),
 	}
 	for _, l := range c.Listeners() {
 		if l.Protocol == ProtocolClustering {
@@ -376,10 +389,12 @@ func (c *Cluster) askVersions(ctx context.Context) {
 	if time.Since(c.problems.asked) < versionsEvery { // it is this goroutine's alone
 		return
 	}
-	c.problems.asked = time.Now()
 	versions := map[string]string{}
 	for _, n := range askAll[api.Node](ctx, c, question{Want: "node"}) {
 		versions[n.Name] = n.Version()
+	}
+	if len(versions) >= max(len(c.Cluster().Members), 2) { // else soon again: nodes start one after the other
+		c.problems.asked = time.Now()
 	}
 	c.problems.mu.Lock()
 	defer c.problems.mu.Unlock()

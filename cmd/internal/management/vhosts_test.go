@@ -34,7 +34,7 @@ func TestAVhostIsMadeUsedAndDeleted(t *testing.T) {
 		adminCall(t, n, "GET", vhostPath(name)+"/permissions", "", 200)
 		adminCall(t, n, "GET", "/api/queues/"+url.PathEscape(name)+"/q", "", 200)
 	}
-	for name, body := range map[string]string{strings.Repeat("x", 256): "", "a\x00b": "", "\xff": "", "s": `{"default_queue_type":"stream"}`} {
+	for name, body := range map[string]string{strings.Repeat("x", 256): "", "a\x00b": "", "\xff": "", "s": `{"default_queue_type":"mqtt"}`} {
 		adminCall(t, n, "PUT", vhostPath(name), body, 400)
 	}
 	first := vhostOf(t, n, "plain")

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,6 +35,7 @@ const (
 type joining struct {
 	cfg             config.Config
 	password        string // of the default user
+	unattended      bool
 	patience, pause time.Duration
 	web             *http.Client
 	log             *slog.Logger
@@ -43,12 +45,19 @@ type joining struct {
 // port says so.
 func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 	n.showMeanwhile("the node waits for the cluster that it is to join (--join)", nil)
+	j, err := n.joining(n.password)
+	if err != nil {
+		return api.Cluster{}, err
+	}
+	return j.run(ctx)
+}
+
+func (n *Node) joining(password string) (*joining, error) {
 	web, err := certs.Web(n.cfg.AdminCA)
 	if err != nil {
-		return api.Cluster{}, fmt.Errorf("--admin-ca: %w", err)
+		return nil, fmt.Errorf("--admin-ca: %w", err)
 	}
-	j := joining{cfg: n.cfg, password: n.password, patience: joinPatience, pause: joinPause, web: web, log: n.log}
-	return j.run(ctx)
+	return &joining{cfg: n.cfg, password: password, unattended: n.unattended, patience: joinPatience, pause: joinPause, web: web, log: n.log}, nil
 }
 
 // run asks until the cluster takes the node, and waits where it is not there yet or still forming. A refusal ends it at once, and so
@@ -124,6 +133,9 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 		if m.ID == j.cfg.NodeID {
 			return cluster, fmt.Errorf("that cluster has a node %d already, at %s: choose another --node-id, or remove that member first", m.ID, m.Address)
 		}
+	}
+	if j.unattended && slices.Contains(cluster.Removed, j.cfg.NodeID) {
+		return cluster, fmt.Errorf("that cluster has removed its node %d: start this one again, and it takes another id", j.cfg.NodeID)
 	}
 	return cluster, j.call(ctx, http.MethodPost, base+membersPath, api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}, nil)
 }

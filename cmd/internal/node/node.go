@@ -108,6 +108,7 @@ type Node struct {
 	announcements chan toSay
 	letters       chan struct{} // wakes readLetters
 	lacking       chan struct{} // wakes fetchStreams
+	unattended    bool          // it has joined, or is to, and nobody will promote it: findPlace
 	clusterID     atomic.Pointer[string]
 	formed        atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
 	young         atomic.Bool // the cluster is new, and its groups have not come to their first feature level
@@ -186,6 +187,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		return nil, err
 	}
 	n := newNode(o, folder)
+	n.findPlace(ctx)
 	if err := n.start(ctx); err != nil {
 		return nil, errors.Join(err, n.release())
 	}
@@ -262,6 +264,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.background.Go(func() { n.watchGate(work) })
 	n.background.Go(func() { n.watchAlarms(work) })
 	n.background.Go(func() { n.form(work) })
+	n.background.Go(func() { n.becomeVoter(work) })
 	n.background.Go(func() { n.tellAddress(work) })
 	n.background.Go(func() { n.speak(work) })
 	n.background.Go(func() { n.reconcile(work) })

@@ -304,3 +304,32 @@ func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
 		t.Errorf("with 100 bytes free: %v", err)
 	}
 }
+
+func TestAFirstStartLoadsDefinitionsWithStreams(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	c := settings(t, 1)
+	c.LoadDefinitions = filepath.Join(t.TempDir(), "definitions.json")
+	const text = `{"vhosts":[{"name":"v","default_queue_type":"stream"}],"queues":[{"vhost":"v","name":"s","durable":true,"arguments":{}},
+		{"vhost":"/","name":"s","durable":true,"arguments":{"x-queue-type":"stream"}}]}`
+	if err := os.WriteFile(c.LoadDefinitions, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n := start(t, c)
+	ready(t, n)
+	for _, vhost := range []string{"/", "v"} {
+		if q, _ := n.management.Queue(vhost, "s", api.Ranges{}); q.Type != "stream" {
+			t.Errorf("in %s it is of the type %q", vhost, q.Type)
+		}
+	}
+}
+
+func TestTheMessagesOfAStreamAreShownByPlace(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	fillStream(t, dial(t, n), "s", 0, 30)
+	got, err := n.management.PeekMessages("guest", "/", "s", api.Peek{From: 28, Count: 10, Truncate: 100})
+	if err != nil || got.Total != 30 || len(got.Messages) != 2 || got.Messages[1].Place != 29 || got.Messages[1].Payload != "29" {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

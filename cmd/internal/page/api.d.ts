@@ -261,6 +261,7 @@ declare namespace api {
     read_only?: string;
     version: string;
     members: Member[];
+    removed?: number[];
   }
   interface Member {
     id: number;

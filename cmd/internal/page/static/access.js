@@ -7,11 +7,12 @@ import { useLive } from "./live.js";
 import { Dotted, Mark, Name, Refused, Section, Table } from "./parts.js";
 import { Act, Field, said, send, typed } from "./act.js";
 import { Pages, Search } from "./queues.js";
+import { Limits, Policies } from "./rules.js";
 
 /** @typedef {import("./place.js").Place} Place */
 
-const parts = [["users", "Users"], ["permissions", "Permissions"], ["vhosts", "Vhosts"], ["definitions", "Definitions"], ["audit", "Who did what"]];
-const views = /** @type {Record<string, any>} */ ({ users: Users, permissions: Permissions, vhosts: Vhosts, definitions: Definitions, audit: Audit });
+const parts = [["users", "Users"], ["permissions", "Permissions"], ["vhosts", "Vhosts"], ["policies", "Policies"], ["limits", "Limits"], ["definitions", "Definitions"], ["audit", "Who did what"]];
+const views = /** @type {Record<string, any>} */ ({ users: Users, permissions: Permissions, vhosts: Vhosts, policies: Policies, limits: Limits, definitions: Definitions, audit: Audit });
 
 /** @param {{ place: Place, user: string }} p */
 export function Access({ place, user }) {

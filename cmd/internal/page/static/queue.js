@@ -33,9 +33,9 @@ export function Queue({ place }) {
       ${q && html`<${Acts} queue=${q} path=${path} />`}
       <${Figures} list=${figures(q)} />
       <${Charts} queue=${q} />
-      <${Held} vhost=${vhost} live=${held} all=${q?.messages_unacknowledged} />
+      ${q?.type !== "stream" && html`<${Held} vhost=${vhost} live=${held} all=${q?.messages_unacknowledged} />`}
       <${Consumers} queue=${q} />
-      <${Waiting} path=${path} place=${place} />
+      <${Waiting} path=${path} place=${place} stream=${q?.type === "stream"} />
       ${q && html`<${Settings} queue=${q} />`}`}`;
 }
 
@@ -68,6 +68,7 @@ function Acts({ queue: q, path }) {
  * @param {{ queue: api.QueueDetails, held: api.Delivery[] }} p */
 function State({ queue: q, held }) {
   const oldest = held.length > 0 ? secondsSince(held[0].since) : 0;
+  if (q.type === "stream") return html`<${Mark} tone="good">Keeps what is read</${Mark}> ${counted(q.messages, "message")} from offset ${count(q.first_offset ?? 0)} on, and ${counted(q.consumers, "reader")}.`;
   if (q.paused) return html`<${Mark} tone="warn">Paused</${Mark}> It takes messages and hands out none, until somebody resumes it.`;
   const out = q.message_stats?.deliver_get_details?.rate ?? 0, grows = q.messages_details?.rate ?? 0;
   if (oldest > longSeconds) {
@@ -88,6 +89,14 @@ function State({ queue: q, held }) {
 /** @param {api.QueueDetails | undefined} q */
 function figures(q) {
   const per = (/** @type {string} */ name) => q && html`<${Amount} of=${rate(q.message_stats?.[name + "_details"]?.rate ?? 0)} />`;
+  if (q?.type === "stream") {
+    return [
+      { title: "Kept", value: count(q.messages), note: html`<${Amount} of=${bytes(q.message_bytes_ready)} />` },
+      { title: "In", value: per("publish"), note: "published" },
+      { title: "Segments", value: count(q.segments ?? 0), note: "the oldest goes first" },
+      { title: "Readers", value: count(q.consumers) },
+    ];
+  }
   return [
     { title: "Ready", value: q && count(q.messages_ready), note: q && html`<${Amount} of=${bytes(q.message_bytes_ready)} />` },
     { title: "Unacked", value: q && count(q.messages_unacknowledged), note: q && html`<${Amount} of=${bytes(q.message_bytes_unacknowledged)} />` },
@@ -105,8 +114,8 @@ function Charts({ queue: q }) {
 }
 
 /** The ready messages by place. Looking at them delivers nothing.
- * @param {{ path: string, place: Place }} p */
-function Waiting({ path, place }) {
+ * @param {{ path: string, place: Place, stream: boolean }} p */
+function Waiting({ path, place, stream }) {
   const from = Math.max(0, Number(place.query.get("from")) || 0);
   /** @type {import("./live.js").Live<api.Peeked>} */
   const live = useLive(`${path}/messages?from=${from}&count=${messagesAtOnce}&truncate=2000`);
@@ -116,7 +125,7 @@ function Waiting({ path, place }) {
   const turn = (/** @type {number} */ to) => amended(place, { from: to > 0 ? String(to) : "" });
   if (live.refusal) return live.refusal.status === 404 ? null : html`<${Section} title="Ready messages" id="ready"><${Refused} refusal=${live.refusal} what="Its messages" /></${Section}>`;
   return html`
-    ${dead.current && html`<${Letters} path=${path} />`}
+    ${dead.current && !stream && html`<${Letters} path=${path} />`}
     <${Section} title="Ready messages" id="ready" aside=${html`<span class="quiet">looking does not touch them</span>`}>
       <${Table} caption="Ready messages in the order of delivery" rows=${list} id=${(/** @type {api.PeekedMessage} */ m) => String(m.number)} question=${live.of}
         empty=${total > 0 ? html`There is nothing at this place any more. <a href=${turn(0)}>Go to the first message</a>` : "No message waits."}
@@ -163,7 +172,7 @@ function Consumers({ queue: q }) {
         columns=${[
           { title: "Client", cell: (/** @type {api.Consumer} */ c) => html`<${Client} name=${c.channel_details.connection_name} clients=${clients} /><small><${Dotted} list=${[
             html`user <${Name} of=${c.channel_details.user} />`, named(c.consumer_tag) && html`consumer <${Name} of=${c.consumer_tag} />`, c.exclusive && "exclusive"]} /></small>` },
-          { title: "State", cell: (/** @type {api.Consumer} */ c) => (c.active ? "active" : c.activity_status.replaceAll("_", " ")) },
+          { title: "State", cell: (/** @type {api.Consumer} */ c) => (c.offset !== undefined ? `at offset ${count(c.offset)}, ${count(c.lag ?? 0)} behind` : c.active ? "active" : c.activity_status.replaceAll("_", " ")) },
           { title: "Prefetch", number: true, cell: (/** @type {api.Consumer} */ c) => (!c.ack_required ? html`<small>acks by itself</small>` : c.prefetch_count ? count(c.prefetch_count) : "no limit") },
         ]} />
     </${Section}>`;

@@ -90,7 +90,7 @@ const About = ({ queue: q, vhost }) => html`
     vhost && html`vhost <${Name} of=${q.vhost} />`,
     q.type !== "classic" && q.type,
     q.exclusive && "exclusive",
-    q.consumers === 0 && q.messages_ready > 0 && html`<${Mark} tone="warn">nobody consumes</${Mark}>`,
+    q.type !== "stream" && q.consumers === 0 && q.messages_ready > 0 && html`<${Mark} tone="warn">nobody consumes</${Mark}>`,
   ]} /></small>`;
 
 /** A field that searches while one types.

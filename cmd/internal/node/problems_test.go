@@ -1,0 +1,144 @@
+package node
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// provocations bring a problem about, and answer the node that is to see it.
+var provocations = map[string]func(t *testing.T) *Node{
+	api.ProblemGroupStopped: func(t *testing.T) *Node {
+		o := options(t, settings(t, 1))
+		o.Fatal = func(error) {}
+		n := startWith(t, o)
+		ready(t, n)
+		succeed(t, n.raft.Group(2).Control(entry.Append(nil, &entry.LevelRaise{Level: entry.Level + 1})))
+		return n
+	},
+	api.ProblemStreamLost: func(t *testing.T) *Node {
+		c := settings(t, 1)
+		n := serving(t, c)
+		fillStream(t, dial(t, n), "s", 0, 5)
+		stop(t, n)
+		succeed(t, os.RemoveAll(filepath.Join(c.Data, streamsDir)))
+		return serving(t, c)
+	},
+	api.ProblemLinkHalted: func(t *testing.T) *Node {
+		source, standby := followed(t, 3600)
+		stop(t, source)
+		another := source.cfg
+		another.Data = t.TempDir()
+		serving(t, another)
+		return standby
+	},
+	api.ProblemHold: func(t *testing.T) *Node {
+		source, standby := followed(t, 2)
+		stop(t, standby)
+		return source
+	},
+	api.ProblemSplitBrain: func(t *testing.T) *Node {
+		source, standby := followed(t, 3600)
+		stop(t, source)
+		administer(t, standby, "POST", "/api/link/promote", "")
+		return standby
+	},
+	api.ProblemBridge: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		administer(t, n, "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://`+loopback.Addresses(t, 1)[0]+`","dest-queue":"q"}}`)
+		return n
+	},
+	api.ProblemVersions: func(t *testing.T) *Node {
+		first := serving(t, settings(t, 1))
+		o := options(t, settings(t, 2))
+		o.Version, o.Config.Join = "9.0.0", "http://"+address(first, protocolHTTP)
+		ready(t, startWith(t, o))
+		return first
+	},
+	api.ProblemPlainPort: func(t *testing.T) *Node {
+		c := settings(t, 1)
+		c.Cluster, c.Peer = "1="+c.Peer, strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
+		return serving(t, c)
+	},
+}
+
+// provokedIn are the files whose tests bring the other problems about.
+var provokedIn = map[string][]string{
+	"../management/watch_test.go":         {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
+	"../../../interop/cases/disk_test.go": {api.ProblemReadOnly},
+}
+
+func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	read := func(name string) string {
+		text, err := os.ReadFile(name)
+		succeed(t, err)
+		return string(text)
+	}
+	elsewhere := map[string]bool{}
+	for file, ids := range provokedIn {
+		for _, id := range ids {
+			elsewhere[id] = strings.Contains(read(file), `"`+id)
+		}
+	}
+	all := regexp.MustCompile(`(?m)^\tProblem\w+ += "(.+)"`).FindAllStringSubmatch(read("../api/watch.go"), -1)
+	if len(all) != len(provocations)+len(elsewhere) {
+		t.Errorf("there are %d problems, and tests of %d", len(all), len(provocations)+len(elsewhere))
+	}
+	for _, found := range all {
+		if id := found[1]; !strings.Contains(read("../../../docs/operate.md"), "\n### "+id+"\n") || provocations[id] == nil && !elsewhere[id] {
+			t.Errorf("%s has no heading in the manual, or no test", id)
+		}
+	}
+	for id, provoke := range provocations {
+		t.Run(id, func(t *testing.T) {
+			t.Parallel()
+			n := provoke(t)
+			eventually(t, "it is seen", func() bool { // as the node tells the others: people are told of some only after a minute or a week
+				var seen []api.Problem
+				succeed(t, json.Unmarshal(n.management.Answer([]byte(`{"want":"problems"}`)), &seen))
+				return slices.ContainsFunc(seen, func(p api.Problem) bool { return p.ID == id && p.Why != "" && p.Remedy != "" })
+			})
+		})
+	}
+}
+
+func succeed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func serving(t *testing.T, c config.Config) *Node {
+	t.Helper()
+	n := start(t, c)
+	ready(t, n)
+	return n
+}
+
+func administer(t *testing.T, n *Node, method, path, body string) {
+	t.Helper()
+	if status, text := request(t, n, "guest:guest", method, path, body); status/100 != 2 {
+		t.Fatalf("%s %s: %d %s", method, path, status, text)
+	}
+}
+
+// followed starts a source, and a standby that has all of it.
+func followed(t *testing.T, holdSeconds float64) (source, standby *Node) {
+	t.Helper()
+	from, to := pair(t)
+	from.LinkHoldSeconds = holdSeconds
+	source, standby = serving(t, from), serving(t, to)
+	follows(t, source, standby)
+	return source, standby
+}
