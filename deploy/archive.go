@@ -39,6 +39,7 @@ func (r *release) archive(b build) error {
 		{name: folder + "/" + program + ".yaml", path: "files/understudy.yaml", mode: 0o644},
 		{name: folder + "/" + program + ".service", path: "files/understudy.service", mode: 0o644},
 		{name: folder + "/compose.yaml", path: "files/compose.yaml", mode: 0o644},
+		{name: folder + "/compose.standby.yaml", path: "files/compose.standby.yaml", mode: 0o644},
 	}), packed.Close(), f.Close())
 }
 

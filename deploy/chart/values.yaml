@@ -4,8 +4,24 @@ image: ""
 # A Secret that exists, whose key `password` is the first password of the user admin.
 passwordSecret: ""
 
-# Nodes: 1, 3 or 5, as the first install says. Members are added later by `understudy members add`.
+# The nodes that found the cluster: 1, 3 or 5. It stays as the first install says.
 nodes: 3
+
+# Further nodes. They join as admin, with the password in passwordSecret, and vote once they have caught up.
+moreNodes: 0
+
+# Secrets that exist, with the keys tls.crt and tls.key, as cert-manager makes them. A renewal restarts nothing.
+tls:
+  clientSecret: "" # for clients, on port 5671
+  nodeSecret: "" # between nodes, and for the backup; it has ca.crt too, of an authority that signs nothing else
+
+# A backup that follows the cluster. It needs tls.nodeSecret.
+backup:
+  to: "" # s3://BUCKET/PATH, or /backup with a claim; empty for no backup
+  tokenSecret: "" # a Secret whose key `token` is a long random text
+  envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the like
+  claim: "" # a PersistentVolumeClaim, mounted at /backup
+  keep: 4
 
 # Settings of the nodes, by their flags' names, as in
 #   settings: {"memory-high": "0.5", "log-format": json}

@@ -2,7 +2,7 @@
 //
 // Guarantees: what a container is started with is what the files say, but for addresses, data folders and what the user sets.
 //
-// Not guaranteed: anything about an engine of containers, or about Helm, whose few functions that the chart uses are the tests' own. Debian's
+// Not guaranteed: anything about an engine of containers, or about Kubernetes. Helm, Debian's
 // docker-compose and the schemas of Kubernetes judge the files' form.
 //
 // Concurrency: tests run one by one.

@@ -3,10 +3,12 @@
 package compose
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/programs"
 )
 
 const password = "a-password"
@@ -33,24 +36,62 @@ type service struct {
 func place(t *testing.T, all map[string]*service, host func(name string) string) {
 	t.Helper()
 	var names []string
-	free := loopback.Addresses(t, 4*len(all))
-	for i, name := range slices.Sorted(maps.Keys(all)) {
-		s := all[name]
-		s.dir, s.amqp, s.admin = filepath.Join(t.TempDir(), name), free[4*i], free[4*i+1]
-		names = append(names, host(name)+":7400", free[4*i+2])
-		for k := range s.Command {
-			s.Command[k] = strings.ReplaceAll(s.Command[k], "=:15692", "="+free[4*i+3])
+	for name, s := range all {
+		free := loopback.Addresses(t, 6)
+		s.dir, s.amqp, s.admin = filepath.Join(t.TempDir(), name), free[0], free[1]
+		names = append(names, host(name)+":7400", free[2], host(name)+":7500", free[3])
+		if s.Environment["UNDERSTUDY_LINK_TLS_CERT"] != "" {
+			s.Environment["UNDERSTUDY_LINK"] = free[3]
 		}
+		s.replace("=:15692", "="+free[4], "=:5671", "="+free[5])
+		t.Cleanup(s.kill)
 	}
-	addresses := strings.NewReplacer(names...)
 	for _, s := range all {
-		for i := range s.Command {
-			s.Command[i] = addresses.Replace(s.Command[i])
-		}
-		for key := range s.Environment {
-			s.Environment[key] = addresses.Replace(s.Environment[key])
-		}
+		s.replace(names...)
 	}
+}
+
+// replace replaces texts, given in pairs, in all that a service is started with.
+func (s *service) replace(pairs ...string) {
+	r := strings.NewReplacer(pairs...)
+	for i := range s.Command {
+		s.Command[i] = r.Replace(s.Command[i])
+	}
+	for key := range s.Environment {
+		s.Environment[key] = r.Replace(s.Environment[key])
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// secrets makes a folder with a token and a certificate, by the commands at the head of the standby's compose file, and with the password.
+func secrets(t *testing.T) string {
+	t.Helper()
+	text, err := os.ReadFile(standbyFile)
+	must(t, err)
+	script := ""
+	for _, line := range regexp.MustCompile(`(?m)^#   (.*openssl.*\n)`).FindAllStringSubmatch(string(text), -1) {
+		script += line[1]
+	}
+	dir := t.TempDir()
+	must(t, programs.Run(dir, "sh", "-ec", script+"cp link/tls.crt link/ca.crt; umask 077; echo "+password+" > link/password"))
+	return filepath.Join(dir, "link")
+}
+
+// ask runs a verb against the service.
+func (s *service) ask(t *testing.T, args ...string) (string, error) {
+	cmd := exec.CommandContext(t.Context(), harness.Binary(t), args...)
+	cmd.Env = append(os.Environ(), "UNDERSTUDY_ADMIN_URL=http://"+s.admin, "UNDERSTUDY_USER=admin:"+password)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%v: %w: %s", args, err, out)
+	}
+	return string(out), err
 }
 
 func (s *service) start(t *testing.T) {
@@ -100,9 +141,6 @@ func killAll(t *testing.T, all map[string]*service) {
 	names := slices.Sorted(maps.Keys(all))
 	if len(names) != 3 {
 		t.Fatalf("the services are %v", names)
-	}
-	for _, s := range all {
-		defer s.kill()
 	}
 	for _, name := range names {
 		all[name].start(t)

@@ -76,15 +76,9 @@ func hold(t *testing.T, s *service) (*amqp.Channel, amqp.Delivery) {
 }
 
 func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
-	text, err := render(t, needed(map[string]any{"settings": map[string]any{"log-level": "error"}}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := pods(t, text)
-	place(t, all, func(name string) string { return name + ".mq-nodes.apps.svc.cluster.local" })
+	all := pods(t, map[string]any{"settings": map[string]any{"log-level": "error"}}, secrets(t))
 	names, p := slices.Sorted(maps.Keys(all)), &publisher{}
 	for _, name := range names {
-		defer all[name].kill()
 		all[name].start(t)
 		p.addresses = append(p.addresses, all[name].amqp)
 	}

@@ -29,7 +29,7 @@ var elsewhere = map[string]string{
 	"UNDERSTUDY_VERSION=VERSION UNDERSTUDY_PASSWORD=PASSWORD docker compose up -d":                                                 "it needs an engine; interop/compose starts the file's nodes without one",
 	"kubectl create secret generic understudy --from-literal=password=PASSWORD":                                                    "it needs Kubernetes; interop/compose starts the chart's nodes without it",
 	"understudy migrate check http://rabbit.example:15672 --user admin:PASSWORD":                                                   "it is about another machine; cmd/internal/migrate checks one",
-	"docker run -d --name jaeger -p 4318:4318 -p 16686:16686 jaegertracing/jaeger":                                                 "it needs an engine; interop/tracing has a collector",
+	"docker run -d --name jaeger -p 4318:4318 -p 16686:16686 jaegertracing/jaeger":                                                 "it needs an engine; interop/tracing builds Jaeger",
 	"ssh -N -L 15672:localhost:15672 10.0.0.1":                                                                                     "it is about another machine",
 	"make release VERSION=0.2.0":                                                                                                   "interop/release makes one",
 	"understudy members remove 3":                                                                                                  "it is about several machines; interop/long replaces a node",
@@ -47,8 +47,9 @@ var says = map[string]string{
 	"bin/understudy queues add hello": "Hello World!\n",
 	"understudy queues add hello":     "Hello World!\n",
 	"understudy queues add orders":    "one book\n",
-	"import pika":                     "Hello World!",
-	"understudy link status":          "primary",
+	`understudy queues add events --arguments '{"x-queue-type": "stream", "x-max-age": "7D"}'`: "one\ntwo\ntwo\n",
+	"import pika":            "Hello World!",
+	"understudy link status": "primary",
 	"understudy recover --data /var/lib/understudy/data --force-new-cluster": "by itself",
 }
 

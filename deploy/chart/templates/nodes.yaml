@@ -1,5 +1,7 @@
 {{- $name := .Release.Name }}
 {{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
+{{- $password := required "passwordSecret: name a Secret whose key password is the first password of admin" .Values.passwordSecret }}
+{{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "token" .Values.backup.tokenSecret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,7 +9,7 @@ metadata:
   labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ .Values.nodes }}
+  replicas: {{ add .Values.nodes .Values.moreNodes }}
   # All start at once: after an outage the first waits for others. Their numbers are node ids, which begin with 1.
   podManagementPolicy: Parallel
   ordinals: {start: 1}
@@ -19,6 +21,7 @@ spec:
     spec:
       # Leaders move away and clients are told within --drain-seconds, which is less.
       terminationGracePeriodSeconds: 60
+      enableServiceLinks: false # those of a release "understudy" would look like settings
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
       affinity:
         podAntiAffinity:
@@ -36,7 +39,24 @@ spec:
             - --peer=$(POD).{{ $domain }}:7400
             - --metrics=:15692
             - --default-user=admin
-            - --default-pass-file=/etc/understudy/password
+            - --default-pass-file=/etc/understudy/password/password
+            - --join=http://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
+            {{- if .Values.tls.clientSecret }}
+            - --amqps=:5671
+            - --tls-cert=/etc/understudy/client/tls.crt
+            - --tls-key=/etc/understudy/client/tls.key
+            {{- end }}
+            {{- if .Values.tls.nodeSecret }}
+            - --peer-tls-cert=/etc/understudy/node/tls.crt
+            - --peer-tls-key=/etc/understudy/node/tls.key
+            - --peer-tls-ca=/etc/understudy/node/ca.crt
+            {{- end }}
+            {{- if .Values.backup.to }}
+            - --link=$(POD).{{ $domain }}:7500
+            - --link-tls-cert=/etc/understudy/node/tls.crt
+            - --link-tls-key=/etc/understudy/node/tls.key
+            - --link-serve-token-file=/etc/understudy/token/token
+            {{- end }}
             {{- range $flag, $value := .Values.settings }}
             - {{ printf "--%s=%v" $flag $value | quote }}
             {{- end }}
@@ -66,13 +86,13 @@ spec:
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/understudy}
-            - {name: password, mountPath: /etc/understudy, readOnly: true}
+            {{- range $volume, $secret := $secrets }}{{ if $secret }}
+            - {name: {{ $volume }}, mountPath: /etc/understudy/{{ $volume }}, readOnly: true}
+            {{- end }}{{ end }}
       volumes:
-        - name: password
-          secret:
-            secretName: {{ required "passwordSecret: name a Secret whose key password is the first password of admin" .Values.passwordSecret | quote }}
-            defaultMode: 288 # 0440
-            items: [{key: password, path: password}]
+        {{- range $volume, $secret := $secrets }}{{ if $secret }}
+        - {name: {{ $volume }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}} # 0440
+        {{- end }}{{ end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -113,5 +133,8 @@ spec:
   selector: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
   ports:
     - {name: amqp, port: 5672}
+    {{- if .Values.tls.clientSecret }}
+    - {name: amqps, port: 5671}
+    {{- end }}
     - {name: admin, port: 15672}
     - {name: metrics, port: 15692}

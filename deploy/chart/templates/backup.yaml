@@ -1,0 +1,55 @@
+{{- if .Values.backup.to }}
+{{- $name := .Release.Name }}
+{{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}-backup
+spec:
+  replicas: 1
+  strategy: {type: Recreate} # the next run goes on where this one has stopped
+  selector:
+    matchLabels: {app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: {{ $name }}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: {{ $name }}}
+    spec:
+      enableServiceLinks: false
+      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
+      containers:
+        - name: backup
+          image: {{ quote .Values.image }}
+          args:
+            - backup
+            - run
+            - --follow
+            - --keep={{ .Values.backup.keep }}
+            - {{ printf "--to=%s" .Values.backup.to | quote }}
+            - --source={{ range $i := until (int .Values.nodes) }}{{ if $i }},{{ end }}{{ $name }}-{{ add1 $i }}.{{ $domain }}:7500{{ end }}
+            - --link-token-file=/etc/understudy/token/token
+            - --link-tls-ca=/etc/understudy/node/ca.crt
+          {{- with .Values.backup.envSecret }}
+          envFrom: [{secretRef: {name: {{ quote . }}}}]
+          {{- end }}
+          securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          volumeMounts:
+            - {name: token, mountPath: /etc/understudy/token, readOnly: true}
+            - {name: node, mountPath: /etc/understudy/node, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+            {{- if .Values.backup.claim }}
+            - {name: backup, mountPath: /backup}
+            {{- end }}
+      volumes:
+        - name: token
+          secret:
+            secretName: {{ required "backup.tokenSecret: name a Secret whose key token the backup shows to the nodes" .Values.backup.tokenSecret | quote }}
+            defaultMode: 288 # 0440
+        - name: node
+          secret:
+            secretName: {{ required "tls.nodeSecret: a backup is read over TLS" .Values.tls.nodeSecret | quote }}
+            items: [{key: ca.crt, path: ca.crt}]
+        - {name: tmp, emptyDir: {}}
+        {{- with .Values.backup.claim }}
+        - {name: backup, persistentVolumeClaim: {claimName: {{ quote . }}}}
+        {{- end }}
+{{- end }}

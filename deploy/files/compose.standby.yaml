@@ -1,0 +1,55 @@
+# A standby of three nodes for the cluster of compose.yaml, from its first start on. Their link needs a token and a certificate:
+#   mkdir -m 700 link && openssl rand -hex 32 > link/token
+#   openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=link -keyout link/tls.key -out link/tls.crt && chmod 644 link/*
+# Then, with the variables of compose.yaml:
+#   docker compose -f compose.yaml -f compose.standby.yaml up -d
+# Clients add localhost:5675, 5676 and 5677 to their addresses; http://localhost:15675 has the standby's page, and the take-over.
+x-source: &source
+  secrets: [token, tls.crt, tls.key]
+  environment:
+    UNDERSTUDY_LINK_TLS_CERT: /run/secrets/tls.crt
+    UNDERSTUDY_LINK_TLS_KEY: /run/secrets/tls.key
+    UNDERSTUDY_LINK_SERVE_TOKEN_FILE: /run/secrets/token
+    UNDERSTUDY_LINK_FENCE_TOKEN_FILE: /run/secrets/token
+
+x-standby: &standby
+  image: understudy:${UNDERSTUDY_VERSION:?is the version of the image that was loaded}
+  restart: unless-stopped
+  stop_grace_period: 30s
+  secrets: [token, tls.crt]
+  environment:
+    UNDERSTUDY_CLUSTER: 1=standby1:7400,2=standby2:7400,3=standby3:7400
+    UNDERSTUDY_STANDBY: "true"
+    UNDERSTUDY_LINK_SOURCE: node1:7500,node2:7500,node3:7500
+    UNDERSTUDY_LINK_TOKEN_FILE: /run/secrets/token
+    UNDERSTUDY_LINK_TLS_CA: /run/secrets/tls.crt
+
+services:
+  node1: *source
+  node2: *source
+  node3: *source
+  standby1:
+    <<: *standby
+    command: [serve, --node-id=1, "--peer=standby1:7400"]
+    ports: ["5675:5672", "127.0.0.1:15675:15672"]
+    volumes: ["standby1:/var/lib/understudy"]
+  standby2:
+    <<: *standby
+    command: [serve, --node-id=2, "--peer=standby2:7400"]
+    ports: ["5676:5672", "127.0.0.1:15676:15672"]
+    volumes: ["standby2:/var/lib/understudy"]
+  standby3:
+    <<: *standby
+    command: [serve, --node-id=3, "--peer=standby3:7400"]
+    ports: ["5677:5672", "127.0.0.1:15677:15672"]
+    volumes: ["standby3:/var/lib/understudy"]
+
+secrets:
+  token: {file: link/token}
+  tls.crt: {file: link/tls.crt}
+  tls.key: {file: link/tls.key}
+
+volumes:
+  standby1:
+  standby2:
+  standby3:
