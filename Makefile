@@ -158,7 +158,7 @@ long: ## backlog, reclamation, catching up and member replacement at full size
 .PHONY: bench
 bench: ## what the broker spends per message
 	@$(MAKE) --no-print-directory clients FOR=differential
-	$(GO) test ./interop/bench -count=1 -timeout 40m -v -args -measure
+	$(GO) test ./interop/bench -count=1 -timeout 90m -v -args -measure
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)
@@ -180,7 +180,7 @@ NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)
-NEEDS_compose := docker-compose:docker-compose
+NEEDS_compose := docker-compose:docker-compose openssl:openssl $(NEEDS_pika)
 NEEDS_differential := /usr/lib/rabbitmq:rabbitmq-server
 NEEDS_bridges := $(NEEDS_differential)
 NEEDS_release := python3:python3 rpm:rpm lintian:lintian systemd-analyze:systemd ip:iproute2

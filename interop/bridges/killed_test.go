@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-var many = flag.Int("messages", 100_000, "messages that are moved between clusters whose leaders are killed")
+var many = flag.Int("messages", 1_000_000, "messages that are moved between clusters whose leaders are killed")
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
@@ -45,27 +45,20 @@ func TestLeadersThatAreKilledLoseDoubleAndReorderNothing(t *testing.T) {
 	from, to := harness.Start(t, harness.Options{Nodes: 3}), harness.Start(t, harness.Options{Nodes: 3})
 	source := broker{"http://" + from.Node(1).Admin, from.Node(1).URL()}
 	source.queue(t, "q")
+	broker{url: to.Node(1).URL()}.queue(t, "q")
 	source.fill(t, "", "q", *many)
 	uris := `["` + strings.Join(to.URLs(), `","`) + `"]`
 	source.call(t, "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":`+uris+`,"dest-queue":"q","reconnect-delay":1}}`)
-	killed := make(chan struct{})
-	go func() { // while the messages move
-		defer close(killed)
-		for range 2 {
-			for _, c := range []*harness.Cluster{from, to} {
-				time.Sleep(2 * time.Second)
-				n := leader(t, c)
-				n.Kill9()
-				if err := n.Start(); err != nil {
-					t.Error(err)
-				}
-				if err := c.WaitReady(time.Minute); err != nil {
-					t.Error(err)
-				}
-			}
+	for i, c := range []*harness.Cluster{from, to, from, to} {
+		arrived := awaitReady(t, broker{url: to.Node(1).URL()}, "q", (i+1)**many/10)
+		n := leader(t, c)
+		n.Kill9()
+		if t.Logf("a leader is killed after %d messages", arrived); arrived >= *many {
+			t.Error("that is too late")
 		}
-	}()
-	<-killed
+		must(t, n.Start())
+		must(t, c.WaitReady(time.Minute))
+	}
 	conn, err := amqp.Dial(to.Node(1).URL())
 	if err != nil {
 		t.Fatal(err)

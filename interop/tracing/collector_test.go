@@ -1,88 +1,77 @@
-//go:build interop
-
 package tracing
 
 import (
-	"bufio"
+	"context"
 	"crypto/sha256"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/cmd/spans"
 	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// The Collector's own receiver takes our spans, over gRPC and HTTP.
-func TestSpansArriveAtTheCollectorsReceiver(t *testing.T) {
-	at := loopback.Addresses(t, 2)
-	lines := startCollector(t, at)
-	for i, protocol := range []string{"grpc", "http/protobuf"} {
-		t.Run(protocol, func(t *testing.T) {
-			queue := fmt.Sprint("collected-", i)
-			n := harness.Start(t, harness.Options{Args: []string{"--otlp-endpoint", "http://" + at[i]}, Env: []string{"OTEL_EXPORTER_OTLP_PROTOCOL=" + protocol}}).Node(1)
-			x := dial(t, n, nil)
-			x.declare(queue, nil)
-			x.publish(queue, "m", "")
-			for end := time.After(harness.Patience); ; {
-				select {
-				case line := <-lines:
-					if strings.Contains(line, `"name":"publish `+queue+`"`) && strings.Contains(line, `"parentSpanId":"b7ad6b7169203331"`) {
-						return
-					}
-				case <-end:
-					t.Fatal("the span does not come")
-				}
-			}
-		})
+// All other tests here send theirs over HTTP.
+func TestSpansArriveAtTheCollectorsReceiverOverGRPC(t *testing.T) {
+	r, grpc, _ := startCollector(t)
+	x := dial(t, harness.Start(t, harness.Options{Args: []string{"--otlp-endpoint", grpc}, Env: []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}}).Node(1), nil)
+	for _, length := range []int{1, 94, 95, 255} { // lengths within a span take one octet or two
+		queue := strings.Repeat("q", length)
+		x.declare(queue, nil)
+		x.publish(queue, "m", "")
+		if s := find(t, r, "publish "+queue, any); s.Parent != "b7ad6b7169203331" || s.Text("messaging.destination.name") != queue {
+			t.Errorf("%+v", s)
+		}
 	}
 }
 
-// startCollector builds and starts the receiver, and answers what it prints: a line of JSON for each request.
-func startCollector(t *testing.T, at []string) <-chan string {
+// startCollector starts the Collector's receiver, and answers where its spans end up and its URLs.
+func startCollector(t *testing.T) (r *spans.Receiver, grpc, web string) {
 	t.Helper()
-	sum := sha256.New()
-	for _, name := range []string{"go.sum", "main.go"} {
-		b, err := os.ReadFile(filepath.Join("collector", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		sum.Write(b)
-	}
-	dir := programs.Install(t, fmt.Sprintf("collector-%x", sum.Sum(nil)), func(dir string) error {
-		return programs.Run("collector", "go", "build", "-o", filepath.Join(dir, "collector"), ".")
-	})
-	cmd := exec.Command(filepath.Join(dir, "collector"), at...)
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
+	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "50")
+	r, err := spans.Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := make(chan string, 1000)
-	read := make(chan struct{})
-	go func() {
-		defer close(read)
-		s := bufio.NewScanner(out)
-		for s.Buffer(nil, 64<<20); s.Scan(); {
-			lines <- s.Text()
-		}
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-read
-		_ = cmd.Wait()
-	})
-	if line := <-lines; line != "ready" {
-		t.Fatalf("the collector says %q", line)
+	t.Cleanup(func() { _ = r.Close() })
+	at := loopback.Addresses(t, 2)
+	startModule(t, "collector", ".", at, at[0], at[1], r.URL())
+	return r, "http://" + at[0], "http://" + at[1]
+}
+
+// startModule builds a program of the module in a folder, starts it, and waits until it listens.
+func startModule(t *testing.T, folder, program string, listens []string, args ...string) {
+	t.Helper()
+	sum := sha256.New()
+	for _, name := range []string{"go.sum", "main.go"} {
+		b, _ := os.ReadFile(filepath.Join(folder, name)) // not each has a program of its own
+		sum.Write(b)
 	}
-	return lines
+	dir := programs.Install(t, fmt.Sprintf("%s-%x", folder, sum.Sum(nil)), func(dir string) error {
+		return programs.Run(folder, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(dir, folder), program)
+	})
+	cmd := exec.Command(filepath.Join(dir, folder), args...)
+	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	for _, address := range listens {
+		if err := harness.Await(harness.Patience, func(context.Context) error {
+			c, err := net.Dial("tcp", address)
+			if err != nil {
+				return err
+			}
+			return c.Close()
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

@@ -18,16 +18,11 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // parent is the context that the tests' publisher sends along.
 const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
-// collect receives the spans of nodes that are started with the arguments that it answers.
+// collect receives the spans of nodes that are started with the arguments that it answers, by way of the Collector's own receiver.
 func collect(t *testing.T) (r *spans.Receiver, args []string) {
 	t.Helper()
-	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "50")
-	r, err := spans.Listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = r.Close() })
-	return r, []string{"--otlp-endpoint", r.URL()}
+	r, _, web := startCollector(t)
+	return r, []string{"--otlp-endpoint", web}
 }
 
 // client is a connection with one channel, in confirm mode.

@@ -115,8 +115,8 @@ func TestTracingOnThreeNodes(t *testing.T) {
 
 // Case 19 of the design. The release before knows no setting for it, and the one variable is no setting of its.
 func TestTracingCase19_NothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
-	r, _ := collect(t)
-	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", r.URL())
+	r, _, web := startCollector(t)
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", web)
 	old := upgrade.Releases(t)[0].Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Binary: old})
 	for _, n := range c.Members()[:2] {

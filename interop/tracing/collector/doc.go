@@ -1,7 +1,7 @@
 // Command collector receives spans with the OpenTelemetry Collector's own OTLP receiver, over gRPC at its first argument and HTTP at its second, and
-// prints each request as a line of OTLP's JSON. It is a module of its own: nobody else needs what the Collector does.
+// passes what it has understood on to the URL that is its third. It is a module of its own: nobody else needs what the Collector does.
 //
-// Guarantees: what it has answered is printed.
+// Guarantees: what it has answered is passed on.
 //
 // Not guaranteed: an order.
 //

@@ -1,9 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"context"
-	"fmt"
 	"log"
+	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
@@ -18,31 +19,35 @@ import (
 )
 
 func main() {
-	if len(os.Args) != 3 {
-		log.Fatal("usage: collector GRPC-ADDRESS HTTP-ADDRESS")
+	if len(os.Args) != 4 {
+		log.Fatal("usage: collector GRPC-ADDRESS HTTP-ADDRESS URL")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, os.Args[1], os.Args[2]); err != nil {
+	if err := run(ctx, os.Args[1], os.Args[2], os.Args[3]); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, grpc, http string) error {
+func run(ctx context.Context, grpc, web, to string) error {
 	factory := otlpreceiver.NewFactory()
 	config := factory.CreateDefaultConfig()
 	settings := confmap.NewFromStringMap(map[string]any{"protocols": map[string]any{
-		"grpc": map[string]any{"endpoint": grpc}, "http": map[string]any{"endpoint": http},
+		"grpc": map[string]any{"endpoint": grpc}, "http": map[string]any{"endpoint": web},
 	}})
 	if err := settings.Unmarshal(config); err != nil {
 		return err
 	}
 	next, err := consumer.NewTraces(func(_ context.Context, traces ptrace.Traces) error {
-		b, err := (&ptrace.JSONMarshaler{}).MarshalTraces(traces)
-		if err == nil {
-			fmt.Println(string(b))
+		b, err := (&ptrace.ProtoMarshaler{}).MarshalTraces(traces)
+		if err != nil {
+			return err
 		}
-		return err
+		answer, err := http.Post(to+"/v1/traces", "application/x-protobuf", bytes.NewReader(b))
+		if err != nil {
+			return err
+		}
+		return answer.Body.Close()
 	})
 	if err != nil {
 		return err
@@ -56,7 +61,6 @@ func run(ctx context.Context, grpc, http string) error {
 	if err := r.Start(ctx, componenttest.NewNopHost()); err != nil {
 		return err
 	}
-	fmt.Println("ready")
 	<-ctx.Done()
 	return r.Shutdown(context.Background())
 }
