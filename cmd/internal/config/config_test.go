@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -349,6 +350,15 @@ func TestWhatNobodySeesInAFileIsNamedWithItsLine(t *testing.T) {
 	} {
 		if _, err := load(t, nil, file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", file, err, want)
+		}
+	}
+}
+
+func TestAFaultOfASettingsFileNamesItsLine(t *testing.T) {
+	_, err := load(t, nil, "node-id: 2\ndefault-password: x\n\ndefault-pass: #secret\ngroups: 2\n")
+	for _, want := range []string{`no such setting: default-password, in .*, line 2 `, `has no value in .*, line 4:`} {
+		if err == nil || !regexp.MustCompile(want).MatchString(err.Error()) {
+			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 }

@@ -87,20 +87,18 @@ func (t *texts) file(path string) error {
 	} else if err != nil {
 		return fmt.Errorf("settings file %s: %s%w", path, unseen(b), err)
 	}
-	var unknown []string
+	var nodes map[string]yaml.Node
+	_ = yaml.Unmarshal(b, &nodes) // for their lines; its faults are told above
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		f, text := t.known.Lookup(key), values[key]
 		switch {
 		case f == nil:
-			unknown = append(unknown, key)
+			t.faults = append(t.faults, fmt.Errorf("no such setting: %s, in %s, line %d (understudy help serve lists them)", key, path, nodes[key].Line))
 		case text != nil:
 			t.put(key, *text)
 		case !measured(f) && f.DefValue != "", key == passKey: // a text such as #secret is a comment to YAML
-			t.faults.add(key, "has no value in %s: a text that is empty, or begins with #, belongs in quotes", path)
+			t.faults.add(key, "has no value in %s, line %d: a text that is empty, or begins with #, belongs in quotes", path, nodes[key].Line)
 		}
-	}
-	if len(unknown) > 0 {
-		t.faults = append(t.faults, fmt.Errorf("no such setting: %s (understudy help serve lists them)", strings.Join(unknown, ", ")))
 	}
 	return nil
 }
