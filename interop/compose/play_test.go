@@ -40,7 +40,7 @@ func place(t *testing.T, all map[string]*service, host func(name string) string)
 		free := loopback.Addresses(t, 6)
 		s.dir, s.amqp, s.admin = filepath.Join(t.TempDir(), name), free[0], free[1]
 		names = append(names, host(name)+":7400", free[2], host(name)+":7500", free[3])
-		if s.Environment["UNDERSTUDY_LINK_TLS_CERT"] != "" {
+		if s.Environment["UNDERSTUDY_LINK_TLS_CERT"]+s.Environment["UNDERSTUDY_LINK_TLS_CA"] != "" {
 			s.Environment["UNDERSTUDY_LINK"] = free[3]
 		}
 		s.replace("=:15692", "="+free[4], "=:5671", "="+free[5])
