@@ -6,10 +6,10 @@ type difference struct{ ours, rabbitmq, reason string }
 // differences are all that are accepted, by the key with which a test asks. The answers are beginnings of frames, or what
 // the test makes of them.
 var differences = map[string]difference{
-	"stream with arguments of queues": {
-		ours:     "channel.close 406 PRECONDITION_FAILED - invalid arg 'x-",
-		rabbitmq: "queue.declare-ok",
-		reason:   "as RabbitMQ 4; 3.10 takes them to no effect",
+	"stream offset of a wrong type": {
+		ours:     "channel.close 406 PRECONDITION_FAILED - invalid arg 'x-stream-offset'",
+		rabbitmq: "connection.close 541 INTERNAL_ERROR",
+		reason:   "the channel of RabbitMQ 3.10 crashes",
 	},
 	"stream without prefetch": {
 		ours:     "consumer prefetch count is not set for stream ",

@@ -86,12 +86,10 @@ func TestStreamCase6DeclarationsAreRefusedInRabbitMQsWords(t *testing.T) {
 	c.refused(failed+"invalid property 'auto-delete' for "+x, "queue.declare", s, false, true, false, true, false, streamWith(nil))
 	c.refused(failed+"Cannot declare a server-named queue for type rabbit_stream_queue", "queue.declare", "", false, true, false, false, false, streamWith(nil))
 	for key, value := range (table{
-		"x-message-ttl": 1, "x-expires": 1000, "x-max-priority": 2, "x-overflow": "drop-head", "x-delivery-limit": 1,
+		"x-message-ttl": 1, "x-expires": 1000, "x-max-priority": 2, "x-overflow": "drop-head", "x-delivery-limit": 1, "x-max-length": 1,
+		"x-dead-letter-exchange": "x", "x-single-active-consumer": true,
 	}) {
 		c.refused(failed+"invalid arg '"+key+"' for "+x, "queue.declare", s, false, true, false, false, false, streamWith(table{key: value}))
-	}
-	for key, value := range (table{"x-dead-letter-exchange": "x", "x-max-length": 1, "x-single-active-consumer": true}) {
-		connect(t).call(1, differs(t, "stream with arguments of queues"), "queue.declare", name(t, "s"), false, true, false, false, false, streamWith(table{key: value}))
 	}
 }
 
@@ -105,9 +103,8 @@ func TestStreamCase6UsesAreRefusedInRabbitMQsWords(t *testing.T) {
 		c.call(1, "basic.qos-ok", "basic.qos", 0, 1)
 		return c
 	}
-	for key, value := range (table{"x-stream-offset": true, "x-priority": 1}) {
-		limited().refused("406 PRECONDITION_FAILED - invalid arg '"+key+"' for "+x, "basic.consume", s, "r", false, false, false, false, table{key: value})
-	}
+	limited().refused("406 PRECONDITION_FAILED - invalid arg 'x-priority' for "+x, "basic.consume", s, "r", false, false, false, false, table{"x-priority": 1})
+	limited().call(1, differs(t, "stream offset of a wrong type"), "basic.consume", s, "r", false, false, false, false, table{"x-stream-offset": true})
 	const lacks = "connection.close 540 NOT_IMPLEMENTED - "
 	limited().call(1, lacks+"automatic acknowledgement not supported by stream ", "basic.consume", s, "r", false, true)
 	connect(t).call(1, lacks+"basic.get not supported by stream queues "+x, "basic.get", s, true)
