@@ -229,7 +229,7 @@ func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
 	b.shows("4,321")
 	b.follow("Lift")
 	answer(nil)
-	b.await("no limit", func() bool { return !strings.Contains(b.text(), "4,321") })
+	b.do(chromedp.WaitVisible(chromedp.CSS(`tr.gone`))) // it keeps its place while the focus is in it
 }
 
 // TestTheFullestOfAHundredThousandQueuesShowFirst says how long that took. What it does to confirms `make bench` measures (TestLooks).
