@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// someMessages has messages with a filter value each, "" for none.
+// someMessages has messages with a filter value each, "-" for none.
 type someMessages struct {
 	Reader
 	values []string
@@ -17,7 +17,7 @@ type someMessages struct {
 func (s *someMessages) Next(most int) (list []message.Numbered, err error) {
 	for ; s.next < len(s.values) && len(list) < most; s.next++ {
 		p := message.Properties{}
-		if value := s.values[s.next]; value != "" {
+		if value := s.values[s.next]; value != "-" {
 			p.Set, p.Headers = message.PropHeaders, message.AppendTable(nil, message.Table{{Key: headerFilterValue, Value: value}})
 		}
 		record := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Properties: message.AppendProperties(nil, &p)})
@@ -27,16 +27,16 @@ func (s *someMessages) Next(most int) (list []message.Numbered, err error) {
 }
 
 func TestAReaderWithAFilterGetsWhatMatches(t *testing.T) {
-	values := []string{"a", "b", "", "a", "c"}
+	values := []string{"a", "b", "-", "a", "c", ""}
 	for _, x := range []struct {
 		arguments message.Table
 		want      string
 	}{
-		{nil, "[0 1 2 3 4]"},
+		{nil, "[0 1 2 3 4 5]"},
 		{message.Table{{Key: argumentFilter, Value: "a"}}, "[0 3]"},
 		{message.Table{{Key: argumentFilter, Value: []any{"a", "c"}}}, "[0 3 4]"},
-		{message.Table{{Key: argumentFilter, Value: "a"}, {Key: argumentUnfiltered, Value: true}}, "[0 2 3]"},
-		{message.Table{{Key: argumentUnfiltered, Value: true}}, "[0 1 2 3 4]"},
+		{message.Table{{Key: argumentFilter, Value: "a"}, {Key: argumentUnfiltered, Value: true}}, "[0 2 3 5]"},
+		{message.Table{{Key: argumentUnfiltered, Value: true}}, "[0 1 2 3 4 5]"},
 		{message.Table{{Key: argumentFilter, Value: "none"}}, "[]"},
 	} {
 		for most := 1; most < 6; most++ {
