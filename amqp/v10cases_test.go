@@ -17,7 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/amqp/v10"
+	v10 "github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session"
@@ -590,7 +590,7 @@ func TestOneLinkTooManyIsRefusedAlone(t *testing.T) {
 		}
 	}
 	c.write(attach(3, 1023))
-	if a := expect[wire.Attach](c); a.Target != nil {
+	if a := expect[wire.Attach](c); a.Target != nil || a.Source != nil {
 		t.Errorf("one too many is answered by %+v", a)
 	}
 	if d := expect[wire.Detach](c); errorIn(t, d.Error).Condition != "amqp:resource-limit-exceeded" {

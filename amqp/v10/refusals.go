@@ -43,10 +43,6 @@ func (s *sender) detach(l *outLink, end *wire.Detach) {
 
 // withoutTerminus makes an answer one that says that a link is refused: a detach follows.
 func withoutTerminus(a *wire.Attach) *wire.Attach {
-	if a.Receiver {
-		a.Target = nil
-	} else {
-		a.Source = nil
-	}
+	a.Source, a.Target = nil, nil // ours alone would do, but go-amqp 1.5 sees no refusal unless both are missing
 	return a
 }
