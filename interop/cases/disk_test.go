@@ -14,7 +14,7 @@ import (
 func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	n := harness.Start(t, harness.Options{}).Node(1)
 	dial := func() (*client, error) {
-		f, err := rawclient.DialFrames(n.URL(), rawclient.Handshake{})
+		f, err := rawclient.DialFrames(n.URL(), rawclient.Handshake{Properties: table{"capabilities": table{"connection.blocked": true}}})
 		if err != nil {
 			return nil, err
 		}
@@ -33,7 +33,8 @@ func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	must(t, err)
 	const full = "connection.close 320 CONNECTION_FORCED - node takes nothing for the vhost: node is read-only: "
 	confirmed, end := publisher.publishUntilRefused("before")
-	if !strings.HasPrefix(end.String(), full) || !strings.Contains(end.String(), "disk is full") {
+	closed := strings.HasPrefix(end.String(), full) && strings.Contains(end.String(), "disk is full")
+	if !closed && end.String() != "connection.blocked low on disk" { // where the alarm was sooner than the publish
 		t.Errorf("publish %d: got %s", confirmed+1, end)
 	}
 	declarer.call(1, full, "queue.declare", "refused", false, true)
