@@ -93,7 +93,7 @@ function figures(q) {
     return [
       { title: "Kept", value: count(q.messages), note: html`<${Amount} of=${bytes(q.message_bytes_ready)} />` },
       { title: "In", value: per("publish"), note: "published" },
-      { title: "Segments", value: count(q.segments ?? 0), note: "the oldest goes first" },
+      { title: "Segments", value: count(q.segments ?? 0), note: "on disk" },
       { title: "Readers", value: count(q.consumers) },
     ];
   }
