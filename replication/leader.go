@@ -268,9 +268,6 @@ func (g *Group) fill() (data []byte, n int) {
 		size += next
 		n++
 	}
-	if n == 1 { // append then makes the room, and does not clear what it is about to fill
-		size -= len(l.pending[0].commands)
-	}
 	b := codec.AppendHeader(make([]byte, 0, size), stamp)
 	if len(l.control) > 0 {
 		b = codec.AppendBatch(b, g.env.self, 0, 0, l.control)

@@ -134,8 +134,8 @@ func TestAnEntryIsBoundedButForASingleBatch(t *testing.T) {
 		want    int
 	}{{[]arrival{small, big}, 1}, {[]arrival{big, small}, 1}, {[]arrival{small, small, small}, 2}} {
 		g.lead.pending = c.pending
-		if data, n := g.fill(); n != c.want || len(data) > entryBytesMost+100 {
-			t.Errorf("%d batches in an entry of %d bytes, want %d", n, len(data), c.want)
+		if data, n := g.fill(); n != c.want || cap(data) > entryBytesMost+100 {
+			t.Errorf("%d batches in an entry of %d bytes, want %d", n, cap(data), c.want)
 		}
 	}
 }
