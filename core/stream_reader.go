@@ -177,12 +177,13 @@ func (m *Machine) endReading(c *consumer) {
 	}
 }
 
-// StreamPlace answers the number of a stream (Kept.Stream), and the offset of the message that has so many before it.
-func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64, ok bool) {
+// StreamPlace answers the number of a stream (Kept.Stream), and the offset of the message that has so many before it; zeros
+// for what is no stream.
+func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {
-		return 0, 0, false
+		return 0, 0
 	}
 	s := v.queueByName[queue].stream
-	return s.number(), s.fromEnd(s.count - min(uint64(before), s.count)), true
+	return s.number(), s.fromEnd(s.count - min(uint64(before), s.count))
 }

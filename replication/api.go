@@ -96,7 +96,7 @@ type Status struct {
 	Role        string            `json:"role"` // leader, follower, candidate, learner
 	Voters      []uint64          `json:"voters"`
 	Learners    []uint64          `json:"learners"`
-	Removed     []uint64          // former members
+	Removed     []uint64          `json:"removed,omitempty"` // former members
 	Addresses   map[uint64]string `json:"addresses"`
 	FirstIndex  uint64            `json:"first_index"`
 	LastIndex   uint64            `json:"last_index"`

@@ -12,9 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// headerOffset says where in its stream a message is.
-const headerOffset = "x-stream-offset"
-
 // Delivery is what a header says of this delivery.
 type Delivery struct {
 	First  bool   // it was never delivered before
@@ -88,7 +85,7 @@ func milliseconds(text []byte) (uint32, bool) {
 func ofBroker(headers message.Table) (told message.Table) {
 	for _, f := range headers {
 		delay, _ := message.Integer(f.Value)
-		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == headerOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
+		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == message.HeaderOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
 			told = append(told, f)
 		}
 	}

@@ -137,5 +137,8 @@ type Numbered struct {
 	Record []byte
 }
 
+// HeaderOffset says where in its stream a message is.
+const HeaderOffset = "x-stream-offset"
+
 // ErrStreamOver tells who reads a stream that it was deleted.
 var ErrStreamOver = errors.New("the stream is deleted")

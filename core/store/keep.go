@@ -12,9 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
-// HeaderOffset tells a reader which message of its stream it has.
-const HeaderOffset = "x-stream-offset"
-
 // keeper writes what the machine says of streams into files. It belongs to the apply goroutine.
 type keeper struct {
 	set *streams.Set
@@ -145,7 +142,7 @@ func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 		return dst
 	}
 	core.Render(r, x.Extra)
-	k.props = message.AppendWithNumber(k.props[:0], r.Properties, HeaderOffset, int64(x.Offset))
+	k.props = message.AppendWithNumber(k.props[:0], r.Properties, message.HeaderOffset, int64(x.Offset))
 	r.Properties = k.props
 	dst = message.AppendRecord(dst, r)
 	for _, p := range k.parts {

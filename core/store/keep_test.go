@@ -47,7 +47,7 @@ func (b *broker) bodies() (list []string) {
 			b.must(message.ParseRecord(m.Record, &x))
 			headers, err := message.PropertiesHeaders(x.Properties)
 			b.must(err)
-			if at, _ := headers.Get(HeaderOffset); at != int64(len(list)) || m.Offset != uint64(len(list)) || x.BodySize != uint64(len(x.Body)) {
+			if at, _ := headers.Get(message.HeaderOffset); at != int64(len(list)) || m.Offset != uint64(len(list)) || x.BodySize != uint64(len(x.Body)) {
 				b.t.Fatalf("message %d says that it is %v, of %d bytes, and has %d", len(list), at, x.BodySize, len(x.Body))
 			}
 			list = append(list, string(x.Body))

@@ -43,7 +43,7 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 	var stream, offset uint64
 	c.states[home.Group].View(func(m *core.Machine) {
 		about, _ = m.Queue(vhost, queue)
-		stream, offset, _ = m.StreamPlace(vhost, queue, p.From)
+		stream, offset = m.StreamPlace(vhost, queue, p.From)
 		list, out.Total, ok = m.Messages(vhost, queue, p.From, p.Count)
 	})
 	switch {

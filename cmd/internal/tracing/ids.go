@@ -3,9 +3,8 @@ package tracing
 import (
 	"encoding/binary"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/cespare/xxhash/v2"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/understudy-mq/understudy/core"
 )
