@@ -87,13 +87,15 @@ func (m *Machine) applyPublish(x *entry.Publish, offset int) {
 // backlogUnit is how many bytes count as a message where messages are big.
 const backlogUnit = 4 << 10
 
-// backlog is how many messages wait in the first queue of those that the one at hand went to, if it has consumers and is not paused.
+// backlog is how many messages wait ahead of the one at hand in the first queue that it went to, if that has consumers and is not paused.
+// It is not delivered yet itself: were it counted, each big message would be a backlog.
 func (m *Machine) backlog(v *vhost) uint32 {
 	if len(m.routes) == 0 {
 		return 0
 	}
-	if q := v.queueByID(m.routes[0]); len(q.consumers) > 0 && !q.Paused {
-		return uint32(max(uint64(q.ready.len()), q.bytes/backlogUnit))
+	q := v.queueByID(m.routes[0])
+	if n := uint64(q.ready.len()); n > 1 && len(q.consumers) > 0 && !q.Paused {
+		return uint32(max(n-1, (q.bytes-min(m.record.BodySize, q.bytes))/backlogUnit))
 	}
 	return 0
 }

@@ -32,8 +32,8 @@ const (
 	EffectDetached
 	// EffectStatus: the answer of a SessionStatus: Status.
 	EffectStatus
-	// EffectConfirmed: the next Count publishes of a confirming channel, in order, are confirmed. Messages is how many waited in the queue
-	// that the first of them went to, if that has consumers; a big one counts for each 4 KiB.
+	// EffectConfirmed: the next Count publishes of a confirming channel, in order, are confirmed. Messages is how many waited ahead of
+	// the first of them in its queue, if that has consumers; a big one counts for each 4 KiB.
 	EffectConfirmed
 	// EffectNacked: the next Count publishes of a confirming channel are refused: queue Name is full, or with "" they
 	// are too old to tell whether they are repeated.

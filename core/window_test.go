@@ -119,8 +119,8 @@ func TestAConfirmTellsHowManyWaitWhereConsumersAre(t *testing.T) {
 	}
 	d.Batch(1, &entry.Qos{Ref: ref, Prefetch: 2}, &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"})
 	told()
-	if n := told(); n != 3 {
-		t.Errorf("%d are told of where 2 and the message itself wait", n)
+	if n := told(); n != 2 {
+		t.Errorf("%d are told of where 2 wait ahead of the message", n)
 	}
 	d.Batch(1, publish(strings.Repeat("x", 64<<10)))
 	if n := told(); n != 16 {
@@ -129,5 +129,13 @@ func TestAConfirmTellsHowManyWaitWhereConsumersAre(t *testing.T) {
 	d.Batch(1, &entry.QueuePause{Ref: ref, Name: "q", Paused: true})
 	if n := told(); n != 0 {
 		t.Errorf("%d are told of in a queue that is paused, whose publishers wait for nobody", n)
+	}
+}
+
+func TestABigMessageIsNoBacklogOfItsOwn(t *testing.T) {
+	d := started(t)
+	d.Batch(1, &entry.ConfirmSelect{Ref: ref}, &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"})
+	if fx := only(d.Batch(1, publish(strings.Repeat("x", 500<<10))), core.EffectConfirmed); len(fx) != 1 || fx[0].Messages != 0 {
+		t.Errorf("its publisher would be slowed although the consumer takes it at once: %+v", fx)
 	}
 }

@@ -11,8 +11,10 @@ import (
 const (
 	// promptMessages may wait in a queue that consumers read as fast as they can.
 	promptMessages = 100
-	// slowMessages more, and its publishers are read at half their speed.
+	// slowMessages more, and its publishers are read at half their speed; as many again, at a third.
 	slowMessages = 1000
+	// slowest is by how much their speed is divided at most: libraries write big messages three times as fast as they read them.
+	slowest = 4
 	// buffered is how many wait in a queue that is meant to be long: its consumers have other things to do than to read.
 	buffered = 20_000
 	// hastyBytes a second come from a client that may be slowed. Others wait for nothing.
@@ -24,7 +26,7 @@ const (
 )
 
 // tempo has a client that publishes faster than others can consume read a little later, so that messages do not wait in their queue for
-// longer than they took to get there. It loses half of its speed at most, and nothing if its queue has no consumers or is long already, or
+// longer than they took to get there. It keeps a quarter of its speed, and all if its queue has no consumers or is long already, or
 // if it consumes itself: what it says of its deliveries must not wait.
 type tempo struct {
 	waiting  atomic.Uint32 // messages, as the newest confirm told
@@ -65,7 +67,7 @@ func (p *tempo) pause(octets int, now time.Time) time.Duration {
 		return 0
 	}
 	// By octets, and not by the time between reads: a client that is not read goes on writing, and the next read has that much more.
-	allowed := p.speed / (1 + float64(min(n-promptMessages, slowMessages))/slowMessages)
+	allowed := p.speed / min(1+float64(n-promptMessages)/slowMessages, slowest)
 	ahead := p.due.Sub(now) + time.Duration(float64(octets)/allowed*float64(time.Second))
 	ahead = min(max(ahead, -pauseMost), pauseMost)
 	p.due, p.slowed = now.Add(ahead), p.slowed || ahead > 0

@@ -21,7 +21,7 @@ func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
 		{"nobody consumes, or all is read at once", []session.Event{confirmed(0)}, 64 << 10, 0},
 		{"a few wait", []session.Event{confirmed(promptMessages)}, 64 << 10, 0},
 		{"more do", []session.Event{confirmed(promptMessages + slowMessages/4)}, 64 << 10, time.Millisecond},
-		{"many do", []session.Event{confirmed(buffered)}, 64 << 10, 4 * time.Millisecond},
+		{"many do", []session.Event{confirmed(promptMessages + slowMessages)}, 64 << 10, 4 * time.Millisecond},
 		{"the queue is meant to be long", []session.Event{confirmed(buffered + 1)}, 64 << 10, 0},
 		{"the client is slow itself", []session.Event{confirmed(buffered)}, 4 << 10, 0},
 		{"it consumes too", []session.Event{{Kind: core.EffectDelivered}, confirmed(buffered)}, 64 << 10, 0},
@@ -49,8 +49,8 @@ func TestNobodyIsLeftUnreadForLong(t *testing.T) {
 	}
 }
 
-func TestAClientThatWritesOnWhileItIsNotReadComesToHalfItsSpeed(t *testing.T) {
-	const speed, read = 32 << 20, 128 << 10
+func TestAClientThatWritesOnWhileItIsNotReadKeepsAQuarterOfItsSpeed(t *testing.T) {
+	const speed, read = 32 << 20, 64 << 10
 	begin := time.Unix(1, 0)
 	p := tempo{speed: speed, since: begin, due: begin}
 	p.waiting.Store(buffered)
@@ -58,7 +58,7 @@ func TestAClientThatWritesOnWhileItIsNotReadComesToHalfItsSpeed(t *testing.T) {
 	for range speed / read { // its socket is always full
 		now = now.Add(p.pause(read, now))
 	}
-	if took := now.Sub(begin).Round(time.Millisecond); took != 2*time.Second {
+	if took := now.Sub(begin).Round(time.Millisecond); took != 4*time.Second {
 		t.Errorf("what it writes in a second was read in %v", took)
 	}
 }
