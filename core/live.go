@@ -113,6 +113,9 @@ func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 // Contents visits the references that Live counts, exactly, once per reference: a record that three queues hold is
 // visited three times. It takes time proportional to the state.
 func (m *Machine) Contents(from, to uint64, visit func(loc message.Loc, size uint32)) {
+	if from >= to {
+		return
+	}
 	m.contents(func(loc message.Loc, size uint32) {
 		if i := loc.Index(); from <= i && i < to {
 			visit(loc, size)

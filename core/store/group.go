@@ -1,12 +1,9 @@
 package store
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -118,31 +115,6 @@ func (g *Group) boot() error {
 func (g *Group) load(generation uint64) (machine, error) {
 	m := g.db.kind.make(g.id)
 	return m, loadRows(g.db.p, m, g.id, generation)
-}
-
-// loadRows brings a new machine to the state that a generation's rows are.
-func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
-	it, err := p.NewIter(&pebble.IterOptions{LowerBound: rowPrefix(group, generation), UpperBound: rowEnd(group, generation)})
-	if err != nil {
-		return fmt.Errorf("group %d: reading its rows: %w", group, err)
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		key := it.Key()[rowPrefixBytes:]
-		value, err := it.ValueAndErr()
-		if err == nil {
-			err = m.Load(key, value)
-		}
-		if err != nil {
-			return errors.Join(fmt.Errorf("group %d: the row %x cannot be read: %w; %s", group, key, err, damaged), it.Close())
-		}
-	}
-	if err := it.Close(); err != nil {
-		return fmt.Errorf("group %d: reading its rows: %w", group, explained(err))
-	}
-	if err := m.Loaded(); err != nil {
-		return fmt.Errorf("group %d: its rows do not fit together: %w; %s", group, err, damaged)
-	}
-	return nil
 }
 
 // Apply applies the committed entry index, which must be the one after Applied. An error stops the group.

@@ -1,0 +1,89 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+const (
+	// loadBytes of rows are handed from who reads them to who decodes them at a time.
+	loadBytes = 256 << 10
+	// loadsAhead is how many such runs there are.
+	loadsAhead = 4
+)
+
+// rowRun is rows that follow each other, copied out of Pebble.
+type rowRun struct {
+	bytes []byte
+	ends  [][2]int // of each row's key and of its value
+}
+
+// loadRows brings a new machine to the state that a generation's rows are. A node serves nobody until then, and to read and
+// decompress the rows of a long queue takes almost as long as to decode them: so the two are done side by side.
+func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
+	it, err := p.NewIter(&pebble.IterOptions{LowerBound: rowPrefix(group, generation), UpperBound: rowEnd(group, generation)})
+	if err != nil {
+		return fmt.Errorf("group %d: reading its rows: %w", group, err)
+	}
+	free, full := make(chan *rowRun, loadsAhead), make(chan *rowRun, loadsAhead)
+	for range loadsAhead {
+		free <- new(rowRun)
+	}
+	var unread error
+	go func() {
+		defer close(full)
+		for it.First(); it.Valid() && unread == nil; {
+			run := <-free
+			unread = run.fill(it)
+			full <- run
+		}
+	}()
+	for run := range full {
+		if err == nil {
+			err = run.load(m)
+		}
+		free <- run
+	}
+	if err = errors.Join(err, unread); err != nil {
+		return errors.Join(fmt.Errorf("group %d: %w; %s", group, err, damaged), it.Close())
+	}
+	if err := it.Close(); err != nil {
+		return fmt.Errorf("group %d: reading its rows: %w", group, explained(err))
+	}
+	if err := m.Loaded(); err != nil {
+		return fmt.Errorf("group %d: its rows do not fit together: %w; %s", group, err, damaged)
+	}
+	return nil
+}
+
+// fill takes the next rows in place of those that it has.
+func (r *rowRun) fill(it *pebble.Iterator) error {
+	for r.bytes, r.ends = r.bytes[:0], r.ends[:0]; it.Valid() && len(r.bytes) < loadBytes; it.Next() {
+		key := it.Key()[rowPrefixBytes:]
+		value, err := it.ValueAndErr()
+		if err != nil {
+			return unreadable(key, err)
+		}
+		r.bytes = append(append(r.bytes, key...), value...)
+		r.ends = append(r.ends, [2]int{len(r.bytes) - len(value), len(r.bytes)})
+	}
+	return nil
+}
+
+func (r *rowRun) load(m machine) error {
+	at := 0
+	for _, end := range r.ends {
+		key, value := r.bytes[at:end[0]:end[0]], r.bytes[end[0]:end[1]:end[1]]
+		if err := m.Load(key, value); err != nil {
+			return unreadable(key, err)
+		}
+		at = end[1]
+	}
+	return nil
+}
+
+func unreadable(key []byte, err error) error {
+	return fmt.Errorf("the row %x cannot be read: %w", key, err)
+}
