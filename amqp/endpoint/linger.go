@@ -10,8 +10,14 @@ const (
 	lingerMost = 2 * time.Millisecond
 	// lingerParts is in how many parts at least what a client leaves unconfirmed goes on.
 	lingerParts = 3
-	// lingerRate publishes a second make a client busy. Those of others never wait.
+	// lingerRate publishes a second make a client busy.
 	lingerRate = 15_000
+	// From briskRate on, they wait up to briskMost, where the client has left briskWindow unconfirmed within briskMemory: who waits for
+	// each handful would lose more than the node gains. Those of others never wait.
+	briskRate   = 2000
+	briskMost   = 700 * time.Microsecond
+	briskWindow = 32
+	briskMemory = 10 * time.Second
 	// lingerMeasure is how long a client is watched before its rate is judged.
 	lingerMeasure = 20 * time.Millisecond
 	// lingerMemory is for how long it counts that a client had so many unconfirmed, and up to as long again.
@@ -33,12 +39,13 @@ type linger struct {
 	ended time.Time     // the last wait, of publishes or settlements
 	lasts time.Duration // from one end to the next, lately
 
-	busy     bool
-	measured time.Time // when that was judged
-	counted  uint64    // published, then
+	most     time.Duration // how long they may wait
+	measured time.Time     // when that was judged
+	counted  uint64        // published, then
 
 	peaks  [2]uint64 // of unconfirmed publishes: since turned, and before
 	turned time.Time
+	wide   time.Time // when briskWindow were unconfirmed last
 }
 
 // waits says whether there are publishes that wait.
@@ -47,7 +54,7 @@ func (l *linger) waits() bool { return l.published > l.handed }
 // over says, at the end of a read burst, whether the publishes that wait have to go on.
 func (l *linger) over(now time.Time) bool {
 	if took := now.Sub(l.measured); took >= lingerMeasure {
-		l.busy = float64(l.published-l.counted) >= lingerRate*took.Seconds()
+		l.most = l.allowed(float64(l.published-l.counted)/took.Seconds(), now)
 		l.measured, l.counted = now, l.published
 	}
 	if now.Sub(l.turned) >= lingerMemory {
@@ -59,7 +66,21 @@ func (l *linger) over(now time.Time) bool {
 	open := l.published - min(l.answered.Load(), l.published)
 	l.peaks[0] = max(l.peaks[0], open)
 	peak := max(l.peaks[0], l.peaks[1])
-	return !l.busy || l.silent || open == peak || (l.published-l.handed)*lingerParts >= peak || now.Sub(l.since) >= lingerMost
+	if open >= briskWindow {
+		l.wide = now
+	}
+	return l.silent || open == peak || (l.published-l.handed)*lingerParts >= peak || now.Sub(l.since) >= l.most
+}
+
+// allowed is how long publishes may wait, of which so many come in a second.
+func (l *linger) allowed(rate float64, now time.Time) time.Duration {
+	switch {
+	case rate >= lingerRate:
+		return lingerMost
+	case rate >= briskRate && now.Sub(l.wide) < briskMemory:
+		return briskMost
+	}
+	return 0
 }
 
 // end takes note that nothing waits any more; waited says that something had, since the last time.

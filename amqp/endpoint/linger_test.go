@@ -35,7 +35,9 @@ func TestOnlyAPartOfWhatABusyClientLeavesUnconfirmedLingers(t *testing.T) {
 		"who waits for each confirm": {window: 1, gap: 20 * time.Microsecond, want: 1},
 		"a small window":             {window: 30, gap: 20 * time.Microsecond, want: 10},
 		"a large one":                {window: 1000, gap: 20 * time.Microsecond, want: 101},
-		"who is not busy":            {window: 1000, gap: 100 * time.Microsecond, want: 1},
+		"who is brisk":               {window: 1000, gap: 100 * time.Microsecond, want: 8},
+		"brisk, with a small window": {window: 30, gap: 100 * time.Microsecond, want: 1},
+		"who is slower":              {window: 1000, gap: 600 * time.Microsecond, want: 1},
 		"who has fallen silent":      {window: 1000, gap: 20 * time.Microsecond, silent: true, want: 1},
 	} {
 		if got := lingering(&linger{silent: c.silent}, c.window, c.gap); got != c.want {
@@ -47,7 +49,7 @@ func TestOnlyAPartOfWhatABusyClientLeavesUnconfirmedLingers(t *testing.T) {
 func TestAnyOtherCommandTakesLingeringPublishesAlong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &noting{}
-		status := Status{linger: linger{busy: true, measured: time.Now(), turned: time.Now(), peaks: [2]uint64{1000}}}
+		status := Status{linger: linger{most: lingerMost, measured: time.Now(), turned: time.Now(), peaks: [2]uint64{1000}}}
 		c := status.Commands(s)
 		c.Publish(1, false, false, nil)
 		_ = c.Flush()
