@@ -66,7 +66,12 @@ type Status struct {
 	FrameMax atomic.Uint32 // as agreed
 
 	linger linger
+	owed   uint64 // the reader's
 }
+
+// Owes says how many octets of a body the client has announced and the receiver has not seen. It is for the reading goroutine, and
+// counts until the next read.
+func (c *Status) Owes(octets uint64) { c.owed = octets }
 
 // Conn drives one connection: the only part with a socket, a clock or goroutines.
 type Conn struct {

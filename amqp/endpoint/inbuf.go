@@ -9,15 +9,17 @@ import (
 const (
 	readBytesMin = 8<<10 + 256
 	readBytesMax = 128<<10 + 256
+	// readBytesBulk is for the frames of a big body.
+	readBytesBulk = 4 * readBytesMax
 	// smallReadsMax is how many small reads in a row make a big buffer small again.
 	smallReadsMax = 16
 )
 
 // buffers are those that no connection needs for now, by size. One that waits for its client and has nothing in hand gives its own
 // back, so that an idle connection has none, and busy ones share few.
-var buffers [3]sync.Pool // of *[]byte
+var buffers [4]sync.Pool // of *[]byte
 
-var bufferSizes = [len(buffers)]int{readBytesMin, 4 * readBytesMin, readBytesMax}
+var bufferSizes = [len(buffers)]int{readBytesMin, 4 * readBytesMin, readBytesMax, readBytesBulk}
 
 func borrow(size int) *[]byte {
 	if i := slices.Index(bufferSizes[:], size); i >= 0 {
@@ -43,6 +45,7 @@ type inbuf struct {
 	start, end int
 	small      int  // reads in a row that a small buffer would have held
 	brimful    bool // the last read filled most of the buffer, to its end: more may wait
+	bulk       bool // much of a big body is still to come
 }
 
 // room is where the next read goes. It is never empty behind arrange.
@@ -101,6 +104,9 @@ func (b *inbuf) arrange(frame, frameMax int) {
 		return
 	}
 	limit := max(readBytesMax, frameMax)
+	if b.bulk && b.brimful && len(b.buf) == readBytesMax {
+		limit = max(limit, readBytesBulk)
+	}
 	if b.start >= len(b.buf)/2 && !b.brimful || len(b.buf) >= limit {
 		b.start, b.end = 0, copy(b.buf, left)
 		return

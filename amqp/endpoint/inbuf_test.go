@@ -76,3 +76,21 @@ func TestReadBufferGrowsWhileSmallFramesFillIt(t *testing.T) {
 		in.arrange(100, 131072)
 	}
 }
+
+func TestOnlyABigBodyThatComesQuicklyGetsTheBiggestBuffer(t *testing.T) {
+	const frame = 128 << 10
+	for _, c := range []struct {
+		bulk       bool
+		read, want int
+	}{{true, 1 << 20, readBytesBulk}, {false, 1 << 20, readBytesMax}, {true, 5000, readBytesMax}} {
+		in := inbuf{bulk: c.bulk}
+		for range 200 {
+			in.filled(min(len(in.room()), c.read))
+			in.taken(len(in.octets()) / frame * frame)
+			in.arrange(frame, frame)
+		}
+		if len(in.buf) != c.want {
+			t.Errorf("in bulk: %v, reads of %d octets: a buffer of %d, want %d", c.bulk, c.read, len(in.buf), c.want)
+		}
+	}
+}

@@ -16,8 +16,9 @@ const (
 	// lowWaterWait is how long octets below the mark may wait for company that does not come.
 	lowWaterWait = time.Millisecond
 
-	lowWaterLeast = 64       // octets: a lower mark is not worth a timer
-	lowWaterMost  = 64 << 10 // octets
+	lowWaterLeast = 64        // octets: a lower mark is not worth a timer
+	lowWaterMost  = 64 << 10  // octets
+	lowWaterBulk  = 256 << 10 // octets, of a big body
 )
 
 // lowWater has the socket of a busy client wake its reader for what comes in some 250 us (SO_RCVLOWAT, socket(7)),
@@ -66,6 +67,20 @@ func (l *lowWater) came(octets int, now time.Time) {
 		l.mark = mark
 		l.set(mark)
 	}
+}
+
+// owed says that so many octets have to come before anything can be done with them. It answers whether they are enough to
+// be read in bulk: then the reader is not woken for less.
+func (l *lowWater) owed(octets int) (bulk bool) {
+	bulk = l.set != nil && octets > lowWaterMost
+	switch mark := min(octets, lowWaterBulk); {
+	case bulk && mark != l.mark:
+		l.mark = mark
+		l.set(mark)
+	case !bulk && l.mark > lowWaterMost:
+		l.lower()
+	}
+	return bulk
 }
 
 // lingers says for how long the client's commands wait for each other: it is enough to look twice in that time.

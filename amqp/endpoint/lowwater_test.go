@@ -61,3 +61,16 @@ func TestOnlyABareTCPConnectionHasAMark(t *testing.T) {
 	}
 	l.lower()
 }
+
+func TestTheMarkOfABigBodyIsNeverMoreThanWhatIsOwed(t *testing.T) {
+	got := 1
+	l := lowWater{set: func(octets int) { got = octets }}
+	for _, c := range [][2]int{{1 << 20, lowWaterBulk}, {100_000, 100_000}, {5000, 1}, {1 << 20, lowWaterBulk}, {-7, 1}} {
+		if bulk := l.owed(c[0]); got != c[1] || bulk != (got > 1) {
+			t.Errorf("%d octets owed: the mark is %d (in bulk: %v), want %d", c[0], got, bulk, c[1])
+		}
+	}
+	if tls := lowWaterOf(nil); tls.owed(1 << 20) {
+		t.Error("a connection without a mark is read in bulk")
+	}
+}

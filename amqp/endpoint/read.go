@@ -24,6 +24,7 @@ func (c *Conn) read() error {
 			continue
 		}
 		n, err := in.receive()
+		c.status.owed = 0
 		c.received.Add(uint64(n))
 		if n > 0 {
 			in.taken(receiver.Input(in.octets()))
@@ -44,6 +45,7 @@ func (c *Conn) read() error {
 			now := time.Now()
 			mark.lingers(linger.lasts)
 			mark.came(n, now)
+			in.bulk = mark.owed(int(min(c.status.owed, 2*readBytesBulk)) - len(in.octets()))
 			if d := c.tempo.pause(n, now); d > 0 {
 				time.Sleep(d)
 			}

@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"time"
 
@@ -41,6 +42,13 @@ func (c *Conn) Session() Session {
 // Write writes to the client.
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.nc.Write(b)
+	c.sent.Add(uint64(n))
+	return n, err
+}
+
+// ReadFrom is Write for all that r has; for net.Buffers that is one vectored write.
+func (c *Conn) ReadFrom(r io.Reader) (int64, error) {
+	n, err := io.Copy(c.nc, r)
 	c.sent.Add(uint64(n))
 	return n, err
 }

@@ -44,7 +44,7 @@ func TestAcknowledgingAllocatesNothing(t *testing.T) {
 func TestDeliveringAllocatesNothing(t *testing.T) {
 	g := opened(t, 1)
 	g.session.quiet = true
-	g.send.w = io.Discard
+	g.send.w = io.Discard.(socket)
 	var events []session.Event
 	for i := range uint64(100) {
 		events = append(events, delivery(1, i+1, "hello"), confirmed(1, 1))
@@ -76,7 +76,7 @@ func BenchmarkDeliver(b *testing.B) {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			g := opened(b, 1)
 			g.session.quiet = true
-			g.send.w = io.Discard
+			g.send.w = io.Discard.(socket)
 			const n = 100
 			var events []session.Event
 			for i := range uint64(n) {

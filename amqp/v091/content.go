@@ -212,6 +212,7 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	}
 	r.content.bytes += n
 	a.received += n
+	r.shared.Owes(a.size - a.received)
 	if a.body == nil {
 		a.body, r.content.spare = r.content.spare[:0], nil
 	}

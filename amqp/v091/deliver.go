@@ -2,6 +2,8 @@ package v091
 
 import (
 	"fmt"
+	"net"
+	"slices"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -131,10 +133,32 @@ func (s *sender) body(channel uint16, parts [][]byte) {
 
 func (s *sender) pieces(channel uint16, b []byte) {
 	most := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
+	if len(b) >= endpoint.WriteBytes && most >= uncopiedFrameBytes {
+		s.uncopied(channel, b, most)
+		return
+	}
 	for len(b) > 0 {
 		n := min(len(b), most)
 		s.buf = wire.AppendBody(s.buf, channel, b[:n])
 		b = b[n:]
 		s.room()
 	}
+}
+
+// uncopiedFrameBytes is the least size of a frame that is worth a piece of its own in a vectored write.
+const uncopiedFrameBytes = 32 << 10
+
+// uncopied writes what is encoded, and behind it a big body from where it lies, in frames of at most so many octets.
+func (s *sender) uncopied(channel uint16, b []byte, most int) {
+	all, from := make(net.Buffers, 0, 2*(len(b)/most)+3), 0
+	for piece := range slices.Chunk(b, most) {
+		s.buf = wire.AppendAroundBody(s.buf, channel, len(piece))
+		end := len(s.buf) - 1
+		all, from = append(all, s.buf[from:end], piece), end
+	}
+	all = append(all, s.buf[from:])
+	if s.tellTags(); s.err == nil {
+		_, s.err = s.w.ReadFrom(&all)
+	}
+	s.buf = s.buf[:0]
 }

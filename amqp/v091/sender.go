@@ -23,6 +23,12 @@ type outChannel struct {
 	pending   uint32 // confirms not encoded yet: one basic.ack for a run of them
 }
 
+// socket is what a sender writes to.
+type socket interface {
+	io.Writer
+	io.ReaderFrom
+}
+
 // sender is the machine that frames come out of. It belongs to one goroutine.
 type sender struct {
 	log      *slog.Logger
@@ -30,7 +36,7 @@ type sender struct {
 	session  func() endpoint.Session
 	hosts    func() []string
 	announce func(queue string, properties, body []byte) // sends a message of the broker's own
-	w        io.Writer
+	w        socket
 
 	buf []byte
 	err error // of the writer
@@ -53,7 +59,7 @@ type sender struct {
 
 func newSender(
 	opts *endpoint.Options, log *slog.Logger, sh *shared,
-	s func() endpoint.Session, announce func(string, []byte, []byte), w io.Writer,
+	s func() endpoint.Session, announce func(string, []byte, []byte), w socket,
 ) *sender {
 	return &sender{log: log, shared: sh, session: s, hosts: opts.Hosts, announce: announce, w: w}
 }
@@ -86,12 +92,17 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	return s.err
 }
 
-// write hands what is encoded to the socket.
-func (s *sender) write() {
-	if len(s.advanced) > 0 { // before the client can settle them
+// tellTags tells the receiver of the deliveries that are encoded, before the client can settle them.
+func (s *sender) tellTags() {
+	if len(s.advanced) > 0 {
 		s.shared.tags.advance(s.channels, s.advanced)
 		s.advanced = s.advanced[:0]
 	}
+}
+
+// write hands what is encoded to the socket.
+func (s *sender) write() {
+	s.tellTags()
 	if s.buf, s.err = endpoint.WriteOut(s.w, s.buf, s.err); s.err == nil {
 		s.traced.Written()
 	}

@@ -119,6 +119,13 @@ func AppendBody(dst []byte, channel uint16, piece []byte) []byte {
 	return End(append(Begin(dst, FrameBody, channel), piece...), start)
 }
 
+// AppendAroundBody appends a body frame of n octets without them: they belong ahead of the last octet appended.
+func AppendAroundBody(dst []byte, channel uint16, n int) []byte {
+	dst = Begin(dst, FrameBody, channel)
+	binary.BigEndian.PutUint32(dst[len(dst)-4:], uint32(n))
+	return append(dst, frameEnd)
+}
+
 // AppendHeartbeat appends a heartbeat frame.
 func AppendHeartbeat(dst []byte) []byte {
 	return End(Begin(dst, FrameHeartbeat, 0), len(dst))

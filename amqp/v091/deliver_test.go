@@ -1,0 +1,33 @@
+package v091
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+)
+
+func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
+	body := make([]byte, fragmentBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
+	for _, most := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, 131064, 1 << 20} {
+		for _, size := range []int{endpoint.WriteBytes - 1, endpoint.WriteBytes, len(body)} {
+			var got bytes.Buffer
+			s := &sender{shared: newShared(&endpoint.Status{}), w: &got, buf: []byte("before")}
+			s.shared.FrameMax.Store(uint32(most + wire.FrameOverhead))
+			s.pieces(7, body[:size])
+			s.buf = append(s.buf, "after"...)
+			s.write()
+			want := []byte("before")
+			for piece := range slices.Chunk(body[:size], most) {
+				want = wire.AppendBody(want, 7, piece)
+			}
+			if !bytes.Equal(got.Bytes(), append(want, "after"...)) {
+				t.Errorf("%d octets in frames of %d come out otherwise", size, most)
+			}
+		}
+	}
+}
