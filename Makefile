@@ -156,9 +156,9 @@ long: ## backlog, reclamation, catching up and member replacement at full size
 	$(GO) test ./interop/streams -run Case5 -count=1 -timeout 40m -v -args -long
 
 .PHONY: bench
-bench: ## what the broker spends per message
+bench: ## what the broker spends per message; ONLY=loads with commas between them, RUNS=n rounds
 	@$(MAKE) --no-print-directory clients FOR=differential
-	$(GO) test ./interop/bench -count=1 -timeout 90m -v -args -measure
+	$(GO) test ./interop/bench -count=1 -timeout 120m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)

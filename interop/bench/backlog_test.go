@@ -21,15 +21,8 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 	}
 	c := harness.Start(t, harness.Options{Nodes: 1, Direct: true})
 	node, l := c.Node(1), load{name: "backlog", raw: true, queues: 1, bytes: 100, window: 5000, prefetch: 5000, ackEvery: 100}
-	conn, ch, err := dialLib(c.URLs()[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	queues, err := l.declare(ch)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = conn.Close()
+	must(t, l.arrange(c.URLs()[0], l.declare))
+	queues := l.names()
 	resident := func(when string) {
 		bytes, err := node.VmRSS()
 		if err != nil {

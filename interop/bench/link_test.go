@@ -13,7 +13,7 @@ import (
 )
 
 // go test ./interop/bench -run LinkCost -count=1 -timeout 40m -v -args -measure [-duration=2s] [-rounds=20] [-only=NAME]
-var rounds = flag.Int("rounds", 10, "how often a source is measured without and with its standby")
+var rounds = flag.Int("rounds", 10, "how often each side of a comparison is measured")
 
 // linkLoads are those under which a source is measured. Those without a rate are put on at half of what the source carries.
 var linkLoads = []load{
@@ -31,7 +31,7 @@ func TestLinkCost(t *testing.T) {
 		chosen, warmup, lasts, times = linkLoads, 3*time.Second, *duration, *rounds
 	}
 	for _, l := range chosen {
-		if *only != "" && *only != l.name {
+		if !wanted(l.name) {
 			continue
 		}
 		t.Run(l.name, func(t *testing.T) {

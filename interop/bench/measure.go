@@ -20,12 +20,12 @@ type load struct {
 	nodes     int
 	raw       bool
 	v10       bool // over AMQP 1.0
-	null      bool // for a broker that has one queue whatever it is called, and knows no declarations
+	null      bool // for a broker that knows no declarations
 	traced    bool // every message has a traceparent; not over AMQP 1.0
 	queues    int  // each with one producer and one consumer, unless clients share them
 	share     int  // queues that a producer publishes to in turn, and a consumer consumes from; 0 for 1. Not with raw
 	fanout    bool // one producer publishes to all queues at once
-	halved    bool // at half of what the broker carries
+	halved    bool // at half of what the broker carries; of several, the slowest
 	bytes     int  // of a body, 8 at least
 	window    int  // unconfirmed publishes per producer
 	prefetch  int
@@ -134,12 +134,7 @@ func (m *meter) hold(d time.Duration) error {
 
 // start declares the queues and starts the drivers, spread over the nodes: producers once all consumers are there.
 func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitGroup) error {
-	all := []string{l.queue(0)}
-	err := l.arrange(urls[0], func(ch *amqp.Channel) (err error) {
-		all, err = l.declare(ch)
-		return err
-	})
-	if err != nil {
+	if err := l.arrange(urls[0], l.declare); err != nil {
 		return err
 	}
 	produce, consume := libProduce, libConsume
@@ -148,7 +143,7 @@ func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitG
 	} else if l.v10 {
 		produce, consume = lib10Produce, lib10Consume
 	}
-	shares := slices.Collect(slices.Chunk(all, max(l.share, 1)))
+	shares := slices.Collect(slices.Chunk(l.names(), max(l.share, 1)))
 	m.consuming.Add(len(shares))
 	for i, queues := range shares {
 		wg.Go(func() { consume(ctx, l, m, urls[(i+1)%len(urls)], queues) })
@@ -177,8 +172,16 @@ func (l load) arrange(url string, do func(*amqp.Channel) error) error {
 
 func (l load) queue(i int) string { return fmt.Sprintf("bench-%s-%d", l.name, i) }
 
-// declare makes the load's queues and answers their names. They are asked for all at once; the last answer stands for all.
-func (l load) declare(ch *amqp.Channel) (queues []string, err error) {
+// names are those of all its queues.
+func (l load) names() (queues []string) {
+	for i := range l.queues {
+		queues = append(queues, l.queue(i))
+	}
+	return queues
+}
+
+// declare makes the load's queues. They are asked for all at once; the last answer stands for all.
+func (l load) declare(ch *amqp.Channel) (err error) {
 	if l.fanout {
 		err = ch.ExchangeDeclare(l.exchange(), amqp.ExchangeFanout, true, false, false, false, nil)
 	}
@@ -187,9 +190,8 @@ func (l load) declare(ch *amqp.Channel) (queues []string, err error) {
 		if _, err = ch.QueueDeclare(queue, true, false, false, !last, l.arguments); err == nil && l.fanout {
 			err = ch.QueueBind(queue, "", l.exchange(), !last, nil)
 		}
-		queues = append(queues, queue)
 	}
-	return queues, err
+	return err
 }
 
 // producers is how many there are.

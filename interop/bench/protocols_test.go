@@ -8,21 +8,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/interop/rawclient"
 	"github.com/understudy-mq/understudy/interop/rawlink"
 )
 
-// nullVariable has this program be a null broker of AMQP 1.0, on the listener that it is given: a process of its own, as a node is.
+// nullVariable has this program be a null broker of the protocol that it names, on the listener that it is given: a process of its own, as a node is.
 const nullVariable = "UNDERSTUDY_BENCH_NULL"
+
+var nulls = map[string]func(net.Listener) error{"0-9-1": rawclient.ServeNull, "1.0": rawlink.ServeNull}
 
 func serveNull() {
 	l, err := net.FileListener(os.NewFile(3, "listener"))
 	if err == nil {
-		err = rawlink.ServeNull(l)
+		err = nulls[os.Getenv(nullVariable)](l)
 	}
 	panic(err)
 }
 
-func startNull(t *testing.T) other {
+func startNull(t *testing.T, protocol string) other {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	defer l.Close()
@@ -30,7 +33,7 @@ func startNull(t *testing.T) other {
 	must(t, err)
 	defer f.Close()
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
-	cmd.Env, cmd.ExtraFiles, cmd.SysProcAttr = []string{nullVariable + "=1"}, []*os.File{f}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Env, cmd.ExtraFiles, cmd.SysProcAttr = []string{nullVariable + "=" + protocol}, []*os.File{f}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
 	return other{urls: []string{"amqp://guest:guest@" + l.Addr().String()}, pids: []int{cmd.Process.Pid}}
@@ -60,7 +63,7 @@ func TestProtocols(t *testing.T) {
 			if l.raw {
 				mark.load.v10, mark.broker = false, ours(t, l.nodes)
 			} else {
-				mark.name, mark.broker, mark.load.null = "null", startNull(t), true
+				mark.name, mark.broker, mark.load.null = "null", startNull(t, "1.0"), true
 			}
 			all := sides{mark, {name: "1.0", against: mark.name, broker: ours(t, l.nodes), load: l}}
 			must(t, all.take(times, warmup, lasts))

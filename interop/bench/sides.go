@@ -53,8 +53,11 @@ func ratios(a, b []figures) string {
 		n := len(list)
 		return fmt.Sprintf("%s %.3f (%.3f to %.3f)", name, (list[(n-1)/2]+list[n/2])/2, list[n/4], list[(n-1)*3/4])
 	}
-	return tell("cpu", func(f figures) float64 { return f.cpu }) + "  " + tell("throughput", func(f figures) float64 { return f.consumeRate }) + "  " +
-		tell("allocations", func(f figures) float64 { return f.allocations })
+	text := tell("cpu", func(f figures) float64 { return f.cpu }) + "  " + tell("throughput", func(f figures) float64 { return f.consumeRate })
+	if b[0].allocations > 0 { // other brokers do not tell
+		text += "  " + tell("allocations", func(f figures) float64 { return f.allocations })
+	}
+	return text
 }
 
 // spell is how long one side works before the next one does. The speed of a virtual machine changes by a third from one second to the

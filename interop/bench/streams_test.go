@@ -46,7 +46,7 @@ type streamPace struct{ publisher, readers float64 }
 func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces []streamPace, look func()) (read float64) {
 	l := load{name: "stream", raw: true, queues: 1, bytes: 100, window: 1000, prefetch: 1000, ackEvery: 100, arguments: amqp.Table{"x-queue-type": "stream"}}
 	url, m, queues := b.URLs()[0], newMeter(), []string{l.queue(0)}
-	must(t, l.arrange(url, func(ch *amqp.Channel) error { _, err := l.declare(ch); return err }))
+	must(t, l.arrange(url, l.declare))
 	for _, part := range []int64{n / 5, n} {
 		stop := drive(t, func(ctx context.Context) { rawProduce(ctx, l, m, url, queues) })
 		for m.confirmed.Load() < part {
