@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/url"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -186,10 +188,15 @@ func (e *exporter) note(err error) {
 	e.trouble = err != nil
 }
 
-// plain leaves out of an error what a URL may say, and says what helps where the collector speaks gRPC, whose first bytes are no answer in HTTP.
+// plain leaves out of an error what a URL may say, and says what helps where the collector speaks gRPC. That one greets and hangs up:
+// what net/http makes of it depends on how far the request was.
 func plain(err error) error {
-	if strings.Contains(err.Error(), "malformed HTTP response") {
-		return errors.New("the collector does not answer by HTTP: if it speaks gRPC there, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc")
+	const remedy = "if it speaks gRPC there, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc"
+	switch text := err.Error(); {
+	case strings.Contains(text, "malformed HTTP response"), strings.Contains(text, "readLoopPeekFailLocked"):
+		return errors.New("the collector does not answer by HTTP: " + remedy)
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, net.ErrClosed):
+		return errors.New("the collector hangs up without an answer: " + remedy)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
 		return op

@@ -3,12 +3,16 @@ package tracing
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -405,5 +409,19 @@ func TestANameThatIsNoTextSpoilsNoOtherSpan(t *testing.T) {
 	}
 	if all := r.Spans(); len(all) != 2 || all[1].Name != "deliver a\ufffdb" {
 		t.Errorf("%+v", all)
+	}
+}
+
+func TestTheRemedyForGRPCIsToldHoweverEarlyItsPortSpeaksOrHangsUp(t *testing.T) {
+	for cause, want := range map[error]bool{
+		errors.New("readLoopPeekFailLocked: %!w(<nil>)"): true,
+		io.EOF: true,
+		&net.OpError{Op: "write", Err: syscall.EPIPE}:       true,
+		&net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}: false,
+	} {
+		got := plain(&url.Error{Op: "Post", URL: "http://collector/secret", Err: cause}).Error()
+		if strings.Contains(got, "PROTOCOL=grpc") != want || strings.Contains(got, "secret") {
+			t.Errorf("%v: %s", cause, got)
+		}
 	}
 }
