@@ -64,16 +64,27 @@ func beside(t *testing.T, plugins ...string) (process *harness.RabbitMQ, node *h
 func TestAShovelLosesNothingWhenRabbitMQOrItsOwnNodeIsKilled(t *testing.T) {
 	const n = 30_000
 	process, node, rabbit, ours := beside(t)
-	for victim, kill := range map[string]func(){
+	kills := map[string]func(){
 		"RabbitMQ": func() { process.Kill9(); process.Start() },
 		"node":     func() { node.Kill9(); must(t, node.Start()); must(t, node.WaitReady(t.Context())) },
-	} {
-		for way, ends := range map[string][2]broker{"from": {rabbit, ours}, "to": {ours, rabbit}} {
-			q, uri := way+"-"+victim, map[broker]string{rabbit: rabbit.url, ours: "amqp://"}
+	}
+	ways := map[string][2]broker{"from": {rabbit, ours}, "to": {ours, rabbit}}
+	// All are declared before any is filled: a quorum queue that is a moment old when RabbitMQ 3.10 is killed may never answer again.
+	for victim := range kills {
+		for way, ends := range ways {
 			for _, b := range ends {
-				b.call(t, "PUT", "/api/queues/%2F/"+q, `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
+				b.call(t, "PUT", "/api/queues/%2F/"+way+"-"+victim, `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
 			}
-			ends[0].fill(t, "", q, n)
+		}
+	}
+	for victim := range kills {
+		for way, ends := range ways {
+			ends[0].fill(t, "", way+"-"+victim, n)
+		}
+	}
+	for victim, kill := range kills {
+		for way, ends := range ways {
+			q, uri := way+"-"+victim, map[broker]string{rabbit: rabbit.url, ours: "amqp://"}
 			ours.call(t, "PUT", "/api/parameters/shovel/%2F/s", fmt.Sprintf(
 				`{"value":{"src-uri":%q,"src-queue":%q,"dest-uri":%q,"dest-queue":%[2]q,"reconnect-delay":1,"src-prefetch-count":%[4]d}}`, uri[ends[0]], q, uri[ends[1]], prefetch))
 			arrived := awaitReady(t, ends[1], q, n/10)
