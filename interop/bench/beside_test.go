@@ -3,7 +3,6 @@ package bench
 import (
 	"math"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -26,7 +25,7 @@ func TestBesideOthers(t *testing.T) {
 		return
 	}
 	for _, l := range loads {
-		if *only == "" && slices.Contains(besideLoads, l.name) || slices.Contains(strings.Split(*only, ","), l.name) && !l.v10 {
+		if wanted(l.name) && !l.v10 && (*only != "" || slices.Contains(besideLoads, l.name)) {
 			t.Run(l.name, func(t *testing.T) { beside(t, l) })
 		}
 	}
