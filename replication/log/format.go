@@ -167,26 +167,4 @@ func addChunk(crc, chunk uint32) uint32 {
 	return updateChecksum(crc, b[:])
 }
 
-// appendRecord appends a record with data to dst; h.size, dataCRC and chain are filled in.
-func appendRecord(dst []byte, h *recordHeader, seed uint32, data []byte) []byte {
-	at := len(dst)
-	var zero [recordHeaderBytes]byte
-	dst = append(dst, zero[:]...)
-	dst = append(dst, data...)
-	dst = append(dst, zero[:padded(len(data))-len(data)]...)
-	h.size, h.dataCRC = uint32(len(data)), 0
-	if n := chunksOf(len(data)); n == 0 {
-		h.dataCRC = checksum(data)
-	} else {
-		table := len(dst)
-		for ; len(data) > 0; data = data[min(chunkBytes, len(data)):] {
-			dst = binary.LittleEndian.AppendUint32(dst, checksum(data[:min(chunkBytes, len(data))]))
-		}
-		h.dataCRC = checksum(dst[table:])
-		dst = append(dst, zero[:padded(4*n)-4*n]...)
-	}
-	h.put(dst[at:], seed)
-	return dst
-}
-
 func updateChecksum(crc uint32, b []byte) uint32 { return crc32.Update(crc, castagnoli, b) }

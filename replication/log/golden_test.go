@@ -3,6 +3,7 @@ package log
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,7 +28,9 @@ func TestSegmentsLookAsTheirFormatSays(t *testing.T) {
 		data []byte
 	}{{KindBarrier, at}, {KindEntry, []byte("data")}, {KindHardState, make([]byte, 8)}, {KindTruncate, nil}, {KindSnapshot, nil}, {KindEntry, long}} {
 		rh := recordHeader{generation: h.generation(), kind: r.kind, entryType: 1, group: 16, index: 17, term: 18}
-		b := appendRecord(nil, &rh, h.barrierSeed(), r.data)
+		var buf buffer
+		buf.add(&rh, h.barrierSeed(), r.data)
+		b := slices.Concat(buf.pieces()...)
 		say(r.kind.String(), append(b[:recordHeaderBytes:recordHeaderBytes], bytes.Replace(b[recordHeaderBytes:], long, nil, 1)...))
 	}
 	golden.Check(t, "testdata/format.golden", now.String())

@@ -296,8 +296,3 @@ func (l *Log) takeTruncations(dst []op) []op {
 func waits(err error) bool { return errors.Is(err, ErrFull) || errors.Is(err, ErrNoFile) }
 
 func putVote(b []byte, vote uint64) { binary.LittleEndian.PutUint64(b, vote) }
-
-// checksumOf is the data crc in the header of the last record in buf, whose data has n bytes.
-func checksumOf(buf []byte, n int) uint32 {
-	return binary.LittleEndian.Uint32(buf[len(buf)-recordBytes(n)+8:])
-}

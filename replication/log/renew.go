@@ -76,10 +76,11 @@ func (w *writer) again(s *scanner) error {
 	if dataChecksum(data) != r.dataCRC {
 		return fmt.Errorf("log: %s reads otherwise at %d than a moment ago", s.path, at)
 	}
-	if err := w.put(r.recordHeader, data); err != nil {
+	h := r.recordHeader
+	if err := w.put(&h, data); err != nil {
 		return err
 	}
-	r.offset = w.offset + int64(len(w.buf)-payloadBytes(len(data)))
+	r.offset = w.offset + int64(w.buf.bytes-payloadBytes(len(data)))
 	w.log.replay(w.current, r)
 	return nil
 }

@@ -11,8 +11,7 @@ import (
 )
 
 const (
-	batchBytesMax  = 8 << 20  // of one write, but for its last record
-	bufferKeepMax  = 10 << 20 // a bigger buffer is not kept for the next write
+	batchBytesMax  = 8 << 20 // of one write, but for its last record
 	segmentIDLimit = 1<<32 - 1
 )
 
@@ -54,7 +53,7 @@ type writer struct {
 	chain   uint32 // crc of the last record, in the buffer or written
 	number  uint64 // of writes
 
-	buf   []byte // records not yet written; they begin at offset
+	buf   buffer // records not yet written; they begin at offset
 	marks []mark
 	tail  []tailRange
 }
@@ -195,13 +194,13 @@ func (s *groupState) truncate(p position) {
 }
 
 func (w *writer) position(k Kind, g *Group, p position) error {
-	return w.record(recordHeader{kind: k, group: g.id, index: p.index, term: p.term}, nil)
+	return w.record(&recordHeader{kind: k, group: g.id, index: p.index, term: p.term}, nil)
 }
 
 func (w *writer) hardState(g *Group, hs *raftpb.HardState) error {
 	var vote [8]byte
 	putVote(vote[:], hs.GetVote())
-	err := w.record(recordHeader{kind: KindHardState, group: g.id, index: hs.GetCommit(), term: hs.GetTerm()}, vote[:])
+	err := w.record(&recordHeader{kind: KindHardState, group: g.id, index: hs.GetCommit(), term: hs.GetTerm()}, vote[:])
 	if err == nil {
 		g.written.term, g.written.vote, g.written.commit = hs.GetTerm(), hs.GetVote(), hs.GetCommit()
 	}
@@ -209,21 +208,21 @@ func (w *writer) hardState(g *Group, hs *raftpb.HardState) error {
 }
 
 func (w *writer) entry(g *Group, e *raftpb.Entry) error {
-	if err := w.record(recordHeader{kind: KindEntry, entryType: uint8(e.GetType()), group: g.id,
-		index: e.GetIndex(), term: e.GetTerm()}, e.Data); err != nil {
+	h := recordHeader{kind: KindEntry, entryType: uint8(e.GetType()), group: g.id, index: e.GetIndex(), term: e.GetTerm()}
+	if err := w.record(&h, e.Data); err != nil {
 		return err
 	}
 	s := makeSlot(e.GetTerm(), e.GetType(), len(e.Data))
 	s.segment = uint32(w.current.id)
-	s.offset = uint32(w.offset + int64(len(w.buf)-payloadBytes(len(e.Data))))
-	s.crc = checksumOf(w.buf, len(e.Data))
+	s.offset = uint32(w.offset + int64(w.buf.bytes-payloadBytes(len(e.Data))))
+	s.crc = h.dataCRC
 	w.marks = append(w.marks, mark{g, e.GetIndex(), s})
 	g.written.last = position{e.GetIndex(), e.GetTerm()}
 	return nil
 }
 
 // record puts a record into the buffer, in the next segment where the current one is full.
-func (w *writer) record(h recordHeader, data []byte) error {
+func (w *writer) record(h *recordHeader, data []byte) error {
 	err := w.makeRoom(recordBytes(len(data)))
 	if err != nil && !(waits(err) && h.kind == KindTruncate) {
 		return err // on a full disk a truncation makes its segment longer: it is what will make room
@@ -232,17 +231,17 @@ func (w *writer) record(h recordHeader, data []byte) error {
 }
 
 // put puts a record into the buffer, after a barrier if it is the first of its write.
-func (w *writer) put(h recordHeader, data []byte) error {
-	if len(w.buf) >= batchBytesMax {
+func (w *writer) put(h *recordHeader, data []byte) error {
+	if w.buf.bytes >= batchBytesMax {
 		if err := w.flush(); err != nil {
 			return err
 		}
 	}
-	if len(w.buf) == 0 {
+	if w.buf.bytes == 0 {
 		w.barrier(barrierOpen)
 	}
 	h.generation = w.current.header.generation()
-	w.buf = appendRecord(w.buf, &h, w.chain, data)
+	w.buf.add(h, w.chain, data)
 	w.chain = h.chain
 	return nil
 }
@@ -251,8 +250,8 @@ func (w *writer) put(h recordHeader, data []byte) error {
 // n does not fit and something else is in it.
 func (w *writer) makeRoom(n int) error {
 	if w.current.own {
-		at := w.offset + int64(len(w.buf))
-		if len(w.buf) == 0 {
+		at := w.offset + int64(w.buf.bytes)
+		if w.buf.bytes == 0 {
 			n += barrierBytes
 		}
 		fits := at+int64(n) <= w.log.o.SegmentBytes
@@ -270,7 +269,7 @@ func (w *writer) barrier(term uint64) {
 	var data [barrierDataBytes]byte
 	barrier{nonce: seg.nonce, offset: w.offset, durable: w.durable, chain: w.chain}.put(data[:])
 	h := recordHeader{kind: KindBarrier, generation: seg.generation(), index: w.number, term: term}
-	w.buf = appendRecord(w.buf, &h, seg.barrierSeed(), data[:])
+	w.buf.add(&h, seg.barrierSeed(), data[:])
 	w.chain = h.chain
 }
 
@@ -361,22 +360,19 @@ func (w *writer) name(spare uint64) error {
 
 // flush writes the buffer with one positioned write.
 func (w *writer) flush() error {
-	if len(w.buf) == 0 {
+	if w.buf.bytes == 0 {
 		return nil
 	}
 	if err := w.log.patiently("writing", w.current.id, func() error {
-		_, err := w.current.file.WriteAt(w.buf, w.offset)
-		return err
+		return writeAt(w.log.o.FS, w.current.file, w.buf.pieces(), w.offset)
 	}); err != nil {
 		return err
 	}
-	w.offset += int64(len(w.buf))
+	w.offset += int64(w.buf.bytes)
 	w.log.stats.writes.Add(1)
-	w.log.stats.bytes.Add(uint64(len(w.buf)))
+	w.log.stats.bytes.Add(uint64(w.buf.bytes))
 	w.publish()
-	if w.buf = w.buf[:0]; cap(w.buf) > bufferKeepMax {
-		w.buf = nil
-	}
+	w.buf.reset()
 	return nil
 }
 
@@ -420,7 +416,7 @@ func (w *writer) sync() error {
 		return nil
 	}
 	begun := time.Now()
-	if err := w.current.file.SyncData(); err != nil {
+	if err := syncData(w.log.o.FS, w.current.file); err != nil {
 		return fmt.Errorf("log: fdatasync of %s: %w", w.log.segmentPath(w.current.id), durable.OfSync(err))
 	}
 	w.log.stats.syncs.Add(1)

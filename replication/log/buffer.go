@@ -1,0 +1,63 @@
+package log
+
+import "encoding/binary"
+
+// uncopiedBytes is the size from which on a record's data are written from where they lie.
+const uncopiedBytes = chunkBytes
+
+// buffer is records that are not written yet. Long data are not copied into it: nobody changes an entry.
+type buffer struct {
+	own     []byte
+	inserts []insert
+	bytes   int // of both
+	list    [][]byte
+}
+
+// insert is data that belong before own[at].
+type insert struct {
+	at   int
+	data []byte
+}
+
+// add appends a record with data; h.size, dataCRC and chain are filled in.
+func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
+	var zero [recordHeaderBytes]byte
+	at := len(b.own)
+	b.own = append(b.own, zero[:]...)
+	if len(data) < uncopiedBytes {
+		b.own = append(b.own, data...)
+	} else {
+		b.inserts = append(b.inserts, insert{len(b.own), data})
+	}
+	b.own = append(b.own, zero[:padded(len(data))-len(data)]...)
+	b.bytes += recordBytes(len(data))
+	h.size = uint32(len(data))
+	if n := chunksOf(len(data)); n == 0 {
+		h.dataCRC = checksum(data)
+	} else {
+		table := len(b.own)
+		for ; len(data) > 0; data = data[min(chunkBytes, len(data)):] {
+			b.own = binary.LittleEndian.AppendUint32(b.own, checksum(data[:min(chunkBytes, len(data))]))
+		}
+		h.dataCRC = checksum(b.own[table:])
+		b.own = append(b.own, zero[:padded(4*n)-4*n]...)
+	}
+	h.put(b.own[at:], seed)
+}
+
+// pieces are all its bytes in order. The caller may change the list, which is valid until the next call.
+func (b *buffer) pieces() [][]byte {
+	b.list = b.list[:0]
+	from := 0
+	for _, x := range b.inserts {
+		b.list, from = append(b.list, b.own[from:x.at], x.data), x.at
+	}
+	b.list = append(b.list, b.own[from:])
+	return b.list
+}
+
+func (b *buffer) reset() {
+	clear(b.inserts)
+	clear(b.list)
+	b.own, b.inserts, b.bytes = b.own[:0], b.inserts[:0], 0
+}
