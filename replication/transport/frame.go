@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -59,6 +58,8 @@ func (f *Frame) size() int {
 const (
 	// frameBytesMost bounds a frame.
 	frameBytesMost = 64 << 20
+	// readFirst is the size of a reader's buffer until a frame is bigger.
+	readFirst = 64 << 10
 	// readStep is how much memory a frame is given before the bytes to fill it have come.
 	readStep = 1 << 20
 	// prefixBytes: length of what follows (4), its CRC32C (4), kind (1), group (8); length and CRC cover the last two.
@@ -94,52 +95,58 @@ func writeFrame(w io.Writer, f Frame) error {
 	return err
 }
 
-// frameReader reads frames into a buffer that it uses again.
+// frameReader reads as much as has come into a buffer that it uses again, and hands frames out where they lie.
 type frameReader struct {
-	r    *bufio.Reader
-	most int
-	buf  []byte
+	r          io.Reader
+	most       int
+	buf        []byte
+	start, end int // of what is read and not handed out
 }
 
 func newFrameReader(r io.Reader) *frameReader {
-	return &frameReader{r: bufio.NewReaderSize(r, 64<<10), most: frameBytesMost}
+	return &frameReader{r: r, most: frameBytesMost, buf: make([]byte, readFirst)}
 }
 
 // next reads one frame; its payload is valid until the next call.
 func (fr *frameReader) next() (Frame, error) {
-	var p [prefixBytes]byte
-	if _, err := io.ReadFull(fr.r, p[:]); err != nil {
+	b, err := fr.peek(prefixBytes)
+	if err != nil {
 		return Frame{}, err
 	}
-	n := int(binary.BigEndian.Uint32(p[:])) - coveredHead
+	n := int(binary.BigEndian.Uint32(b)) - coveredHead
 	if n < 0 || n > fr.most {
 		return Frame{}, fmt.Errorf("%w: %d bytes, at most %d", errTooLong, n, fr.most)
 	}
-	if err := fr.fill(n); err != nil {
+	if b, err = fr.peek(prefixBytes + n); err != nil {
 		return Frame{}, err
 	}
-	crc := crc32.Update(crc32.Checksum(p[8:], castagnoli), castagnoli, fr.buf)
-	if crc != binary.BigEndian.Uint32(p[4:]) {
+	if fr.start += len(b); fr.start == fr.end {
+		fr.start, fr.end = 0, 0
+	}
+	if crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
 		return Frame{}, ErrDamaged
 	}
-	return Frame{Kind: Kind(p[8]), Group: binary.BigEndian.Uint64(p[9:]), Payload: fr.buf}, nil
+	return Frame{Kind: Kind(b[8]), Group: binary.BigEndian.Uint64(b[9:]), Payload: b[prefixBytes:]}, nil
 }
 
-// fill reads n bytes. Memory grows with what has come, not with what was announced.
-func (fr *frameReader) fill(n int) error {
-	fr.buf = fr.buf[:0]
-	for len(fr.buf) < n {
-		step := min(n-len(fr.buf), max(readStep, len(fr.buf)))
-		at := len(fr.buf)
-		if cap(fr.buf) < at+step {
-			grown := make([]byte, at, at+step)
-			copy(grown, fr.buf)
-			fr.buf = grown
+// peek waits for the next n bytes. Memory grows with what has come, not with what was announced.
+func (fr *frameReader) peek(n int) ([]byte, error) {
+	for fr.end-fr.start < n {
+		if fr.end == len(fr.buf) {
+			come := fr.buf[fr.start:]
+			if fr.start == 0 {
+				fr.buf = make([]byte, max(readStep, min(2*len(come), n+readStep)))
+			}
+			fr.start, fr.end = 0, copy(fr.buf, come)
 		}
-		fr.buf = fr.buf[:at+step]
-		if _, err := io.ReadFull(fr.r, fr.buf[at:]); err != nil {
-			return err
+		got, err := io.ReadAtLeast(fr.r, fr.buf[fr.end:], 1)
+		if errors.Is(err, io.EOF) && fr.end > fr.start {
+			err = io.ErrUnexpectedEOF
 		}
+		if err != nil {
+			return nil, err
+		}
+		fr.end += got
 	}
-	return nil
+	return fr.buf[fr.start:][:n:n], nil
 }
