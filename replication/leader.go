@@ -15,6 +15,7 @@ import (
 const (
 	// entriesInFlight own entries may be unapplied before the leader waits for a full one.
 	entriesInFlight = 4
+	busyBytes       = 128 << 10 // of own entries unapplied are much
 	entryBytes      = 256 << 10 // an entry is closed at this size
 	entryBytesMost  = 1 << 20   // and holds no more than this, but for a single batch that is bigger
 	batchHeadBytes  = 32        // in front of a batch in an entry, about
@@ -202,14 +203,21 @@ func (g *Group) proposeTick() {
 	}
 }
 
-// pack makes entries of what is pending while few are in flight, or a full one is there.
+// gathers says whether what is pending waits for more, or for entries in flight to be applied. A little may follow a few entries at
+// once. Behind much, as much has to be there: it then takes each node one read and one sync, and at least half of all is under way.
+func (l *leadership) gathers() bool {
+	busy := l.entriesBytes >= busyBytes && len(l.control) == 0
+	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMost)
+}
+
+// pack makes entries of all that is pending, unless that gathers.
 func (g *Group) pack() {
 	l := g.lead
+	if l.gathers() {
+		return
+	}
 	for g.lead == l {
-		if len(l.control) == 0 && len(l.pending) == 0 {
-			return
-		}
-		if l.entries >= entriesInFlight && l.bytes < entryBytes || l.entriesBytes > windowBytes {
+		if len(l.control) == 0 && len(l.pending) == 0 || l.entriesBytes > windowBytes {
 			return
 		}
 		if g.env.readOnly() != nil {

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -197,5 +198,32 @@ func TestASnapshotIsOnDiskBeforeItIsInstalled(t *testing.T) {
 	g.storageAppend(&pb.Message{Snapshot: &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(90)), Term: new(uint64(3))}}})
 	if len(l.writes) != 1 || !l.writes[0].Sync || l.writes[0].SnapshotIndex != 90 || l.writes[0].SnapshotTerm != 3 {
 		t.Errorf("the log is told %+v", l.writes)
+	}
+}
+
+func TestBehindMuchAsMuchGathers(t *testing.T) {
+	for _, c := range []struct {
+		entries, flying, pending int
+		goes                     bool
+	}{
+		{0, 0, 1, true},
+		{entriesInFlight - 1, busyBytes - 1, 1, true},
+		{entriesInFlight, 100, entryBytes - 1, false},
+		{entriesInFlight, 100, entryBytes, true},
+		{1, busyBytes, busyBytes - 1, false},
+		{1, busyBytes, busyBytes, true},
+		{entriesInFlight, 3 * entryBytesMost, entryBytesMost - 1, false},
+		{entriesInFlight, 3 * entryBytesMost, entryBytesMost + 1, true},
+		{entriesInFlight, windowBytes + 1, entryBytesMost, false},
+	} {
+		g := elected(t)
+		l := g.lead
+		l.entries, l.entriesBytes, l.bytes, l.control = c.entries, c.flying, c.pending, nil
+		for commands := range slices.Chunk(make([]byte, c.pending), batchBytes) {
+			l.pending = append(l.pending, arrival{2, forward{commands: commands}})
+		}
+		if g.pack(); c.goes && l.bytes != 0 || !c.goes && l.bytes != c.pending {
+			t.Errorf("%+v: %d bytes wait", c, l.bytes)
+		}
 	}
 }

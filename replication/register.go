@@ -98,7 +98,7 @@ func (g *Group) landed(seq uint64) {
 	if n == 0 {
 		return
 	}
-	g.submits.applied(g.flight[:n], true)
+	g.submits.applied(g.flight[:n])
 	rest := copy(g.flight, g.flight[n:])
 	clear(g.flight[rest:])
 	g.flight = g.flight[:rest]
@@ -167,20 +167,21 @@ func (g *Group) sendFlight() {
 	first := g.flight[0].seq
 	t.next = max(t.next, first)
 	for i := t.next - first; i < uint64(len(g.flight)); i++ {
-		if !g.sendBatch(t.leader, g.flight[i]) {
+		if !g.sendBatch(t.leader, &g.flight[i]) {
 			return
 		}
 		t.next++
 	}
 }
 
-func (g *Group) sendBatch(to uint64, b batch) bool {
+func (g *Group) sendBatch(to uint64, b *batch) bool {
+	b.sent++
 	f := forward{incarnation: g.me.incarnation, seq: b.seq, commands: b.commands}
 	if to == g.env.self {
 		g.takeForward(to, f)
 		return true
 	}
-	return g.env.network.Send(to, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.encode()})
+	return g.env.network.Send(to, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.head(), Rest: [][]byte{f.commands}})
 }
 
 // node is a node's registration in a report.

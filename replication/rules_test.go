@@ -42,7 +42,7 @@ func (s *sink) batches(t *testing.T) []uint64 {
 	t.Helper()
 	var out []uint64
 	for _, f := range s.sent {
-		if fw, err := decodeForward(f.Payload); err == nil && f.Kind == transport.Batch && fw.incarnation != 0 {
+		if fw, err := decodeForward(slices.Concat(f.Payload, slices.Concat(f.Rest...))); err == nil && f.Kind == transport.Batch && fw.incarnation != 0 {
 			out = append(out, fw.seq)
 		}
 	}
@@ -298,7 +298,7 @@ func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 			t.Errorf("%d commands accepted, want %d", accepted, want)
 		}
 		taken := s.take(nil)
-		s.applied(taken[:1], true)
+		s.applied(taken[:1])
 		synctest.Wait()
 		if want := (windowBytes + len(taken[0].commands)) / len(command); accepted != want {
 			t.Errorf("%d commands accepted after one batch was applied, want %d", accepted, want)
@@ -339,7 +339,7 @@ func TestSubmitterSealsWhileFewBatchesFlyOrAtItsBounds(t *testing.T) {
 	if len(all) != batchesInFlight || all[0].seq != 11 {
 		t.Fatalf("%d batches taken from %d on", len(all), all[0].seq)
 	}
-	s.applied(all[:1], false)
+	s.applied(all[:1])
 	if next := s.take(nil); len(next) != 1 || string(next[0].commands) != "abab" {
 		t.Errorf("what waited is not one batch: %v", next)
 	}
@@ -563,4 +563,26 @@ func TestNobodyIsAdmittedBeforeTheMembersAreKnown(t *testing.T) {
 			t.Errorf("a stranger: %v", err)
 		}
 	})
+}
+
+func TestARepetitionThatWaitsInTheTransportKeepsItsCommands(t *testing.T) {
+	g, net := bare(1)
+	g.me.incarnation = 7
+	g.submits.register(7, 0)
+	g.expected(2, expectation{incarnation: 7, seq: 1})
+	send := func(commands string) {
+		if err := g.Submit([]byte(commands), 1); err != nil {
+			t.Fatal(err)
+		}
+		g.pump()
+	}
+	send("first")
+	g.expected(2, expectation{incarnation: 7, seq: 1})
+	g.pump()
+	g.landed(1)
+	send("other")
+	send("third")
+	if got := string(net.sent[1].Rest[0]); got != "first" {
+		t.Errorf("the repetition says %q", got)
+	}
 }

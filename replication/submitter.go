@@ -29,6 +29,7 @@ type batch struct {
 	commands []byte
 	n        int
 	sealed   time.Time
+	sent     int // how often
 }
 
 // submitter gathers the commands of one node for one group into batches. Submit may be called from any goroutine; the
@@ -147,8 +148,9 @@ func (s *submitter) take(dst []batch) []batch {
 	return dst
 }
 
-// applied says that these batches, taken before, are applied. With reuse their buffers are used again.
-func (s *submitter) applied(done []batch, reuse bool) {
+// applied says that these batches, taken before, are applied. Their buffers are used again, but for those that were sent more than
+// once: the transport does not copy them, and may still have a repetition to write.
+func (s *submitter) applied(done []batch) {
 	if len(done) == 0 {
 		return
 	}
@@ -157,7 +159,7 @@ func (s *submitter) applied(done []batch, reuse bool) {
 	defer s.mu.Unlock()
 	for _, b := range done {
 		s.bytes -= len(b.commands)
-		if reuse && len(s.free) < buffersKept && cap(b.commands) <= bufferBytes {
+		if b.sent <= 1 && len(s.free) < buffersKept && cap(b.commands) <= bufferBytes {
 			s.free = append(s.free, b.commands[:0])
 		}
 	}

@@ -33,11 +33,13 @@ type forward struct {
 	commands         []byte
 }
 
-func (f forward) encode() []byte {
-	b := make([]byte, 0, 3*binary.MaxVarintLen64) // append makes room for the commands without clearing it
-	b = binary.AppendUvarint(b, f.incarnation)
+func (f forward) encode() []byte { return append(f.head(), f.commands...) }
+
+// head is what goes before the commands.
+func (f forward) head() []byte {
+	b := binary.AppendUvarint(make([]byte, 0, 3*binary.MaxVarintLen64), f.incarnation)
 	b = binary.AppendUvarint(b, f.seq)
-	return appendBytes(b, f.commands)
+	return binary.AppendUvarint(b, uint64(len(f.commands)))
 }
 
 func decodeForward(b []byte) (forward, error) {
