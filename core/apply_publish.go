@@ -53,7 +53,8 @@ func (m *Machine) applyPublish(x *entry.Publish, offset int) {
 			return
 		}
 	}
-	with := beside{parts: parts, tracing: traced}
+	var with beside
+	with.parts, with.tracing = parts, traced
 	if m.needsAnnotations(v, &marks) {
 		with.annotations = m.newAnnotations(v, &marks, false)
 	}
@@ -73,7 +74,7 @@ func (m *Machine) applyPublish(x *entry.Publish, offset int) {
 	case len(m.routes) == 0:
 		trouble = m.unroutable(h, x, &r, parts)
 	default:
-		m.enqueueAll(v, r, &marks, with)
+		m.enqueueAll(v, r, &marks, &with)
 		m.rememberAtHand(h.session)
 	}
 	if e := m.confirm(h, EffectConfirmed, ""); e != nil {
@@ -157,8 +158,10 @@ func (m *Machine) route(v *vhost) (Code, string) {
 }
 
 // enqueueAll enters a new message into all its queues.
-func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *marks, with beside) {
-	m.layBeside(v, &r, len(m.routes), with)
+func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *marks, with *beside) {
+	if !with.nothing() {
+		m.layBeside(v, &r, len(m.routes), *with)
+	}
 	for _, id := range m.routes {
 		m.live.add(r.Loc, r.Size)
 		m.enter(v.queueByID(id), r, x)

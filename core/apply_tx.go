@@ -260,7 +260,7 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 	case refused:
 		m.turnAway(v, r, &x, with)
 	case len(m.routes) > 0:
-		m.enqueueAll(v, r, &x, with)
+		m.enqueueAll(v, r, &x, &with)
 		m.remember(h.session, &p.Token)
 	default:
 		if !p.Mandatory {

@@ -162,7 +162,7 @@ func (m *Machine) arrive(x *delayed) {
 		m.turnAway(v, r, &marks, with)
 		return
 	}
-	m.enqueueAll(v, r, &marks, with)
+	m.enqueueAll(v, r, &marks, &with)
 }
 
 func (x *delayedRow) ref() ready.Ref {

@@ -115,7 +115,8 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 	if !s.allows(channel, rec) {
 		return
 	}
-	x := entry.Publish{Ref: s.ref(channel), Mandatory: mandatory, Fragmented: fragmented}
+	var x entry.Publish // filled in place: a literal would be made aside and copied
+	x.Ref, x.Mandatory, x.Fragmented = s.ref(channel), mandatory, fragmented
 	if s.dedup != nil {
 		if wrong := s.dedup.recognise(rec); wrong != "" {
 			s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, wrong)

@@ -18,10 +18,8 @@ func (s *sender) delivered(e *session.Event, c *outChannel) {
 	if !ok {
 		return
 	}
-	s.head = wire.BasicDeliver{
-		ConsumerTag: e.Name, DeliveryTag: e.Tag, Redelivered: e.Redelivered,
-		Exchange: s.record.Exchange, RoutingKey: s.record.RoutingKey,
-	}
+	s.head.ConsumerTag, s.head.DeliveryTag, s.head.Redelivered = e.Name, e.Tag, e.Redelivered
+	s.head.Exchange, s.head.RoutingKey = s.record.Exchange, s.record.RoutingKey
 	if !endpoint.OfStream(e.Tag) {
 		s.delivering(e, c)
 	}

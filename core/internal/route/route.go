@@ -58,15 +58,22 @@ type Dest struct {
 // Router is a vhost's routing table.
 type Router struct {
 	exchanges map[string]*exchange
-	names     map[string]uint32 // the default exchange
-	readers   int               // exchanges and bindings that may go by a property
+	names     map[string]*name // the default exchange
+	last      *name            // of those, the one that was routed to last; may be nil
+	readers   int              // exchanges and bindings that may go by a property
 	cache     cache
 	walk      walk
 }
 
+// name is a queue's binding to the default exchange.
+type name struct {
+	queue string
+	id    uint32
+}
+
 // New makes an empty table; only the default exchange "" is there.
 func New() *Router {
-	return &Router{exchanges: make(map[string]*exchange), names: make(map[string]uint32)}
+	return &Router{exchanges: make(map[string]*exchange), names: make(map[string]*name)}
 }
 
 // Declare adds an exchange. One that exists is left as it is.
@@ -130,10 +137,13 @@ func (r *Router) Delete(name string) {
 }
 
 // Name maps a routing key of the default exchange to a queue.
-func (r *Router) Name(queue string, id uint32) { r.names[queue] = id }
+func (r *Router) Name(queue string, id uint32) { r.names[queue], r.last = &name{queue, id}, nil }
 
 // Unname undoes Name. Bindings to the queue are the caller's to undo.
-func (r *Router) Unname(queue string) { delete(r.names, queue) }
+func (r *Router) Unname(queue string) {
+	delete(r.names, queue)
+	r.last = nil
+}
 
 // Bind binds d to source. A binding is told from others by destination, key and Identity(args); repeating one does
 // nothing. Errors: ErrMatch (headers exchanges only), ErrWeight (consistent hash exchanges only), ErrKey (local random exchanges only),
@@ -203,10 +213,12 @@ func Identity(args message.Table) string {
 func (r *Router) Route(exchange, key []byte, headers func() message.Table, out []uint32) []uint32 {
 	r.walk.held = r.walk.held[:0]
 	if len(exchange) == 0 {
-		if id, ok := r.names[string(key)]; ok {
-			return append(out, id)
+		if r.last == nil || r.last.queue != string(key) {
+			if r.last = r.names[string(key)]; r.last == nil {
+				return out
+			}
 		}
-		return out
+		return append(out, r.last.id)
 	}
 	x := r.exchanges[string(exchange)]
 	if x == nil {

@@ -68,6 +68,10 @@ func TestDefaultExchangeRoutesByQueueName(t *testing.T) {
 	f := newFixture(t)
 	f.Name("q", 7)
 	f.wants("", "q", nil, 7)
+	f.Name("q", 8)
+	f.wants("", "q", nil, 8)
+	f.wants("", "other", nil)
+	f.wants("", "q", nil, 8)
 	f.Unname("q")
 	f.wants("", "q", nil)
 }
