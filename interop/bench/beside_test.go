@@ -1,26 +1,32 @@
 package bench
 
 import (
-	"math"
+	"context"
 	"slices"
+	"sync"
 	"testing"
 	"time"
-
-	amqp "github.com/rabbitmq/amqp091-go"
 )
 
 // besideLoads are compared unless -only names others. RabbitMQ takes minutes to declare the queues of those that have thousands.
 var besideLoads = []string{"64KiB", "64KiB-3", "1MiB", "1MiB-3", "half", "half-3"}
 
+// crowd is how many queues keep RabbitMQ busy even while nothing is published: it must not run while another broker is measured.
+const crowd = 1000
+
 // go test ./interop/bench -run Beside -count=1 -timeout 90m -v -args -measure [-rounds=5] [-only=NAME,...]
 //
-// TestBesideOthers puts a load on our nodes, on a null broker and on RabbitMQ in turn. Without -measure it shows that the null broker can be measured.
+// TestBesideOthers puts a load on RabbitMQ, on our nodes and on a null broker: first as it is, then at half of what RabbitMQ has carried, since
+// latencies compare at the same rate only. Without -measure it shows that this can be measured, with a null broker for RabbitMQ.
 func TestBesideOthers(t *testing.T) {
 	if !*measuring {
 		for _, fanout := range []bool{false, true} {
 			l := load{name: "few", null: true, queues: 6, share: 3, fanout: fanout, bytes: 200 << 10, window: 10, prefetch: 10, ackEvery: 1}
-			_, err := measure(startNull(t, "0-9-1"), l, 0, 100*time.Millisecond)
-			must(t, err)
+			c := contest{rounds: 1, duration: 100 * time.Millisecond}
+			c.run(t, &side{name: "null", broker: startNull(t, "0-9-1"), load: l})
+			if c.between <= 0 || len(c.half) != 1 {
+				t.Errorf("%d measured at half, with %v between publishes", len(c.half), c.between)
+			}
 		}
 		return
 	}
@@ -32,39 +38,87 @@ func TestBesideOthers(t *testing.T) {
 }
 
 func beside(t *testing.T, l load) {
-	null, rabbit := &side{name: "null", broker: startNull(t, "0-9-1"), load: l}, &side{name: "RabbitMQ", broker: rabbitMQ(t, l.nodes), load: l}
-	null.load.null, rabbit.load.arguments = true, quorum
-	all := sides{null, {name: "ours", against: "null RabbitMQ", broker: ours(t, l.nodes), load: l}, rabbit}
-	once := func(s *side) figures {
-		f, err := measure(s.broker, s.load, time.Second, *duration/2)
-		must(t, err)
-		must(t, s.load.arrange(s.broker.URLs()[0], s.load.purge))
-		return f
-	}
-	if l.halved { // latencies compare at the same rate only
-		slowest := math.Inf(1)
-		for _, s := range all {
-			slowest = min(slowest, once(s).consumeRate)
-		}
-		for _, s := range all {
-			s.load.rate = max(1, int(slowest/2)/l.producers())
+	c := contest{rounds: *rounds, warmup: time.Second, duration: *duration / 2}
+	names := []string{"RabbitMQ", "ours", "null"}
+	var all sides
+	for _, name := range names {
+		if l.queues < crowd {
+			all = append(all, startSide(t, name, l))
+		} else {
+			t.Run(name, func(t *testing.T) { c.run(t, startSide(t, name, l)) })
 		}
 	}
-	for range *rounds {
-		for _, s := range all {
-			s.rounds = append(s.rounds, once(s))
-		}
+	if len(all) > 0 {
+		c.run(t, all...)
 	}
-	t.Logf("%s, %d rounds:%v", l.name, *rounds, all)
+	t.Logf("%s, %d rounds:%v\nat half:%v", l.name, c.rounds, c.full, c.half)
+}
+
+func startSide(t *testing.T, name string, l load) *side {
+	s := &side{name: name, load: l}
+	switch name {
+	case "RabbitMQ":
+		s.broker, s.load.arguments = rabbitMQ(t, l.nodes), quorum
+	case "null":
+		s.broker, s.load.null = startNull(t, "0-9-1"), true
+	default:
+		s.broker, s.against = ours(t, l.nodes), "null RabbitMQ"
+	}
+	return s
+}
+
+// contest is a load on several brokers, as it is and at half of what the first of them carries.
+type contest struct {
+	rounds           int
+	warmup, duration time.Duration
+	between          time.Duration // the publishes of a producer, at half
+	full, half       sides
+}
+
+// run measures sides in turn. Their clients stay from round to round.
+func (c *contest) run(t *testing.T, all ...*side) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
 	for _, s := range all {
-		t.Logf("%-9s confirm %v", s.name, medians(s.rounds).confirm)
+		begin := time.Now()
+		s.meter = newMeter()
+		s.meter.rest()
+		must(t, s.load.start(ctx, s.broker.URLs(), s.meter, &wg))
+		must(t, s.settle())
+		t.Logf("%s has its queues and clients after %.1f s", s.name, time.Since(begin).Seconds())
+	}
+	c.full = append(c.full, c.take(t, all, 0)...)
+	if l := all[0].load; !l.raw { // plain sockets keep no rate
+		c.between = time.Duration(2 * float64(time.Second) * float64(l.producers()*l.copies()) / medians(c.full[0].rounds).consumeRate)
+		c.half = append(c.half, c.take(t, all, c.between)...)
 	}
 }
 
-// purge takes away what a round has left, which the next one would count as its own.
-func (l load) purge(ch *amqp.Channel) (err error) {
-	for i := 0; i < l.queues && err == nil; i++ {
-		_, err = ch.QueuePurge(l.queue(i), i < l.queues-1)
+// take answers copies of the sides that have the figures of all rounds.
+func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken sides) {
+	for _, s := range all {
+		s.meter.interval.Store(int64(between))
+		taken = append(taken, new(*s))
 	}
-	return err
+	for range c.rounds {
+		for _, s := range taken {
+			s.meter.resume()
+			f, err := s.meter.measure(s.broker, c.warmup, c.duration)
+			must(t, err)
+			s.meter.rest()
+			must(t, s.settle())
+			s.rounds = append(s.rounds, f)
+		}
+	}
+	return taken
+}
+
+// settle waits until all producers rest and all is consumed.
+func (s *side) settle() error {
+	m := s.meter
+	return m.until(func() bool {
+		return m.rested.Load() == int64(s.load.producers()) && m.consumed.Load() >= m.published.Load()*int64(s.load.copies())
+	})
 }

@@ -5,15 +5,21 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
+// dialing bounds the handshakes under way: of thousands at once, some would take longer than a broker allows.
+var dialing = make(chan struct{}, 16)
+
 // dialLib opens a connection of the client library and a channel.
 func dialLib(url string) (*amqp.Connection, *amqp.Channel, error) {
-	conn, err := amqp.Dial(url)
+	dialing <- struct{}{}
+	defer func() { <-dialing }()
+	conn, err := amqp.DialConfig(url, amqp.Config{}) // heartbeats as the broker suggests
 	if err != nil {
 		return nil, nil, err
 	}
@@ -41,13 +47,18 @@ func libProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 	}()
 	stop := context.AfterFunc(ctx, func() { _ = conn.CloseDeadline(time.Now().Add(time.Second)); w.end() })
 	defer stop()
-	body, begin := make([]byte, l.bytes), time.Now()
+	body := make([]byte, l.bytes)
+	var due time.Time
 	for tag := uint64(1); w.enter(func() {}); tag++ {
-		m.await(ctx, func() {})
+		m.await(ctx, func() { due = time.Time{} })
 		now := time.Now()
-		if l.rate > 0 {
+		if between := m.between(l); between > 0 {
+			if due.IsZero() {
+				due = now.Add(-rand.N(between)) // producers do not keep step
+			}
 			// Latency counts from when the publish was due, so that a stall is not hidden.
-			now = begin.Add(time.Duration(tag) * time.Second / time.Duration(l.rate))
+			due = due.Add(between)
+			now = due
 			wait(ctx, time.Until(now))
 		}
 		w.stamp(tag, now)
@@ -61,16 +72,14 @@ func libProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 }
 
 func libConfirms(ctx context.Context, l load, m *meter, acks <-chan amqp.Confirmation, w *window) {
-	var samples []time.Duration
-	defer func() { m.add(samples, nil) }()
 	for a := range acks {
 		if !a.Ack {
 			m.fail(fmt.Errorf("publish %d was refused", a.DeliveryTag))
 			return
 		}
 		m.confirmed.Add(1)
-		if m.on.Load() && (l.rate > 0 || a.DeliveryTag%7 == 0) {
-			samples = append(samples, w.since(a.DeliveryTag))
+		if m.on.Load() && (m.between(l) > 0 || a.DeliveryTag%7 == 0) {
+			m.sample(&m.confirms, w.since(a.DeliveryTag))
 		}
 		w.leave(1)
 	}
@@ -96,8 +105,6 @@ func libConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.CloseDeadline(time.Now().Add(time.Second)) })
 	defer stop()
-	var samples []time.Duration
-	defer func() { m.add(nil, samples) }()
 	newest, n := int64(0), 0
 	for d := range in {
 		if len(queues) > 1 {
@@ -107,8 +114,8 @@ func libConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 			m.fail(err)
 			return
 		}
-		if n++; m.on.Load() && (l.rate > 0 || n%7 == 0) {
-			samples = append(samples, time.Duration(time.Now().UnixNano()-newest))
+		if n++; m.on.Load() && (m.between(l) > 0 || n%7 == 0) {
+			m.sample(&m.e2es, time.Duration(time.Now().UnixNano()-newest))
 		}
 		m.consumed.Add(1)
 		if n%l.ackEvery == 0 {

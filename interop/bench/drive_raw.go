@@ -78,8 +78,6 @@ func rawProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 }
 
 func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *window) {
-	var samples []time.Duration
-	defer func() { m.add(samples, nil) }()
 	last := uint64(0)
 	for {
 		tag, multiple, err := conn.Confirm()
@@ -96,7 +94,7 @@ func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *window) {
 		last += n // single confirms may come out of order; for a window their number is enough
 		m.confirmed.Add(int64(n))
 		if m.on.Load() {
-			samples = append(samples, w.since(tag))
+			m.sample(&m.confirms, w.since(tag))
 		}
 		w.leave(n)
 	}
@@ -115,8 +113,6 @@ func rawConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	var samples []time.Duration
-	defer func() { m.add(nil, samples) }()
 	newest, n := int64(0), 0
 	for {
 		d, err := conn.Next()
@@ -131,7 +127,7 @@ func rawConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 			return
 		}
 		if n++; m.on.Load() && n%31 == 0 {
-			samples = append(samples, time.Duration(time.Now().UnixNano()-newest))
+			m.sample(&m.e2es, time.Duration(time.Now().UnixNano()-newest))
 		}
 		m.consumed.Add(1)
 		if n%l.ackEvery == 0 {

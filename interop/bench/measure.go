@@ -76,19 +76,23 @@ func measure(c broker, l load, warmup, duration time.Duration) (figures, error) 
 	ctx, cancel := context.WithCancel(context.Background())
 	m := newMeter()
 	var wg sync.WaitGroup
-	stop := func() { cancel(); wg.Wait() }
-	defer stop()
+	defer wg.Wait()
+	defer cancel()
 	if err := l.start(ctx, c.URLs(), m, &wg); err != nil {
 		return figures{}, err
 	}
+	return m.measure(c, warmup, duration)
+}
+
+// measure is span, behind a warm-up and with latencies.
+func (m *meter) measure(c broker, warmup, duration time.Duration) (figures, error) {
 	if err := m.hold(warmup); err != nil {
 		return figures{}, err
 	}
 	m.on.Store(true)
 	f, err := m.span(c, duration)
 	m.on.Store(false)
-	stop()
-	f.confirm, f.e2e = percentilesOf(m.confirms), percentilesOf(m.e2es)
+	f.confirm, f.e2e = m.latencies()
 	return f, err
 }
 
@@ -200,6 +204,14 @@ func (l load) producers() int {
 		return 1
 	}
 	return l.queues / max(l.share, 1)
+}
+
+// copies is how many queues get a message.
+func (l load) copies() int {
+	if l.fanout {
+		return l.queues
+	}
+	return 1
 }
 
 // exchange is the one that is published to.

@@ -16,6 +16,8 @@ type meter struct {
 	failed                         chan error
 	consuming                      sync.WaitGroup                // until all consumers are there
 	resting                        atomic.Pointer[chan struct{}] // producers wait until it is closed; nil while they work
+	rested                         atomic.Int64                  // producers that do
+	interval                       atomic.Int64                  // nanoseconds between a producer's publishes, in the place of the load's rate; 0 for that
 
 	mu             sync.Mutex
 	confirms, e2es []time.Duration // samples
@@ -40,6 +42,8 @@ func (m *meter) resume() { close(*m.resting.Swap(nil)) }
 func (m *meter) await(ctx context.Context, idle func()) {
 	if over := m.resting.Load(); over != nil {
 		idle()
+		m.rested.Add(1)
+		defer m.rested.Add(-1)
 		select {
 		case <-*over:
 		case <-ctx.Done():
@@ -47,11 +51,28 @@ func (m *meter) await(ctx context.Context, idle func()) {
 	}
 }
 
-func (m *meter) add(confirms, e2es []time.Duration) {
+// sample adds a latency to m.confirms or m.e2es.
+func (m *meter) sample(to *[]time.Duration, d time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.confirms = append(m.confirms, confirms...)
-	m.e2es = append(m.e2es, e2es...)
+	*to = append(*to, d)
+}
+
+// latencies are of the samples since the last call.
+func (m *meter) latencies() (confirm, e2e percentiles) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	confirm, e2e = percentilesOf(m.confirms), percentilesOf(m.e2es)
+	m.confirms, m.e2es = nil, nil
+	return confirm, e2e
+}
+
+// between is the time from one publish of a producer to its next, 0 for as little as confirms allow.
+func (m *meter) between(l load) time.Duration {
+	if d := m.interval.Load(); d > 0 || l.rate == 0 {
+		return time.Duration(d)
+	}
+	return time.Second / time.Duration(l.rate)
 }
 
 // percentiles are of latencies, in milliseconds; 0 without samples.

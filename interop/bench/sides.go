@@ -33,6 +33,9 @@ func (all sides) String() string {
 	for _, s := range all {
 		m := medians(s.rounds)
 		fmt.Fprintf(&text, "\n  %-9s %v", s.name, short(m))
+		if m.confirm.p99 > 0 {
+			fmt.Fprintf(&text, "  confirm %v", m.confirm)
+		}
 		for _, other := range all {
 			if slices.Contains(strings.Fields(s.against), other.name) {
 				fmt.Fprintf(&text, "\n            against %s: %s", other.name, ratios(s.rounds, other.rounds))
@@ -56,6 +59,9 @@ func ratios(a, b []figures) string {
 	text := tell("cpu", func(f figures) float64 { return f.cpu }) + "  " + tell("throughput", func(f figures) float64 { return f.consumeRate })
 	if b[0].allocations > 0 { // other brokers do not tell
 		text += "  " + tell("allocations", func(f figures) float64 { return f.allocations })
+	}
+	if b[0].confirm.p99 > 0 {
+		text += "  " + tell("p99 of confirms", func(f figures) float64 { return f.confirm.p99 })
 	}
 	return text
 }
