@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/replication/log"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -185,6 +186,15 @@ func (g *Group) SubmitLater(commands []byte, n int) error {
 	return g.submits.submit(commands, n, true)
 }
 
+// SubmitJoined is SubmitLater for long commands that are all pieces, one behind the other. They are a batch of their own, and where this node
+// leads they are copied only once.
+func (g *Group) SubmitJoined(pieces [][]byte, n int) error {
+	if err := g.env.readOnly(); err != nil {
+		return err
+	}
+	return g.submits.submitJoined(pieces, n)
+}
+
 // Control sends idempotent commands to the group's leader, as this node knows it, to be proposed once. No promise is made:
 // without a leader they are dropped, as they are by one that has just lost its office. Whoever needs them repeats them until
 // the machine shows their effect (Insist). Safe from any goroutine.
@@ -211,6 +221,14 @@ func (g *Group) sendForward(f forward) {
 // change them. Safe from any goroutine.
 func (g *Group) ReadEntry(index uint64, offset, size int) ([]byte, error) {
 	return g.log.Bytes(index, offset, size)
+}
+
+// Checksum is the CRC32C of an entry's data, where the log happens to know it. Safe from any goroutine.
+func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
+	if l, ok := g.log.(*log.Group); ok {
+		return l.Checksum(index, term)
+	}
+	return 0, false
 }
 
 // run is the group's goroutine.

@@ -267,8 +267,11 @@ func (g *Group) fill() (data []byte, n int) {
 	if !g.standby {
 		stamp = g.stampNow()
 	}
+	if len(l.control) == 0 && codec.inPlace(&l.pending[0]) {
+		return codec.entryOf(&l.pending[0], stamp), 1
+	}
 	size := 2*batchHeadBytes + len(l.control)
-	for n < len(l.pending) && size < entryBytes {
+	for n < len(l.pending) && size < entryBytes && !codec.inPlace(&l.pending[n]) {
 		next := batchHeadBytes + len(l.pending[n].commands)
 		if n > 0 && size+next > entryBytesMost {
 			break

@@ -76,6 +76,8 @@ type Codec struct {
 	// AppendHeader begins an entry stamped stamp (Unix ms); AppendBatch adds a node's batch. Incarnation 0 is control.
 	AppendHeader func(dst []byte, stamp int64) []byte
 	AppendBatch  func(dst []byte, node, incarnation, seq uint64, commands []byte) []byte
+	// AppendBatchHead is AppendBatch up to the commands, of which so many bytes follow; with the header 64 bytes at most. May be nil.
+	AppendBatchHead func(dst []byte, node, incarnation, seq uint64, bytes int) []byte
 	// The control commands, encoded.
 	NodeUp   func(node, nonce uint64) []byte
 	NodeDown func(node, incarnation uint64) []byte

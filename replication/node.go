@@ -345,7 +345,7 @@ func received(from uint64, f transport.Frame) (e event, err error) {
 		return event{kind: eventStep, from: from, size: len(f.Payload), message: m}, nil
 	case transport.Batch:
 		fw, err := decodeForward(f.Payload)
-		fw.commands = slices.Clone(fw.commands)
+		fw.roomy, fw.commands = withHeadroom(fw.commands)
 		return event{kind: eventForward, from: from, size: len(fw.commands), forward: fw}, err
 	case transport.Replay:
 		return receiveReplay(from, f.Payload)

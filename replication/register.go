@@ -178,6 +178,9 @@ func (g *Group) sendBatch(to uint64, b *batch) bool {
 	b.sent++
 	f := forward{incarnation: g.me.incarnation, seq: b.seq, commands: b.commands}
 	if to == g.env.self {
+		if b.sent == 1 { // else it may be an entry of an earlier term, which must stay as it is
+			f.roomy = b.roomy
+		}
 		g.takeForward(to, f)
 		return true
 	}

@@ -425,7 +425,7 @@ func TestAppendedEntriesComeBackAsTheyWere(t *testing.T) {
 }
 
 func FuzzWire(f *testing.F) {
-	f.Add(forward{1, 2, []byte("abc")}.encode())
+	f.Add(forward{incarnation: 1, seq: 2, commands: []byte("abc")}.encode())
 	f.Add(firstMembership(map[uint64]string{1: "a"}).encode())
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		_, _ = decodeForward(b)

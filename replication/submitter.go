@@ -21,12 +21,15 @@ const (
 	// laterDelay is how long commands that nobody waits for may be held back for others to share an entry with, and a
 	// disk's sync: at 500 messages a second the acknowledgements then cost none of their own.
 	laterDelay = 5 * time.Millisecond
+	// joinedHeld long batches are company enough.
+	joinedHeld = 8
 )
 
 // batch is a sealed run of commands. It is kept until it is seen applied.
 type batch struct {
 	seq      uint64
 	commands []byte
+	roomy    []byte // as a forward's
 	n        int
 	sealed   time.Time
 	sent     int // how often
@@ -49,6 +52,7 @@ type submitter struct {
 	later       *time.Timer
 	armed       bool    // later is running
 	sealed      []batch // sealed because they were full, not yet taken
+	held        bool    // those wait for company
 	flying      int     // batches taken and unapplied
 	bytes       int     // of all commands unapplied
 	woken       bool
@@ -68,15 +72,8 @@ func newSubmitter(wake func()) *submitter {
 func (s *submitter) submit(commands []byte, n int, later bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	losses := s.losses
-	for s.err == nil && s.bytes > 0 && s.bytes+len(commands) > windowBytes {
-		s.room.Wait()
-	}
-	if s.err != nil {
-		return s.err
-	}
-	if s.losses != losses {
-		return ErrUnregistered
+	if err := s.awaitRoom(len(commands)); err != nil {
+		return err
 	}
 	if s.openN > 0 && (len(s.open)+len(commands) > batchBytes || s.openN+n > batchCommands) {
 		s.seal()
@@ -92,7 +89,45 @@ func (s *submitter) submit(commands []byte, n int, later bool) error {
 	} else if s.openN > 0 {
 		s.urgent = true
 	}
+	s.held = s.held && later
 	s.rouse()
+	return nil
+}
+
+// submitJoined is submit for a batch of its own, in memory that can become an entry. It waits a little for company.
+func (s *submitter) submitJoined(pieces [][]byte, n int) error {
+	roomy, commands := withHeadroom(pieces...)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.awaitRoom(len(commands)); err != nil {
+		return err
+	}
+	held := !s.urgent && !s.due() && len(s.sealed) < joinedHeld
+	if s.openN > 0 {
+		s.seal()
+	}
+	s.seq++
+	s.sealed = append(s.sealed, batch{seq: s.seq, commands: commands, roomy: roomy, n: n, sealed: time.Now()})
+	s.bytes += len(commands)
+	if s.held = held; held {
+		s.arm()
+	}
+	s.rouse()
+	return nil
+}
+
+// awaitRoom waits until so many more bytes may be unapplied. s.mu is held.
+func (s *submitter) awaitRoom(bytes int) error {
+	losses := s.losses
+	for s.err == nil && s.bytes > 0 && s.bytes+bytes > windowBytes {
+		s.room.Wait()
+	}
+	if s.err != nil {
+		return s.err
+	}
+	if s.losses != losses {
+		return ErrUnregistered
+	}
 	return nil
 }
 
@@ -109,24 +144,27 @@ func (s *submitter) arm() {
 	s.later = time.AfterFunc(laterDelay, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.armed, s.urgent = false, s.openN > 0
+		s.armed, s.held, s.urgent = false, false, s.openN > 0
 		s.rouse()
 	})
 }
 
 // rouse wakes the group's goroutine where there is something for it to take.
 func (s *submitter) rouse() {
-	if !s.woken && (s.urgent && s.flying < batchesInFlight || len(s.sealed) > 0) {
+	if !s.woken && (s.urgent && s.flying < batchesInFlight || s.due()) {
 		s.woken = true
 		s.wake()
 	}
 }
 
+// due says whether there are sealed batches that are to go now.
+func (s *submitter) due() bool { return len(s.sealed) > 0 && !s.held }
+
 func (s *submitter) seal() {
 	s.seq++
 	s.sealed = append(s.sealed, batch{seq: s.seq, commands: s.open, n: s.openN, sealed: time.Now()})
 	size := len(s.open)
-	s.open, s.openN, s.urgent = nil, 0, false
+	s.open, s.openN, s.urgent, s.held = nil, 0, false, false
 	if n := len(s.free); n > 0 {
 		s.open, s.free = s.free[n-1], s.free[:n-1]
 	} else if size > batchBytes/2 { // under load the next one will be as big
@@ -134,13 +172,16 @@ func (s *submitter) seal() {
 	}
 }
 
-// take moves what is to be sent now behind dst: all full batches, and the open one while few are in flight.
+// take moves what is to be sent now behind dst: the full batches that are due, and the open one with them or while few are in flight.
 func (s *submitter) take(dst []batch) []batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.woken = false
-	if s.urgent && s.flying+len(s.sealed) < batchesInFlight {
+	if s.urgent && (s.flying < batchesInFlight || s.due()) {
 		s.seal()
+	}
+	if !s.due() {
+		return dst
 	}
 	s.flying += len(s.sealed)
 	dst = append(dst, s.sealed...)
@@ -148,8 +189,8 @@ func (s *submitter) take(dst []batch) []batch {
 	return dst
 }
 
-// applied says that these batches, taken before, are applied. Their buffers are used again, but for those that were sent more than
-// once: the transport does not copy them, and may still have a repetition to write.
+// applied says that these batches, taken before, are applied. Their buffers are used again, but for those that may be entries now,
+// and those that were sent more than once: the transport does not copy them, and may still have a repetition to write.
 func (s *submitter) applied(done []batch) {
 	if len(done) == 0 {
 		return
@@ -159,7 +200,7 @@ func (s *submitter) applied(done []batch) {
 	defer s.mu.Unlock()
 	for _, b := range done {
 		s.bytes -= len(b.commands)
-		if b.sent <= 1 && len(s.free) < buffersKept && cap(b.commands) <= bufferBytes {
+		if b.sent <= 1 && b.roomy == nil && len(s.free) < buffersKept && cap(b.commands) <= bufferBytes {
 			s.free = append(s.free, b.commands[:0])
 		}
 	}

@@ -31,6 +31,7 @@ func decodeExpectation(b []byte) (expectation, error) {
 type forward struct {
 	incarnation, seq uint64
 	commands         []byte
+	roomy            []byte // headroom and the commands, where that memory may become an entry; else nil
 }
 
 func (f forward) encode() []byte { return append(f.head(), f.commands...) }
@@ -44,7 +45,7 @@ func (f forward) head() []byte {
 
 func decodeForward(b []byte) (forward, error) {
 	r := reader{b: b}
-	return forward{r.uvarint(), r.uvarint(), r.bytes()}, r.end()
+	return forward{incarnation: r.uvarint(), seq: r.uvarint(), commands: r.bytes()}, r.end()
 }
 
 // request asks a group's leader to change something; response is its answer.

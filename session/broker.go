@@ -58,6 +58,12 @@ type Submitter interface {
 	SubmitLater(commands []byte, n int) error
 }
 
+// Joiner is what a Submitter may be besides: it saves big bodies a copy.
+type Joiner interface {
+	// SubmitJoined is SubmitLater for commands that are all pieces, one behind the other.
+	SubmitJoined(pieces [][]byte, n int) error
+}
+
 // Contents reads message content of one group from this node's disk or cache; core/store's Group is one.
 type Contents interface {
 	Content(loc message.Loc, size uint32) ([]byte, error)

@@ -179,8 +179,24 @@ func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text s
 }
 
 // Fragment encodes a piece (at most 512 KiB) of a big body, ahead of its Publish.
-func (s *Session) Fragment(channel uint16, piece []byte) {
-	s.buf = entry.Append(s.buf, &entry.Fragment{Ref: s.ref(channel), Piece: piece})
+func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel, [][]byte{piece}) }
+
+// FragmentOf is Fragment for a piece that lies in several places. A Joiner gets it from there, with what was encoded before it. Both may
+// be held back until the body's end comes, for some milliseconds at most: the client is busy writing.
+func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
+	size := 0
+	for _, p := range pieces {
+		size += len(p)
+	}
+	s.buf = entry.AppendFragmentHead(s.buf, s.ref(channel), size)
+	if j, ok := s.group.submitter.(Joiner); ok {
+		s.n, s.later = s.n+1, false
+		s.err = s.handOn(func(before []byte, n int) error { return j.SubmitJoined(append([][]byte{before}, pieces...), n) })
+		return
+	}
+	for _, p := range pieces {
+		s.buf = append(s.buf, p...)
+	}
 	s.encoded()
 }
 

@@ -58,6 +58,12 @@ func (c *Commands) Fragment(channel uint16, piece []byte) {
 	c.Session.Fragment(channel, piece)
 }
 
+// FragmentOf is Fragment for a piece that lies in several places.
+func (c *Commands) FragmentOf(channel uint16, pieces [][]byte) {
+	c.urgent()
+	c.Session.FragmentOf(channel, pieces)
+}
+
 // urgent says that a command comes which somebody waits for, behind the settlements before it.
 func (c *Commands) urgent() {
 	c.settled.flush(c.Session)

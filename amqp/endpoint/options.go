@@ -20,6 +20,8 @@ type Session interface {
 	Do(entry.Addressed)
 	Publish(channel uint16, mandatory, fragmented bool, rec *message.Record)
 	Fragment(channel uint16, piece []byte)
+	// FragmentOf is Fragment for a piece that lies in several places.
+	FragmentOf(channel uint16, pieces [][]byte)
 	Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64)
 	Flush() error
 	FlushLater() error

@@ -210,9 +210,7 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	if most := assemblies * r.opts.MaxMessageBytes; r.content.bytes+n > most {
 		return refuse(core.CodeResourceError, wire.IDBasicPublish, "unfinished messages of this connection exceed %d bytes", most)
 	}
-	r.content.bytes += n
-	a.received += n
-	r.shared.Owes(a.size - a.received)
+	r.received(a, n)
 	if a.body == nil {
 		a.body, r.content.spare = r.content.spare[:0], nil
 	}
@@ -229,6 +227,13 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 		r.finishPublish(ch, a.body)
 	}
 	return nil
+}
+
+// received counts n more octets of a body.
+func (r *receiver) received(a *assembly, n uint64) {
+	r.content.bytes += n
+	a.received += n
+	r.shared.Owes(a.size - a.received)
 }
 
 func (r *receiver) finishPublish(ch *channel, body []byte) {

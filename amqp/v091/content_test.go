@@ -49,13 +49,13 @@ func TestMessagesOfSeveralChannelsInterleave(t *testing.T) {
 		`Publish 2 mandatory=false fragmented=false "" "b" "\x00\x00" "BB" of 2`)
 }
 
-func TestBigBodyTravelsInFragments(t *testing.T) {
+func TestBigBodyOfSmallFramesTravelsInFullFragments(t *testing.T) {
 	g := opened(t, 1)
 	size := 2*fragmentBytes + 10
 	g.in(frame(1, &wire.BasicPublish{RoutingKey: []byte("q")}), header(1, uint64(size)))
 	body := bytes.Repeat([]byte{7}, size)
 	for len(body) > 0 {
-		n := min(len(body), 100000)
+		n := min(len(body), 10000)
 		g.in(wire.AppendBody(nil, 1, body[:n]))
 		body = body[n:]
 	}

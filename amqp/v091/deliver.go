@@ -123,18 +123,18 @@ func (s *sender) propertiesMost() int {
 // body sends the content header and the body of s.record, in frames that the client takes.
 func (s *sender) body(channel uint16, parts [][]byte) {
 	s.buf = wire.AppendHeader(s.buf, channel, classBasic, s.record.BodySize, s.record.Properties)
-	for _, p := range parts {
-		s.pieces(channel, p)
-	}
-	s.pieces(channel, s.record.Body)
-}
-
-func (s *sender) pieces(channel uint16, b []byte) {
 	most := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
-	if len(b) >= endpoint.WriteBytes && most >= uncopiedFrameBytes {
-		s.uncopied(channel, b, most)
+	if s.record.BodySize >= endpoint.WriteBytes && most >= uncopiedFrameBytes {
+		s.uncopied(channel, append(parts, s.record.Body), most)
 		return
 	}
+	for _, p := range parts {
+		s.pieces(channel, p, most)
+	}
+	s.pieces(channel, s.record.Body, most)
+}
+
+func (s *sender) pieces(channel uint16, b []byte, most int) {
 	for len(b) > 0 {
 		n := min(len(b), most)
 		s.buf = wire.AppendBody(s.buf, channel, b[:n])
@@ -143,16 +143,18 @@ func (s *sender) pieces(channel uint16, b []byte) {
 	}
 }
 
-// uncopiedFrameBytes is the least size of a frame that is worth a piece of its own in a vectored write.
+// uncopiedFrameBytes is the least size of a frame that is worth being a piece of its own, rather than copied.
 const uncopiedFrameBytes = 32 << 10
 
 // uncopied writes what is encoded, and behind it a big body from where it lies, in frames of at most so many octets.
-func (s *sender) uncopied(channel uint16, b []byte, most int) {
-	all, from := make(net.Buffers, 0, 2*(len(b)/most)+3), 0
-	for piece := range slices.Chunk(b, most) {
-		s.buf = wire.AppendAroundBody(s.buf, channel, len(piece))
-		end := len(s.buf) - 1
-		all, from = append(all, s.buf[from:end], piece), end
+func (s *sender) uncopied(channel uint16, parts [][]byte, most int) {
+	all, from := make(net.Buffers, 0, 2*(int(s.record.BodySize)/most+len(parts))+1), 0
+	for _, b := range parts {
+		for piece := range slices.Chunk(b, most) {
+			s.buf = wire.AppendAroundBody(s.buf, channel, len(piece))
+			end := len(s.buf) - 1
+			all, from = append(all, s.buf[from:end], piece), end
+		}
 	}
 	all = append(all, s.buf[from:])
 	if s.tellTags(); s.err == nil {

@@ -18,12 +18,16 @@ func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
 			var got bytes.Buffer
 			s := &sender{shared: newShared(&endpoint.Status{}), w: &got, buf: []byte("before")}
 			s.shared.FrameMax.Store(uint32(most + wire.FrameOverhead))
-			s.pieces(7, body[:size])
+			parts := [][]byte{body[:1000], body[1000 : size/2]}
+			s.record.BodySize, s.record.Body = uint64(size), body[size/2:size]
+			s.body(7, parts)
 			s.buf = append(s.buf, "after"...)
 			s.write()
-			want := []byte("before")
-			for piece := range slices.Chunk(body[:size], most) {
-				want = wire.AppendBody(want, 7, piece)
+			want := wire.AppendHeader([]byte("before"), 7, classBasic, uint64(size), nil)
+			for _, part := range append(parts, s.record.Body) {
+				for piece := range slices.Chunk(part, most) {
+					want = wire.AppendBody(want, 7, piece)
+				}
 			}
 			if !bytes.Equal(got.Bytes(), append(want, "after"...)) {
 				t.Errorf("%d octets in frames of %d come out otherwise", size, most)

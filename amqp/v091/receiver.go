@@ -158,6 +158,12 @@ func (r *receiver) Input(b []byte) (n int) {
 		if w == 0 {
 			return n
 		}
+		if w > uncopiedFrameBytes {
+			if taken := r.bulk(f.Channel, b[n:]); taken > 0 {
+				n += taken
+				continue
+			}
+		}
 		n += w
 		if fault := r.frame(&f); fault != nil {
 			r.refused(f.Channel, fault)

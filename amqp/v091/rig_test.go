@@ -73,6 +73,9 @@ func (f *fakeSession) Publish(channel uint16, mandatory, fragmented bool, rec *m
 func (f *fakeSession) Fragment(channel uint16, piece []byte) {
 	f.say("Fragment %d %s", channel, wiretest.Octets(piece))
 }
+func (f *fakeSession) FragmentOf(channel uint16, pieces [][]byte) {
+	f.Fragment(channel, slices.Concat(pieces...))
+}
 func (f *fakeSession) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
 	if f.quiet {
 		return

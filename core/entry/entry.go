@@ -16,11 +16,15 @@ func AppendHeader(dst []byte, stamp int64) []byte {
 
 // AppendBatch appends one batch. commands is a run of encoded commands (Append). incarnation 0 marks a control batch.
 func AppendBatch(dst []byte, node, incarnation, seq uint64, commands []byte) []byte {
+	return append(AppendBatchHead(dst, node, incarnation, seq, len(commands)), commands...)
+}
+
+// AppendBatchHead appends a batch up to its commands, of which so many bytes are to follow.
+func AppendBatchHead(dst []byte, node, incarnation, seq uint64, bytes int) []byte {
 	dst = binary.AppendUvarint(dst, node)
 	dst = binary.AppendUvarint(dst, incarnation)
 	dst = binary.AppendUvarint(dst, seq)
-	dst = binary.AppendUvarint(dst, uint64(len(commands)))
-	return append(dst, commands...)
+	return binary.AppendUvarint(dst, uint64(bytes))
 }
 
 // Batch is one node's commands inside an entry. Offset is where Commands begin in the entry, in bytes: with it a

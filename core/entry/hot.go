@@ -154,6 +154,13 @@ func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
 	return c.buf
 }
 
+// AppendFragmentHead encodes a Fragment up to its piece, of which pieceBytes bytes are to follow.
+func AppendFragmentHead(dst []byte, ref Ref, pieceBytes int) []byte {
+	c := coder{buf: append(dst, byte(KindFragment)), encoding: true}
+	ref.code(&c)
+	return binary.AppendUvarint(c.buf, uint64(pieceBytes))
+}
+
 // AppendSettle is Append for a *Settle, without allocation beyond dst's growth.
 func AppendSettle(dst []byte, x *Settle) []byte {
 	c := coder{buf: append(dst, byte(KindSettle)), encoding: true}

@@ -41,9 +41,14 @@ func (p Position) Next(term uint64, data []byte) Position {
 // Hash is what one entry counts in a log's rolling hash, which is the wrapping sum over all entries up to a place: so it
 // can be followed in both directions. data is nil for raft's own entries.
 func Hash(index, term uint64, data []byte) uint64 {
-	const a, b = 0x9e3779b97f4a7c15, 0xc2b2ae3d27d4eb4f
 	// Every node does this for every entry, link or not, so it is the cheapest sum that sees every byte.
-	sum := uint64(crc32.Checksum(data, castagnoli))<<32 | uint64(uint32(len(data)))
+	return HashOf(index, term, crc32.Checksum(data, castagnoli), len(data))
+}
+
+// HashOf is Hash for data of which the CRC32C and the length are known.
+func HashOf(index, term uint64, crc uint32, bytes int) uint64 {
+	const a, b = 0x9e3779b97f4a7c15, 0xc2b2ae3d27d4eb4f
+	sum := uint64(crc)<<32 | uint64(uint32(bytes))
 	high, low := bits.Mul64(index^a, term^b)
 	high, low = bits.Mul64(sum^a, high^low^b)
 	return high ^ low

@@ -18,6 +18,8 @@ type GroupOptions struct {
 	OnEffects func(group uint64, fx *core.Effects)
 	// ReadEntry reads size bytes at offset of the data of the log's entry index. Safe from any goroutine.
 	ReadEntry func(index uint64, offset, size int) ([]byte, error)
+	// Checksum is the CRC32C of an entry's data, where the log knows it. May be nil.
+	Checksum func(index, term uint64) (crc uint32, known bool)
 }
 
 // mark is a place in the log; hash is the log's rolling hash there.
@@ -117,12 +119,22 @@ func (g *Group) load(generation uint64) (machine, error) {
 	return m, loadRows(g.db.p, m, g.id, generation)
 }
 
+// after is the mark after the next entry.
+func (g *Group) after(index, term uint64, data []byte) mark {
+	if g.o.Checksum != nil {
+		if crc, known := g.o.Checksum(index, term); known {
+			return mark{index, term, g.applied.hash + entry.HashOf(index, term, crc, len(data))}
+		}
+	}
+	return g.applied.next(index, term, data)
+}
+
 // Apply applies the committed entry index, which must be the one after Applied. An error stops the group.
 func (g *Group) Apply(index, term uint64, data []byte) error {
 	if index != g.applied.index+1 {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
-	next := g.applied.next(index, term, data) // first: hashing brings the data into the cache in one sweep, the machine would miss it at each command
+	next := g.after(index, term, data) // first: hashing brings the data into the cache in one sweep, the machine would miss it at each command
 	g.machineMu.Lock()
 	err := g.m.Apply(index, data, &g.fx)
 	g.machineMu.Unlock()

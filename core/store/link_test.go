@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"hash/crc32"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -134,6 +135,16 @@ func TestAStandbyReadsContentsFromItsOwnLog(t *testing.T) {
 	to.allIntact()
 	to.restart()
 	to.allIntact()
+}
+
+func TestTheRollingHashIsTheSameWhoeverSumsTheData(t *testing.T) {
+	data, before := []byte("data"), mark{hash: 5}
+	for crc, known := range map[uint32]bool{crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)): true, 1: false} {
+		g := &Group{applied: before, o: GroupOptions{Checksum: func(uint64, uint64) (uint32, bool) { return crc, known }}}
+		if got, want := g.after(1, term, data), before.next(1, term, data); got != want {
+			t.Errorf("known %v: %v, want %v", known, got, want)
+		}
+	}
 }
 
 func TestTheRollingHashOutlivesARestart(t *testing.T) {

@@ -1,6 +1,9 @@
 package log
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // uncopiedBytes is the size from which on a record's data are written from where they lie.
 const uncopiedBytes = chunkBytes
@@ -9,7 +12,8 @@ const uncopiedBytes = chunkBytes
 type buffer struct {
 	own     []byte
 	inserts []insert
-	bytes   int // of both
+	bytes   int    // of both
+	whole   uint32 // the checksum of the last record's data, if they are several chunks
 	list    [][]byte
 }
 
@@ -31,13 +35,14 @@ func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
 	}
 	b.own = append(b.own, zero[:padded(len(data))-len(data)]...)
 	b.bytes += recordBytes(len(data))
-	h.size = uint32(len(data))
+	h.size, b.whole = uint32(len(data)), 0
 	if n := chunksOf(len(data)); n == 0 {
 		h.dataCRC = checksum(data)
 	} else {
 		table := len(b.own)
-		for ; len(data) > 0; data = data[min(chunkBytes, len(data)):] {
-			b.own = binary.LittleEndian.AppendUint32(b.own, checksum(data[:min(chunkBytes, len(data))]))
+		for chunk := range slices.Chunk(data, chunkBytes) {
+			crc := checksum(chunk)
+			b.own, b.whole = binary.LittleEndian.AppendUint32(b.own, crc), extend(b.whole, chunk, crc)
 		}
 		h.dataCRC = checksum(b.own[table:])
 		b.own = append(b.own, zero[:padded(4*n)-4*n]...)

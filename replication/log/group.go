@@ -22,6 +22,7 @@ type Group struct {
 	snapshot func() (*raftpb.Snapshot, error)
 	pins     map[*pin]struct{}
 	verified verifiedCache
+	summed   [summedMost]summed // by index
 
 	written groupState // what the files say: the writer's own
 	// durable is the truncation point that is on disk.
@@ -190,6 +191,9 @@ func (g *Group) place(marks []mark) {
 	for _, m := range marks {
 		if s, err := g.index.at(m.index); err == nil && s.term == m.slot.term {
 			g.index.slots[m.index-g.index.base] = m.slot
+		}
+		if chunksOf(m.slot.bytes()) > 0 {
+			g.summed[m.index%summedMost] = summed{position{m.index, m.slot.term}, m.whole}
 		}
 	}
 }

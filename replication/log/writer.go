@@ -34,6 +34,7 @@ type mark struct {
 	group *Group
 	index uint64
 	slot  slot
+	whole uint32 // as the buffer's
 }
 
 // tailRange is a run of entries in the tail cache, oldest first in the writer's queue of them.
@@ -216,7 +217,7 @@ func (w *writer) entry(g *Group, e *raftpb.Entry) error {
 	s.segment = uint32(w.current.id)
 	s.offset = uint32(w.offset + int64(w.buf.bytes-payloadBytes(len(e.Data))))
 	s.crc = h.dataCRC
-	w.marks = append(w.marks, mark{g, e.GetIndex(), s})
+	w.marks = append(w.marks, mark{g, e.GetIndex(), s, w.buf.whole})
 	g.written.last = position{e.GetIndex(), e.GetTerm()}
 	return nil
 }

@@ -29,15 +29,19 @@ func Codec() replication.Codec {
 	return replication.Codec{
 		AppendHeader: func(dst []byte, stamp int64) []byte { return binary.BigEndian.AppendUint64(dst, uint64(stamp)) },
 		AppendBatch: func(dst []byte, node, incarnation, seq uint64, commands []byte) []byte {
-			dst = appendVarints(dst, node, incarnation, seq, uint64(len(commands)))
-			return append(dst, commands...)
+			return append(appendBatchHead(dst, node, incarnation, seq, len(commands)), commands...)
 		},
-		NodeUp:   func(node, nonce uint64) []byte { return appendVarints([]byte{cmdNodeUp}, node, nonce) },
-		NodeDown: func(node, incarnation uint64) []byte { return appendVarints([]byte{cmdNodeDown}, node, incarnation) },
-		LeaderUp: func(node, term uint64) []byte { return appendVarints([]byte{cmdLeaderUp}, node, term) },
-		Tick:     func() []byte { return []byte{cmdTick} },
-		Hash:     hashEntry,
+		AppendBatchHead: appendBatchHead,
+		NodeUp:          func(node, nonce uint64) []byte { return appendVarints([]byte{cmdNodeUp}, node, nonce) },
+		NodeDown:        func(node, incarnation uint64) []byte { return appendVarints([]byte{cmdNodeDown}, node, incarnation) },
+		LeaderUp:        func(node, term uint64) []byte { return appendVarints([]byte{cmdLeaderUp}, node, term) },
+		Tick:            func() []byte { return []byte{cmdTick} },
+		Hash:            hashEntry,
 	}
+}
+
+func appendBatchHead(dst []byte, node, incarnation, seq uint64, bytes int) []byte {
+	return appendVarints(dst, node, incarnation, seq, uint64(bytes))
 }
 
 // hashEntry is what an entry counts in the rolling hash of its log.

@@ -28,9 +28,10 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 // codec lets replication frame entries without knowing them.
 func codec() replication.Codec {
 	return replication.Codec{
-		AppendHeader: entry.AppendHeader,
-		AppendBatch:  entry.AppendBatch,
-		NodeUp:       func(node, nonce uint64) []byte { return entry.Append(nil, &entry.NodeUp{Node: node, Nonce: nonce}) },
+		AppendHeader:    entry.AppendHeader,
+		AppendBatch:     entry.AppendBatch,
+		AppendBatchHead: entry.AppendBatchHead,
+		NodeUp:          func(node, nonce uint64) []byte { return entry.Append(nil, &entry.NodeUp{Node: node, Nonce: nonce}) },
 		NodeDown: func(node, incarnation uint64) []byte {
 			return entry.Append(nil, &entry.NodeDown{Node: node, Incarnation: incarnation})
 		},

@@ -139,6 +139,17 @@ func (h *handle) Submit(commands []byte, n int) error {
 	return g.Submit(commands, n)
 }
 
+var _ session.Joiner = (*handle)(nil)
+
+// SubmitJoined implements session.Joiner.
+func (h *handle) SubmitJoined(pieces [][]byte, n int) error {
+	g := h.group.Load()
+	if g == nil {
+		return errStarting
+	}
+	return g.SubmitJoined(pieces, n)
+}
+
 // SubmitLater implements session.Submitter.
 func (h *handle) SubmitLater(commands []byte, n int) error {
 	g := h.group.Load()
@@ -154,6 +165,13 @@ func (h *handle) readEntry(index uint64, offset, size int) ([]byte, error) {
 		return nil, errStarting
 	}
 	return g.ReadEntry(index, offset, size)
+}
+
+func (h *handle) checksum(index, term uint64) (crc uint32, known bool) {
+	if g := h.group.Load(); g != nil {
+		return g.Checksum(index, term)
+	}
+	return 0, false
 }
 
 // registrations tells in which groups the node may speak.
@@ -322,7 +340,7 @@ func (n *Node) openStore() error {
 	contents := make(map[uint64]session.Contents)
 	for _, id := range n.groups {
 		n.handle[id] = &handle{}
-		options := store.GroupOptions{Node: n.cfg.NodeID, ReadEntry: n.handle[id].readEntry, OnEffects: n.dispatch}
+		options := store.GroupOptions{Node: n.cfg.NodeID, ReadEntry: n.handle[id].readEntry, Checksum: n.handle[id].checksum, OnEffects: n.dispatch}
 		if n.states[id], err = db.Group(id, options); err != nil {
 			return err
 		}

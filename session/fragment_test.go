@@ -1,0 +1,37 @@
+package session
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+type fakeJoiner struct{ *fakeGroup }
+
+func (f fakeJoiner) SubmitJoined(pieces [][]byte, n int) error {
+	return f.Submit(slices.Concat(pieces...), n)
+}
+
+func TestAFragmentIsTheSameAndInItsPlaceWhoeverJoinsIt(t *testing.T) {
+	for _, joins := range []bool{false, true} {
+		f := &fakeGroup{}
+		s := attach(t, newBroker(f), f, &fakeEndpoint{}, 11)
+		if joins {
+			s.group.submitter = fakeJoiner{f}
+		}
+		want := []entry.Command{&entry.ChannelOpen{Ref: s.ref(1)}, &entry.Fragment{Ref: s.ref(1), Piece: []byte("abc")}, &entry.ChannelOpen{Ref: s.ref(2)}}
+		s.Do(&entry.ChannelOpen{Ref: s.ref(1)})
+		s.FragmentOf(1, [][]byte{[]byte("a"), nil, []byte("bc")})
+		s.Do(&entry.ChannelOpen{Ref: s.ref(2)})
+		if err := s.Flush(); err != nil || !reflect.DeepEqual(f.commands[1:], want) {
+			t.Errorf("joins %v: %v, %v", joins, f.commands[1:], err)
+		}
+		f.err = errors.New("full")
+		if s.Fragment(1, []byte("d")); !errors.Is(s.Flush(), f.err) {
+			t.Errorf("joins %v: a fragment is lost without a word", joins)
+		}
+	}
+}
