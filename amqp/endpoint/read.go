@@ -46,7 +46,7 @@ func (c *Conn) read() error {
 			mark.lingers(linger.lasts)
 			mark.came(n, now)
 			in.bulk = mark.owed(int(min(c.status.owed, 2*readBytesBulk)) - len(in.octets()))
-			if d := c.tempo.pause(n, now); d > 0 {
+			if d := c.tempo.pause(n, now); c.tempo.takes(d, linger.published) {
 				time.Sleep(d)
 			}
 		}

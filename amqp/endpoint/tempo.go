@@ -23,6 +23,9 @@ const (
 	speedMeasure = 50 * time.Millisecond
 	// pauseMost is how long a client is not read at a time.
 	pauseMost = 10 * time.Millisecond
+	// A pause shorter than pauseLeast is put off until pauseEvery publishes have come: what is read between two pauses shares its syncs.
+	pauseLeast = 8 * time.Millisecond
+	pauseEvery = 2 * promptMessages
 )
 
 // tempo has a client that publishes faster than others can consume read a little later, so that messages do not wait in their queue for
@@ -38,6 +41,7 @@ type tempo struct {
 	octets int       // that came since
 	slowed bool      // since
 	due    time.Time // when all that was read would have come, at the speed that it is allowed
+	paused uint64    // how many the client had published at the last pause
 }
 
 // heed takes note of what the machine told, and counts the publishes that it answers.
@@ -72,6 +76,15 @@ func (p *tempo) pause(octets int, now time.Time) time.Duration {
 	ahead = min(max(ahead, -pauseMost), pauseMost)
 	p.due, p.slowed = now.Add(ahead), p.slowed || ahead > 0
 	return max(ahead, 0)
+}
+
+// takes says whether a pause is taken now, by a client that has published so many. If not, the next one is that much longer.
+func (p *tempo) takes(pause time.Duration, published uint64) bool {
+	if pause == 0 || pause < pauseLeast && published-p.paused < pauseEvery {
+		return false
+	}
+	p.paused = published
+	return true
 }
 
 func (p *tempo) measure(octets int, now time.Time) {

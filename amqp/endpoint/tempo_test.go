@@ -62,3 +62,16 @@ func TestAClientThatWritesOnWhileItIsNotReadKeepsAQuarterOfItsSpeed(t *testing.T
 		t.Errorf("what it writes in a second was read in %v", took)
 	}
 }
+
+func TestShortPausesArePutOffUntilEnoughWasPublished(t *testing.T) {
+	var p tempo
+	for _, c := range []struct {
+		pause     time.Duration
+		published uint64
+		want      bool
+	}{{pauseLeast - 1, 1, false}, {pauseLeast, 2, true}, {1, pauseEvery + 1, false}, {0, pauseEvery + 2, false}, {1, pauseEvery + 2, true}} {
+		if p.takes(c.pause, c.published) != c.want {
+			t.Errorf("%+v does not hold", c)
+		}
+	}
+}
