@@ -6,57 +6,128 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/bench -run Backlog -count=1 -timeout 40m -v -args -measure [-messages=10000000]
+// go test ./interop/bench -run Backlog -count=1 -timeout 90m -v -args -measure [-messages=10000000] [-only=backlog,backlog-3] [-rabbitmq]
 var messages = flag.Int("messages", 10_000_000, "how many messages wait in the backlog")
 
 // TestABacklogIsFilledRestartedAndDrained measures a long queue: what it takes in memory, how soon a node serves again, and how fast it is drained
-// while more comes. Without -measure it shows that this can be measured.
+// while more comes; with -rabbitmq that of RabbitMQ first. Without -measure it shows that this can be measured.
 func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
-	n := int64(2000)
-	if *measuring {
-		n = int64(*messages)
-	}
-	c := harness.Start(t, harness.Options{Nodes: 1, Direct: true})
-	node, l := c.Node(1), load{name: "backlog", raw: true, queues: 1, bytes: 100, window: 5000, prefetch: 5000, ackEvery: 100}
-	must(t, l.arrange(c.URLs()[0], l.declare))
-	queues := l.names()
-	resident := func(when string) {
-		bytes, err := node.VmRSS()
-		if err != nil {
-			t.Fatal(err)
+	for _, l := range []load{{name: "backlog", nodes: 1}, {name: "backlog-3", nodes: 3}} {
+		l.queues, l.bytes, l.window, l.prefetch, l.ackEvery = 1, 100, 5000, 5000, 100
+		b := backlog{load: l, length: 2000, span: 100 * time.Millisecond}
+		if *measuring {
+			b.length, b.span = int64(*messages), *duration/2
 		}
-		t.Logf("%s: %d MB resident", when, bytes/1e6)
-	}
-	until := func(what string, m *meter, reached func() int64, clients ...func(context.Context)) {
-		begin := time.Now()
-		defer drive(t, clients...)()
-		for reached() < n {
-			if err := m.hold(10 * time.Millisecond); err != nil {
-				t.Error(err)
-				break
-			}
+		if !wanted(l.name) || !*measuring && l.nodes > 1 {
+			continue
 		}
-		t.Logf("%s: %.0f messages/s", what, float64(n)/time.Since(begin).Seconds())
+		if *rabbit {
+			t.Run(l.name+"/RabbitMQ", func(t *testing.T) {
+				all := harness.StartRabbitMQs(t, l.nodes)
+				b.broker, b.arguments = otherOf(all), quorum
+				b.fill(t)
+				all[0].Kill9()
+				b.restart(t, func() { all[0].Start(); b.broker = otherOf(all) })
+				b.drain(t)
+			})
+		}
+		t.Run(l.name+"/ours", func(t *testing.T) {
+			c := ours(t, l.nodes)
+			b.broker, b.arguments = c, nil
+			b.fill(t)
+			c.Node(1).Kill9()
+			b.restart(t, func() { must(t, c.Node(1).Start()); must(t, c.WaitReady(harness.Patience)) })
+			b.drain(t)
+		})
 	}
+}
+
+// backlog is a long queue, at one broker after the other.
+type backlog struct {
+	load
+	broker broker
+	length int64
+	span   time.Duration
+	half   int // of the publishes a second that the first broker takes from a client library
+}
+
+func (b *backlog) url() string { return b.broker.URLs()[0] }
+
+func (b *backlog) fill(t *testing.T) {
+	must(t, b.arrange(b.url(), b.declare))
 	m := newMeter()
-	produce := func(ctx context.Context) { rawProduce(ctx, l, m, c.URLs()[0], queues) }
-	until("filled", m, m.confirmed.Load, produce)
-	resident("full")
-	node.Kill9()
+	b.until(t, "filled", m, m.confirmed.Load)
+}
+
+func (b *backlog) restart(t *testing.T, start func()) {
 	begin := time.Now()
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
+	start()
+	var q amqp.Queue
+	for int64(q.Messages) < b.length {
+		err := b.arrange(b.url(), func(ch *amqp.Channel) (err error) {
+			q, err = ch.QueueDeclarePassive(b.queue(0), true, false, false, false, nil)
+			return err
+		})
+		if time.Since(begin) > 5*harness.Patience {
+			t.Fatalf("%d of %d messages are there: %v", q.Messages, b.length, err)
+		}
+		wait(t.Context(), 10*time.Millisecond)
 	}
-	if err := c.WaitReady(harness.Patience); err != nil {
-		t.Fatal(err)
+	t.Logf("ready with all messages %.2f s after the start", time.Since(begin).Seconds())
+	b.resident(t)
+}
+
+func (b *backlog) drain(t *testing.T) {
+	if b.half == 0 {
+		rate, _ := b.publish(t, 0)
+		b.half = max(1, rate/2)
 	}
-	t.Logf("ready %.2f s after the start", time.Since(begin).Seconds())
-	resident("started")
-	m = newMeter()
+	rate, confirm := b.publish(t, b.half)
+	t.Logf("at half, %d/s: confirm %v", rate, confirm)
+	m := newMeter()
 	m.consuming.Add(1)
-	until("drained while more came", m, m.consumed.Load, produce, func(ctx context.Context) { rawConsume(ctx, l, m, c.URLs()[0], queues) })
-	resident("drained")
+	b.until(t, "drained while more came", m, m.consumed.Load, func(ctx context.Context) { rawConsume(ctx, b.load, m, b.url(), b.names()) })
+}
+
+// publish adds to the queue for a span, by the client library.
+func (b *backlog) publish(t *testing.T, rate int) (reached int, confirm percentiles) {
+	l, m := b.load, newMeter()
+	l.rate = rate
+	m.on.Store(true)
+	defer drive(t, func(ctx context.Context) { libProduce(ctx, l, m, b.url(), l.names()) })()
+	must(t, m.hold(b.span))
+	confirm, _ = m.latencies()
+	reached = int(float64(m.confirmed.Load()) / b.span.Seconds())
+	m.rest() // nothing of it is to come behind the next publisher's messages
+	must(t, m.until(func() bool { return m.rested.Load() == 1 && m.confirmed.Load() >= m.published.Load() }))
+	return reached, confirm
+}
+
+// until runs a publisher and other clients until they have reached the backlog's length.
+func (b *backlog) until(t *testing.T, what string, m *meter, reached func() int64, clients ...func(context.Context)) {
+	before, err := b.broker.spent()
+	must(t, err)
+	begin := time.Now()
+	defer drive(t, append(clients, func(ctx context.Context) { rawProduce(ctx, b.load, m, b.url(), b.names()) })...)()
+	for at := reached(); at < b.length; at = reached() {
+		must(t, m.hold(10*time.Millisecond))
+		must(t, m.until(func() bool { return reached() > at }))
+	}
+	m.rest()
+	n, took := float64(reached()), time.Since(begin)
+	after, err := b.broker.spent()
+	must(t, err)
+	t.Logf("%s: %.0f messages/s, cpu %.1f us/msg", what, n/took.Seconds(), after.minus(before).per(n).cpu)
+	b.resident(t)
+}
+
+func (b *backlog) resident(t *testing.T) {
+	if c, ok := b.broker.(nodes); ok {
+		t.Logf("%d MB resident", resident(t, c.Node(1))/1e6)
+	}
 }
