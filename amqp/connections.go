@@ -100,6 +100,16 @@ func (s *Server) Open() int {
 	return len(s.conns)
 }
 
+// Channels is how many those have open.
+func (s *Server) Channels() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.conns {
+		n += c.Channels()
+	}
+	return n
+}
+
 // Users counts the connections by user; those not opened yet are nobody's ("").
 func (s *Server) Users() map[string]int {
 	users := map[string]int{}

@@ -263,8 +263,8 @@ func TestConnectionsAreListedAndClosed(t *testing.T) {
 	c := dial(t, address)
 	channel(t, c)
 	list := s.Connections()
-	if len(list) != 1 {
-		t.Fatalf("%+v", list)
+	if len(list) != 1 || s.Channels() != 1 {
+		t.Fatalf("%+v with %d channels", list, s.Channels())
 	}
 	x := list[0]
 	if x.User != "guest" || x.Vhost != "/" || x.State != "running" || x.Channels != 1 || x.Peer != c.LocalAddr().String() || x.Received == 0 || x.Sent == 0 {

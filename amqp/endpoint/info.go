@@ -34,6 +34,9 @@ func (c *Conn) User() string {
 	return c.info.User
 }
 
+// Channels is how many are open.
+func (c *Conn) Channels() int { return int(c.status.Channels.Load()) }
+
 // Info is a snapshot.
 func (c *Conn) Info() Info {
 	c.mu.Lock()
@@ -54,7 +57,7 @@ func (c *Conn) Info() Info {
 	}
 	x.Name, x.Protocol, x.Since = c.name, c.protocol.Name, c.since
 	x.Peer, x.Local = addressOf(c.nc.RemoteAddr()), addressOf(c.nc.LocalAddr())
-	x.Channels = int(c.status.Channels.Load())
+	x.Channels = c.Channels()
 	x.FrameMax, x.Heartbeat = c.status.FrameMax.Load(), time.Duration(c.silence.Load())
 	x.Received, x.Sent = c.received.Load(), c.sent.Load()
 	return x

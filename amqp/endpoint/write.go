@@ -12,7 +12,7 @@ const (
 	// reportAfter is how long the machine may wait to hear that deliveries were written.
 	reportAfter = time.Second
 	// restAfter is how long a writer waits for something to send before it goes.
-	restAfter = 5 * time.Second
+	restAfter = 1500 * time.Millisecond
 )
 
 // write sends what the outbox holds, heartbeats, and reports. It ends when the connection is over, or when there is nothing to do for a

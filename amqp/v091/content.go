@@ -82,6 +82,9 @@ func (b *budget) drop(a *assembly) {
 }
 
 func (r *receiver) beginPublish(ch *channel, args []byte) *fault {
+	if r.incoming == nil {
+		r.incoming = new(incoming)
+	}
 	m := &r.publish
 	if m.Decode(args) != nil {
 		return decode(m, args)

@@ -79,6 +79,9 @@ func (s *sender) returned(e *session.Event) {
 // content reads a message into s.record. Where that fails for a channel that the client still has, the connection is
 // closed: its deliveries return to their queues, rather than be counted as under way for ever.
 func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
+	if s.outgoing == nil {
+		s.outgoing = new(outgoing)
+	}
 	record := e.Record
 	var err error
 	if record == nil || len(e.Parts) > 0 {

@@ -16,7 +16,7 @@ func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
 	for _, most := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, 131064, 1 << 20} {
 		for _, size := range []int{endpoint.WriteBytes - 1, endpoint.WriteBytes, len(body)} {
 			var got bytes.Buffer
-			s := &sender{shared: newShared(&endpoint.Status{}), w: &got, buf: []byte("before")}
+			s := &sender{shared: newShared(&endpoint.Status{}), outgoing: new(outgoing), w: &got, buf: []byte("before")}
 			s.shared.FrameMax.Store(uint32(most + wire.FrameOverhead))
 			parts := [][]byte{body[:1000], body[1000 : size/2]}
 			s.record.BodySize, s.record.Body = uint64(size), body[size/2:size]

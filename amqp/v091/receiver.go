@@ -115,12 +115,17 @@ type receiver struct {
 	frameMax   uint32
 	channelMax uint16
 
-	channels []*channel // by number; nil was never opened
-	content  budget
-	blocked  blocked
-	record   message.Record // scratch: a local one would escape
-	publish  wire.BasicPublish
-	random   func() string // of generated names
+	channels  []*channel // by number; nil was never opened
+	content   budget
+	blocked   blocked
+	*incoming               // nil until the client publishes
+	random    func() string // of generated names
+}
+
+// incoming is scratch for a publish: a local one would escape.
+type incoming struct {
+	record  message.Record
+	publish wire.BasicPublish
 }
 
 func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoint.Outbox, sh *shared) *receiver {

@@ -51,10 +51,15 @@ type sender struct {
 	toSettle uint64 // deliveries encoded that the client is to settle
 	closed   bool   // connection.close or close-ok was the last frame
 
-	record message.Record // scratch
+	*outgoing // nil until there is content to send, and at rest
+	ack       wire.BasicAck
+}
+
+// outgoing is scratch for a message that is being sent. Its views keep the whole entry that the message lies in.
+type outgoing struct {
+	record message.Record
 	head   wire.BasicDeliver
 	got    wire.BasicGetOk
-	ack    wire.BasicAck
 }
 
 func newSender(
@@ -114,8 +119,8 @@ func (s *sender) room() {
 	}
 }
 
-// Rest lets go of the buffer.
-func (s *sender) Rest() { s.buf = nil }
+// Rest lets go of the buffer and of the last message.
+func (s *sender) Rest() { s.buf, s.outgoing = nil, nil }
 
 // Closed says that a close was sent.
 func (s *sender) Closed() bool { return s.closed }

@@ -3,8 +3,10 @@ package v091
 import (
 	"bytes"
 	"log/slog"
+	"runtime"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
@@ -46,6 +48,21 @@ func TestDeliveryBecomesFrames(t *testing.T) {
 func TestEmptyBodyHasNoBodyFrame(t *testing.T) {
 	g := opened(t, 1)
 	want(t, "frames", g.tell(delivery(1, 1, "")), `1 BasicDeliver ConsumerTag="ctag" DeliveryTag=1 Exchange="ex" RoutingKey="key"`, `1 header 0 "\x00\x00"`)
+}
+
+func TestASenderAtRestDoesNotKeepItsLastMessage(t *testing.T) {
+	g := opened(t, 1)
+	for tag := range uint64(2) {
+		e := delivery(1, tag+1, "a body too long to share its memory")
+		record := weak.Make(&e.Record[0])
+		if err := g.send.Send([]session.Event{e}, nil); err != nil {
+			t.Fatal(err)
+		}
+		g.send.Rest()
+		if runtime.GC(); record.Value() != nil {
+			t.Error("the message is still in memory")
+		}
+	}
 }
 
 func TestGetIsAnswered(t *testing.T) {

@@ -119,8 +119,8 @@ func (s *sender) room() {
 	}
 }
 
-// Rest implements endpoint.Sender.
-func (s *sender) Rest() { s.buf = nil }
+// Rest implements endpoint.Sender. The last record would keep the whole entry that it lies in.
+func (s *sender) Rest() { s.buf, s.record = nil, message.Record{} }
 
 // Closed implements endpoint.Sender.
 func (s *sender) Closed() bool { return s.closed }

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 const (
@@ -14,12 +15,16 @@ const (
 	garbageBytes = 80 << 20
 	// garbageLeast bounds how often a very big heap is walked, in percent too.
 	garbageLeast = 10
+	// A node is quiet if it allocates less than quietBytes in quietSpan.
+	quietBytes = 2 << 20
+	quietSpan  = 5 * time.Second
 )
 
 // collectGarbage sets how often garbage is collected, and does so anew after each collection.
 func collectGarbage() {
 	now := garbageMost
 	debug.SetGCPercent(now)
+	go releaseWhenQuiet()
 	afterGC(func() {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(live)
@@ -36,6 +41,31 @@ func collectGarbage() {
 func garbagePercent(live, walked uint64) int {
 	bytes := max(garbageBytes-min(live/5, garbageBytes), walked/2)
 	return int(min(max(bytes*100/max(live, 1), garbageLeast), garbageMost))
+}
+
+// releaseWhenQuiet gives the room for garbage back to the system while the node has little to do: the runtime would keep it, and thousands
+// of idle connections would take half as much again as they need.
+func releaseWhenQuiet() {
+	var q quiet
+	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	for range time.Tick(quietSpan) {
+		if metrics.Read(now); q.releases(now[0].Value.Uint64(), now[1].Value.Uint64()) {
+			runtime.GC() // what pools hold goes with the second collection
+			debug.FreeOSMemory()
+		}
+	}
+}
+
+// quiet is how many bytes had been allocated a quietSpan ago, and at the last release.
+type quiet struct{ before, released uint64 }
+
+// releases says whether the node is quiet, and enough garbage may be there to be worth walking what lives.
+func (q *quiet) releases(allocated, live uint64) bool {
+	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*garbageLeast/100)
+	if q.before = allocated; due {
+		q.released = allocated
+	}
+	return due
 }
 
 // afterGC calls f after each collection: nothing refers to the object that it makes, so each one finds that dead.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 )
@@ -30,5 +31,18 @@ func TestEachCollectionIsNoticed(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Fatal("a collection was not noticed")
 		}
+	}
+}
+
+func TestMemoryIsReleasedOnceAfterWorkAndNeverDuringIt(t *testing.T) {
+	var q quiet
+	var at []uint64
+	for _, allocated := range []uint64{100, 200, 202, 203, 203, 204, 210, 211, 213, 214} {
+		if q.releases(allocated<<20, 100<<20) {
+			at = append(at, allocated)
+		}
+	}
+	if want := []uint64{203, 214}; !slices.Equal(at, want) {
+		t.Errorf("released at %v MiB, want %v", at, want)
 	}
 }

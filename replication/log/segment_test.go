@@ -523,3 +523,17 @@ func TestWhatIsReadInOrderIsReadAheadAndNothingElseIs(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTailHoldsABoundedNumberOfTinyWrites(t *testing.T) {
+	l := mustOpen(t, testOptions(t, vfs.NewMem()))
+	defer mustClose(t, l)
+	const n = tailRangesMax + 100
+	for i := uint64(1); i <= n; i++ {
+		appendSync(t, l.Group(1), Write{Entries: testEntries(1, i, i, 1, 1)})
+	}
+	mustFlush(t, l)
+	if got := l.Stats().TailBytes; got > tailRangesMax {
+		t.Errorf("%d entries of one byte are in memory", got)
+	}
+	wantLog(t, l.Group(1), 1, n, func(uint64) uint64 { return 1 }, 1)
+}

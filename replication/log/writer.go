@@ -12,6 +12,7 @@ import (
 
 const (
 	batchBytesMax  = 8 << 20 // of one write, but for its last record
+	tailRangesMax  = 2048    // at a trickle an entry in memory takes several times its data
 	segmentIDLimit = 1<<32 - 1
 )
 
@@ -400,10 +401,10 @@ func (w *writer) publish() {
 	w.marks = w.marks[:0]
 }
 
-// evict brings the tail cache under its bound, oldest entries first.
+// evict brings the tail cache under its bounds, oldest entries first.
 func (w *writer) evict() {
 	n := 0
-	for ; n < len(w.tail) && w.log.stats.tail.Load() > w.log.o.TailBytes; n++ {
+	for ; n < len(w.tail) && (w.log.stats.tail.Load() > w.log.o.TailBytes || len(w.tail)-n > tailRangesMax); n++ {
 		w.tail[n].group.forget(w.tail[n].last)
 		w.log.stats.tail.Add(-w.tail[n].bytes)
 		w.tail[n] = tailRange{}

@@ -70,10 +70,7 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 		})
 	}
 	t.Sockets, t.SocketsMax = uint64(c.clients.Sockets()), uint64(c.o.ClientsMax())
-	for _, x := range c.clients.Connections() {
-		t.Connections++
-		t.Channels += uint64(x.Channels)
-	}
+	t.Connections, t.Channels = uint64(c.clients.Open()), uint64(c.clients.Channels())
 	return t
 }
 

@@ -51,6 +51,9 @@ func residentBytes() (float64, bool) {
 }
 
 func openFiles() (float64, bool) {
+	if info, err := os.Stat("/proc/self/fd"); err == nil && info.Size() > 0 { // Linux 6.2 and later count them
+		return float64(info.Size()), true
+	}
 	d, err := os.ReadDir("/proc/self/fd")
 	return float64(len(d)), err == nil
 }
