@@ -44,8 +44,8 @@ func beside(t *testing.T, l load) {
 	for _, name := range names {
 		if l.queues < crowd {
 			all = append(all, startSide(t, name, l))
-		} else {
-			t.Run(name, func(t *testing.T) { c.run(t, startSide(t, name, l)) })
+		} else if !t.Run(name, func(t *testing.T) { c.run(t, startSide(t, name, l)) }) {
+			return
 		}
 	}
 	if len(all) > 0 {

@@ -132,8 +132,8 @@ func consumeAll(ctx context.Context, ch *amqp.Channel, queues []string) (<-chan 
 	all := make(chan amqp.Delivery)
 	var open sync.WaitGroup
 	defer func() { go func() { open.Wait(); close(all) }() }()
-	for i, queue := range queues { // only the last answer is waited for: it stands for all
-		one, err := ch.Consume(queue, "", false, false, false, i < len(queues)-1, nil)
+	for i, queue := range queues {
+		one, err := ch.Consume(queue, "", false, false, false, !awaited(i, len(queues)), nil)
 		if err != nil || len(queues) == 1 {
 			return one, err
 		}

@@ -184,13 +184,17 @@ func (l load) names() (queues []string) {
 	return queues
 }
 
-// declare makes the load's queues. They are asked for all at once; the last answer stands for all.
+// awaited says whether the answer to request i of n is waited for: it stands for those before. RabbitMQ sends no heartbeats to a client that is
+// hundreds of requests ahead.
+func awaited(i, n int) bool { return i == n-1 || i%50 == 49 }
+
+// declare makes the load's queues.
 func (l load) declare(ch *amqp.Channel) (err error) {
 	if l.fanout {
 		err = ch.ExchangeDeclare(l.exchange(), amqp.ExchangeFanout, true, false, false, false, nil)
 	}
 	for i := 0; i < l.queues && err == nil; i++ {
-		queue, last := l.queue(i), i == l.queues-1
+		queue, last := l.queue(i), awaited(i, l.queues)
 		if _, err = ch.QueueDeclare(queue, true, false, false, !last, l.arguments); err == nil && l.fanout {
 			err = ch.QueueBind(queue, "", l.exchange(), !last, nil)
 		}
