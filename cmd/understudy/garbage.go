@@ -15,9 +15,9 @@ const (
 	garbageBytes = 80 << 20
 	// garbageLeast bounds how often a very big heap is walked, in percent too.
 	garbageLeast = 10
-	// A node is quiet if it allocates less than quietBytes in quietSpan.
+	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not count: the next burst would wait for its pages.
 	quietBytes = 2 << 20
-	quietSpan  = 5 * time.Second
+	quietSpan  = 20 * time.Second
 )
 
 // collectGarbage sets how often garbage is collected, and does so anew after each collection.
