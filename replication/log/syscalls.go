@@ -50,8 +50,11 @@ func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, e
 	return nil
 }
 
-func syncData(fs vfs.FS, f vfs.File) error {
-	if fs != vfs.Default {
+// busySyncBytes in one sync say that other goroutines have work. With fewer, to hand the processor over only wakes a thread for nothing.
+const busySyncBytes = 128 << 10
+
+func syncData(fs vfs.FS, f vfs.File, unsynced int64) error {
+	if fs != vfs.Default || unsynced < busySyncBytes {
 		return f.SyncData()
 	}
 	defer runtime.KeepAlive(f)

@@ -418,7 +418,7 @@ func (w *writer) sync() error {
 		return nil
 	}
 	begun := time.Now()
-	if err := syncData(w.log.o.FS, w.current.file); err != nil {
+	if err := syncData(w.log.o.FS, w.current.file, w.offset-w.durable); err != nil {
 		return fmt.Errorf("log: fdatasync of %s: %w", w.log.segmentPath(w.current.id), durable.OfSync(err))
 	}
 	w.log.stats.syncs.Add(1)
