@@ -3,6 +3,7 @@ package replication
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,20 +12,20 @@ import (
 func TestWhoInsistsHearsOfTheEffectAtOnceAndSendsAgainWhatIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := bare(1)
-		sent, applied := 0, false
+		sent, applied := 0, new(atomic.Bool)
 		lossy := func(commands []byte) error {
 			if sent++; sent < 3 || string(commands) != "x" {
 				return nil // as where no node leads
 			}
 			go func() {
 				time.Sleep(time.Millisecond)
-				applied = true
+				applied.Store(true)
 				g.publish()
 			}()
 			return nil
 		}
 		began := time.Now()
-		if err := g.Insist(t.Context(), lossy, []byte("x"), func() bool { return applied }); err != nil {
+		if err := g.Insist(t.Context(), lossy, []byte("x"), applied.Load); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); sent != 3 || took != 2*insistAgain+time.Millisecond {

@@ -64,11 +64,11 @@ func TestMemberJoinsByASnapshotIsPromotedAndRemoved(t *testing.T) {
 func TestMembershipChangeIsForcedToDisk(t *testing.T) {
 	one := cluster(t, 1)[1]
 	<-one.reg
-	before := one.machine.ConfWrites
+	before := one.machine.Conf()
 	if err := one.node.AddMember(within(t), 2, "127.0.0.1:1"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "ApplyConf called", func() bool { return one.machine.ConfWrites > before })
+	eventually(t, "ApplyConf called", func() bool { return !slices.Equal(one.machine.Conf(), before) })
 	one.stop()
 	one.machine.Crash()
 	one.start()
