@@ -134,7 +134,7 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 	if index != g.applied.index+1 {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
-	next := g.after(index, term, data) // first: hashing brings the data into the cache in one sweep, the machine would miss it at each command
+	next := g.after(index, term, data) // first: where it sums the data, that brings them into the cache for the machine
 	g.machineMu.Lock()
 	err := g.m.Apply(index, data, &g.fx)
 	g.machineMu.Unlock()

@@ -184,8 +184,8 @@ func (l load) names() (queues []string) {
 	return queues
 }
 
-// awaited says whether the answer to request i of n is waited for: it stands for those before. RabbitMQ sends no heartbeats to a client that is
-// hundreds of requests ahead.
+// awaited says whether the answer to request i of n is waited for: it stands for those before. A client that is thousands of
+// requests ahead of RabbitMQ may hear nothing until it times out.
 func awaited(i, n int) bool { return i == n-1 || i%50 == 49 }
 
 // declare makes the load's queues.
