@@ -25,6 +25,7 @@ func (l *Log) keepSpare() {
 	defer close(l.keeperDone)
 	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
+	var written uint64
 	for {
 		select {
 		case <-l.stop:
@@ -32,6 +33,9 @@ func (l *Log) keepSpare() {
 		case <-l.keeperWake:
 			l.refill()
 		case <-tick.C:
+			now := l.stats.bytes.Load()
+			l.fitSpares(int64(now - written))
+			written = now
 			if l.isWaiting() {
 				l.refill()
 			}

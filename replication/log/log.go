@@ -45,6 +45,7 @@ type Log struct {
 	dropMu    sync.Mutex
 	sparesMu  sync.Mutex
 	spares    []spare
+	surplus   int    // how many more than sparesMax may be kept
 	spareNext uint64 // number of the last one made
 
 	keeperWake chan struct{}

@@ -19,6 +19,7 @@ const (
 	spareSuffix   = ".spare"
 	lockName      = "LOCK"
 	sparesMax     = 2 // files kept to be overwritten; the last one is what a full disk is survived with
+	surplusMax    = 4 // are kept besides while much is written
 	category      = vfs.DiskWriteCategory("understudy-log")
 )
 
@@ -227,10 +228,18 @@ func (l *Log) settle(s SegmentInfo) error {
 // remove takes s out of the log; its file becomes a spare one or goes. Where the disk has no room even for that,
 // nothing has changed.
 func (l *Log) remove(s *segment) error {
+	gone, err := l.takeOut(s)
+	if gone != nil {
+		gone.Close() //nolint:errcheck // nobody needs what was in it
+	}
+	return err
+}
+
+// takeOut is remove but for closing a file that is gone: that takes milliseconds, in which the writer may want a spare one.
+func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
-	again := s.own && s.end <= l.o.SegmentBytes && len(l.spares) < sparesMax
-	var err error
+	again := s.own && s.end <= l.o.SegmentBytes && len(l.spares) < sparesMax+l.surplus
 	if again {
 		l.spareNext++
 		err = l.o.FS.Rename(l.segmentPath(s.id), l.sparePath(l.spareNext))
@@ -238,11 +247,11 @@ func (l *Log) remove(s *segment) error {
 		err = l.o.FS.Remove(l.segmentPath(s.id))
 	}
 	if err != nil {
-		return fmt.Errorf("log: removing segment %d: %w", s.id, err)
+		return nil, fmt.Errorf("log: removing segment %d: %w", s.id, err)
 	}
 	// The name must be gone for good before the file is overwritten, or a crash brings back a segment with another's header.
 	if err := l.syncDir(); err != nil {
-		return err
+		return nil, err
 	}
 	l.segmentsMu.Lock()
 	l.segments = slices.DeleteFunc(l.segments, func(o *segment) bool { return o == s })
@@ -254,8 +263,25 @@ func (l *Log) remove(s *segment) error {
 	if again {
 		l.spares = append(l.spares, spare{l.spareNext, f, l.o.SegmentBytes})
 	} else {
-		f.Close() //nolint:errcheck // nobody needs what was in it
+		gone = f
 	}
 	l.wakeKeeper()
-	return nil
+	return gone, nil
+}
+
+// fitSpares is told once a second how many bytes were written. A busy log gets its segments back several at once, and would
+// remove files only to make new ones a moment later. So it keeps a second's worth more, and lets go of those one by one.
+func (l *Log) fitSpares(written int64) {
+	l.sparesMu.Lock()
+	l.surplus = max(l.surplus-1, int(min((written+l.o.SegmentBytes*3/4)/l.o.SegmentBytes, surplusMax)))
+	if len(l.spares) <= sparesMax+l.surplus {
+		l.sparesMu.Unlock()
+		return
+	}
+	s := l.spares[0]
+	l.spares = l.spares[1:]
+	l.sparesMu.Unlock()
+	if err := errors.Join(l.o.FS.Remove(l.sparePath(s.number)), s.file.Close()); err != nil {
+		l.o.Logger.Warn("a spare log file stays until the next start", "error", err)
+	}
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -155,7 +157,7 @@ func TestFilesAreRecycledAndSparesBounded(t *testing.T) {
 	l.sparesMu.Lock()
 	made, stock := l.spareNext, len(l.spares)
 	l.sparesMu.Unlock()
-	if stock > sparesMax {
+	if stock > sparesMax+surplusMax {
 		t.Errorf("%d spare files", stock)
 	}
 	if s := l.Stats(); s.Segments > 2 || made < 10 {
@@ -166,9 +168,40 @@ func TestFilesAreRecycledAndSparesBounded(t *testing.T) {
 	dropAll(t, l) // more than are kept
 	mustClose(t, l)
 	found, err := list(mem, "/log")
-	if err != nil || len(found.spares) > sparesMax || len(found.segments) > 2 {
+	if err != nil || len(found.spares) > sparesMax+surplusMax || len(found.segments) > 2 {
 		t.Errorf("in the folder: %+v, %v", found, err)
 	}
+}
+
+func TestABusyLogKeepsMoreSparesAndAQuietOneLetsThemGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		l := mustOpen(t, testOptions(t, mem))
+		defer mustClose(t, l)
+		last := uint64(0)
+		tenSegments := func() {
+			appendSync(t, l.Group(1), Write{Entries: testEntries(1, last+1, last+640, 4, 1000)})
+			last += 640
+			l.Group(1).TruncateTo(last, 4)
+			dropAll(t, l)
+		}
+		wantSpares := func(when string, want int) {
+			synctest.Wait()
+			if found, err := list(mem, "/log"); err != nil || len(found.spares) != want {
+				t.Errorf("%s: %d spare files, want %d: %v", when, len(found.spares), want, err)
+			}
+		}
+		tenSegments()
+		time.Sleep(time.Second)
+		wantSpares("after one burst", 2)
+		tenSegments()
+		time.Sleep(time.Second)
+		wantSpares("while it goes on", 6)
+		time.Sleep(4 * time.Second)
+		wantSpares("soon after", 2)
+		time.Sleep(time.Minute)
+		wantSpares("long after", 2)
+	})
 }
 
 // What an earlier process has written, closed in good order or not, is behind nothing that this one writes: a torn write
