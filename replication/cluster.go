@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -269,13 +270,15 @@ func (n *Node) HandOver(ctx context.Context) {
 	}
 }
 
-// balance hands one group over where this node leads more than its share.
+// balance hands one group over where this node leads more than its share: the one that its own clients have lately sent least to,
+// for all of that has to go to another node from then on.
 func (n *Node) balance() {
-	loads, mine := map[uint64]int{}, []*Group{}
+	loads, mine, sent := map[uint64]int{}, []*Group{}, map[*Group]int64{}
 	voters := []uint64{}
 	for _, g := range n.groups {
 		s := g.Status()
 		loads[s.Leader]++
+		sent[g] = g.submits.landed.Swap(0)
 		voters = s.Voters
 		if s.Leader == n.opts.NodeID {
 			mine = append(mine, g)
@@ -284,7 +287,8 @@ func (n *Node) balance() {
 	if len(voters) < 2 || len(mine) <= (len(n.groups)+len(voters)-1)/len(voters) {
 		return
 	}
-	mine[0].in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
+	quietest := slices.MinFunc(mine, func(a, b *Group) int { return cmp.Compare(sent[a], sent[b]) })
+	quietest.in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
 }
 
 // transferTargets are the followers that leadership can be handed to: voters that were heard of three heartbeats ago

@@ -59,6 +59,7 @@ type submitter struct {
 	free        [][]byte
 
 	latency atomic.Int64 // of the newest batch seen applied: nanoseconds since it was sealed
+	landed  atomic.Int64 // bytes seen applied since leaders were last balanced
 }
 
 func newSubmitter(wake func()) *submitter {
@@ -200,6 +201,7 @@ func (s *submitter) applied(done []batch) {
 	defer s.mu.Unlock()
 	for _, b := range done {
 		s.bytes -= len(b.commands)
+		s.landed.Add(int64(len(b.commands)))
 		if b.sent <= 1 && b.roomy == nil && len(s.free) < buffersKept && cap(b.commands) <= bufferBytes {
 			s.free = append(s.free, b.commands[:0])
 		}
