@@ -158,7 +158,7 @@ long: ## backlog, reclamation, catching up and member replacement at full size
 .PHONY: bench
 bench: ## what the broker spends per message; ONLY=loads with commas between them, RUNS=n rounds
 	@$(MAKE) --no-print-directory clients FOR=differential
-	$(GO) test ./interop/bench -count=1 -timeout 120m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
+	$(GO) test ./interop/bench -count=1 -timeout 180m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)

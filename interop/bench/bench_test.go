@@ -161,3 +161,12 @@ func TestAWindowHoldsItsSizeAndLetsGoWhenItEnds(t *testing.T) {
 		t.Fatal("entered a window that has ended")
 	}
 }
+
+func TestAStallInOneRoundOfThreeShowsInTheLatencies(t *testing.T) {
+	quick := slices.Repeat([]time.Duration{time.Millisecond}, 50)
+	stalled := append(slices.Repeat([]time.Duration{time.Second}, 5), quick...)
+	got := confirmsOf([]figures{{confirm: percentilesOf(quick)}, {confirm: percentilesOf(stalled)}, {confirm: percentilesOf(quick)}})
+	if got.p50 != 1 || got.p99 != 1000 {
+		t.Errorf("got %v", got)
+	}
+}

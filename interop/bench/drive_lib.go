@@ -19,7 +19,7 @@ var dialing = make(chan struct{}, 16)
 func dialLib(url string) (*amqp.Connection, *amqp.Channel, error) {
 	dialing <- struct{}{}
 	defer func() { <-dialing }()
-	conn, err := amqp.DialConfig(url, amqp.Config{}) // heartbeats as the broker suggests
+	conn, err := amqp.DialConfig(url, amqp.Config{Heartbeat: time.Minute}) // as brokers suggest
 	if err != nil {
 		return nil, nil, err
 	}

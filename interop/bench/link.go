@@ -146,8 +146,7 @@ func medians(all []figures) (m figures) {
 		func(f *figures) *float64 { return &f.publishRate }, func(f *figures) *float64 { return &f.consumeRate },
 		func(f *figures) *float64 { return &f.cpu }, func(f *figures) *float64 { return &f.syncs },
 		func(f *figures) *float64 { return &f.reads }, func(f *figures) *float64 { return &f.writes },
-		func(f *figures) *float64 { return &f.allocations }, func(f *figures) *float64 { return &f.confirm.p50 },
-		func(f *figures) *float64 { return &f.confirm.p99 }, func(f *figures) *float64 { return &f.confirm.p999 },
+		func(f *figures) *float64 { return &f.allocations },
 	} {
 		*field(&m) = median(all, func(f figures) float64 { return *field(&f) })
 	}

@@ -76,7 +76,10 @@ func (m *meter) between(l load) time.Duration {
 }
 
 // percentiles are of latencies, in milliseconds; 0 without samples.
-type percentiles struct{ p50, p99, p999 float64 }
+type percentiles struct {
+	p50, p99, p999 float64
+	samples        []time.Duration
+}
 
 func percentilesOf(ds []time.Duration) (x percentiles) {
 	if len(ds) == 0 {
@@ -86,7 +89,17 @@ func percentilesOf(ds []time.Duration) (x percentiles) {
 	at := func(perMille int) float64 {
 		return float64(ds[min(len(ds)*perMille/1000, len(ds)-1)].Microseconds()) / 1000
 	}
-	return percentiles{at(500), at(990), at(999)}
+	return percentiles{at(500), at(990), at(999), ds}
+}
+
+// confirmsOf are the latencies of all rounds together. A broker that stands still now and then does so in a few rounds only, which a
+// median of the rounds would leave out.
+func confirmsOf(rounds []figures) percentiles {
+	var all []time.Duration
+	for _, f := range rounds {
+		all = append(all, f.confirm.samples...)
+	}
+	return percentilesOf(all)
 }
 
 func (x percentiles) String() string {

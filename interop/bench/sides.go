@@ -31,10 +31,9 @@ type sides []*side
 func (all sides) String() string {
 	var text strings.Builder
 	for _, s := range all {
-		m := medians(s.rounds)
-		fmt.Fprintf(&text, "\n  %-9s %v", s.name, short(m))
-		if m.confirm.p99 > 0 {
-			fmt.Fprintf(&text, "  confirm %v", m.confirm)
+		fmt.Fprintf(&text, "\n  %-9s %v", s.name, short(medians(s.rounds)))
+		if c := confirmsOf(s.rounds); c.p99 > 0 {
+			fmt.Fprintf(&text, "  confirm %v of %d", c, len(c.samples))
 		}
 		for _, other := range all {
 			if slices.Contains(strings.Fields(s.against), other.name) {
@@ -61,7 +60,7 @@ func ratios(a, b []figures) string {
 		text += "  " + tell("allocations", func(f figures) float64 { return f.allocations })
 	}
 	if b[0].confirm.p99 > 0 {
-		text += "  " + tell("p99 of confirms", func(f figures) float64 { return f.confirm.p99 })
+		text += fmt.Sprintf("  p99 of all confirms %.3f, ", confirmsOf(a).p99/confirmsOf(b).p99) + tell("of a round's", func(f figures) float64 { return f.confirm.p99 })
 	}
 	return text
 }

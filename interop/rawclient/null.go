@@ -58,7 +58,10 @@ func (c *nullConn) serve() {
 		}
 		var kind byte
 		var p []byte
-		if kind, p, err = c.frame(); err != nil || kind != frameMethod {
+		if kind, p, err = c.frame(); kind == frameHeartbeat {
+			c.answer(AppendFrame(nil, frameHeartbeat, 0, nil))
+		}
+		if err != nil || kind != frameMethod {
 			continue
 		}
 		switch m := methodOf(p); {
