@@ -1,9 +1,6 @@
 package log
 
-import (
-	"encoding/binary"
-	"slices"
-)
+import "encoding/binary"
 
 // uncopiedBytes is the size from which on a record's data are written from where they lie.
 const uncopiedBytes = chunkBytes
@@ -12,8 +9,9 @@ const uncopiedBytes = chunkBytes
 type buffer struct {
 	own     []byte
 	inserts []insert
-	bytes   int    // of both
-	whole   uint32 // the checksum of the last record's data, if they are several chunks
+	bytes   int      // of both
+	whole   uint32   // the checksum of the last record's data, if they are several chunks
+	sums    []uint32 // of those chunks
 	list    [][]byte
 }
 
@@ -40,8 +38,9 @@ func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
 		h.dataCRC = checksum(data)
 	} else {
 		table := len(b.own)
-		for chunk := range slices.Chunk(data, chunkBytes) {
-			crc := checksum(chunk)
+		b.sums = appendSums(b.sums[:0], data)
+		for i, crc := range b.sums {
+			chunk := data[i*chunkBytes : min((i+1)*chunkBytes, len(data))]
 			b.own, b.whole = binary.LittleEndian.AppendUint32(b.own, crc), extend(b.whole, chunk, crc)
 		}
 		h.dataCRC = checksum(b.own[table:])

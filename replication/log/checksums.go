@@ -1,6 +1,17 @@
 package log
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
+
+// appendEachSum appends the checksum of each chunk of data.
+func appendEachSum(sums []uint32, data []byte) []uint32 {
+	for chunk := range slices.Chunk(data, chunkBytes) {
+		sums = append(sums, checksum(chunk))
+	}
+	return sums
+}
 
 // Whoever applies an entry wants the CRC32C of all its data. The writer has just summed a long one chunk by chunk, and that of the whole
 // follows from those without a second look at the bytes.

@@ -1,6 +1,9 @@
 package log
 
 import (
+	"bytes"
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -22,5 +25,31 @@ func TestTheChecksumOfALongEntryIsKnownAndNeverAnothers(t *testing.T) {
 				t.Error("that of an entry which is not there is known")
 			}
 		}
+	}
+}
+
+func TestChunksSummedSideBySideHaveTheSameChecksums(t *testing.T) {
+	data := make([]byte, 8*chunkBytes)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	for from := range 9 {
+		for size := chunkBytes; size < len(data); size += chunkBytes {
+			for _, b := range [][]byte{data[from:][:size-1], data[from:][:size], data[from:][:size+1]} {
+				if got, want := appendSums(nil, b), appendEachSum(nil, b); !slices.Equal(got, want) {
+					t.Fatalf("%d bytes from %d: %x, want %x", len(b), from, got, want)
+				}
+			}
+		}
+	}
+}
+
+func BenchmarkSumsOfWhatIsNotInTheCache(b *testing.B) {
+	data := bytes.Repeat([]byte{1}, 256<<20)
+	for name, sum := range map[string]func([]uint32, []byte) []uint32{"each": appendEachSum, "side by side": appendSums} {
+		b.Run(name, func(b *testing.B) {
+			b.SetBytes(int64(len(data)))
+			for b.Loop() {
+				sum(nil, data)
+			}
+		})
 	}
 }
