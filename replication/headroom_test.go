@@ -90,3 +90,24 @@ func TestLongBatchesCountAgainstTheWindow(t *testing.T) {
 		}
 	})
 }
+
+func TestAFullBatchGetsHeadroomOnlyWhileItsNodeLeads(t *testing.T) {
+	g, _ := bare(1)
+	s := g.submits
+	s.register(7, 0)
+	for _, change := range []func(){g.startLeading, g.stopLeading} {
+		change()
+		for _, letter := range "aabbcc" {
+			_ = s.submit([]byte(strings.Repeat(string(letter), batchBytes/2+1)), 1, false)
+		}
+		taken := s.take(nil)
+		if len(taken) != 3 {
+			t.Fatalf("%d batches", len(taken))
+		}
+		for i, b := range taken {
+			if string(b.commands) != strings.Repeat("abc"[i:i+1], batchBytes+2) || (b.roomy != nil) != (g.lead != nil) {
+				t.Errorf("leading %v: batch %d is %.9q, in %d bytes with headroom", g.lead != nil, i, b.commands, len(b.roomy))
+			}
+		}
+	}
+}

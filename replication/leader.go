@@ -55,6 +55,7 @@ type arrival struct {
 
 func (g *Group) startLeading() {
 	g.lead = &leadership{term: g.term, since: g.env.mono(), nodes: map[uint64]*intake{}}
+	g.submits.leads.Store(true)
 	g.inheritRetained()
 	if !g.standby {
 		g.takeOffice()
@@ -75,6 +76,7 @@ func (g *Group) stopLeading() {
 		return
 	}
 	g.lead = nil
+	g.submits.leads.Store(false)
 	g.snapshots.drop()
 	g.failWaiters()
 }

@@ -10,7 +10,7 @@ import (
 const (
 	// batchesInFlight is K: the open batch is sealed while fewer than this many of the node's batches are unapplied.
 	batchesInFlight = 4
-	batchBytes      = 256 << 10
+	batchBytes      = 256 << 10 // a batch is sealed at this size, and ahead of commands that would make it twice as long
 	batchCommands   = 4096
 	// windowBytes of a node's commands may be unapplied; then Submit blocks. It is far below raft's own limit, so that
 	// clients feel back-pressure before raft drops anything.
@@ -58,6 +58,7 @@ type submitter struct {
 	woken       bool
 	free        [][]byte
 
+	leads   atomic.Bool  // this node does; only what a batch costs depends on it
 	latency atomic.Int64 // of the newest batch seen applied: nanoseconds since it was sealed
 	landed  atomic.Int64 // bytes seen applied since leaders were last balanced
 }
@@ -76,7 +77,7 @@ func (s *submitter) submit(commands []byte, n int, later bool) error {
 	if err := s.awaitRoom(len(commands)); err != nil {
 		return err
 	}
-	if s.openN > 0 && (len(s.open)+len(commands) > batchBytes || s.openN+n > batchCommands) {
+	if s.openN > 0 && (len(s.open)+len(commands) > 2*batchBytes || s.openN+n > batchCommands) {
 		s.seal()
 	}
 	s.open = append(s.open, commands...)
@@ -163,14 +164,19 @@ func (s *submitter) due() bool { return len(s.sealed) > 0 && !s.held }
 
 func (s *submitter) seal() {
 	s.seq++
-	s.sealed = append(s.sealed, batch{seq: s.seq, commands: s.open, n: s.openN, sealed: time.Now()})
-	size := len(s.open)
+	b := batch{seq: s.seq, commands: s.open, n: s.openN, sealed: time.Now()}
 	s.open, s.openN, s.urgent, s.held = nil, 0, false, false
-	if n := len(s.free); n > 0 {
+	switch n := len(s.free); {
+	case len(b.commands) >= inPlaceBytes && cap(b.commands) <= bufferBytes && s.leads.Load():
+		// It is copied into its entry now, while it is in the processor's cache, where its buffer stays for the next one.
+		s.open = b.commands[:0]
+		b.roomy, b.commands = withHeadroom(b.commands)
+	case n > 0:
 		s.open, s.free = s.free[n-1], s.free[:n-1]
-	} else if size > batchBytes/2 { // under load the next one will be as big
-		s.open = make([]byte, 0, batchBytes+batchBytes/8)
+	case len(b.commands) > batchBytes/2: // under load the next one will be as big
+		s.open = make([]byte, 0, batchBytes+batchBytes/2)
 	}
+	s.sealed = append(s.sealed, b)
 }
 
 // take moves what is to be sent now behind dst: the full batches that are due, and the open one with them or while few are in flight.
