@@ -2,7 +2,6 @@ package v091
 
 import (
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
@@ -127,7 +126,7 @@ func (s *sender) propertiesMost() int {
 func (s *sender) body(channel uint16, parts [][]byte) {
 	s.buf = wire.AppendHeader(s.buf, channel, classBasic, s.record.BodySize, s.record.Properties)
 	most := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
-	if s.record.BodySize >= endpoint.WriteBytes && most >= uncopiedFrameBytes {
+	if s.record.BodySize >= uncopiedFrameBytes && most >= uncopiedFrameBytes {
 		s.uncopied(channel, append(parts, s.record.Body), most)
 		return
 	}
@@ -149,19 +148,15 @@ func (s *sender) pieces(channel uint16, b []byte, most int) {
 // uncopiedFrameBytes is the least size of a frame that is worth being a piece of its own, rather than copied.
 const uncopiedFrameBytes = 32 << 10
 
-// uncopied writes what is encoded, and behind it a big body from where it lies, in frames of at most so many octets.
+// uncopied has a big body written from where it lies, in frames of at most so many octets.
 func (s *sender) uncopied(channel uint16, parts [][]byte, most int) {
-	all, from := make(net.Buffers, 0, 2*(int(s.record.BodySize)/most+len(parts))+1), 0
 	for _, b := range parts {
 		for piece := range slices.Chunk(b, most) {
 			s.buf = wire.AppendAroundBody(s.buf, channel, len(piece))
 			end := len(s.buf) - 1
-			all, from = append(all, s.buf[from:end], piece), end
+			s.ahead, s.aheadEnd = append(s.ahead, s.buf[s.aheadEnd:end], piece), end
 		}
+		s.aheadBodies += len(b)
 	}
-	all = append(all, s.buf[from:])
-	if s.tellTags(); s.err == nil {
-		_, s.err = s.w.ReadFrom(&all)
-	}
-	s.buf = s.buf[:0]
+	s.room()
 }

@@ -14,7 +14,7 @@ func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
 	body := make([]byte, fragmentBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
 	for _, most := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, 131064, 1 << 20} {
-		for _, size := range []int{endpoint.WriteBytes - 1, endpoint.WriteBytes, len(body)} {
+		for _, size := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, endpoint.WriteBytes - 1, endpoint.WriteBytes, len(body)} {
 			var got bytes.Buffer
 			s := &sender{shared: newShared(&endpoint.Status{}), outgoing: new(outgoing), w: &got, buf: []byte("before")}
 			s.shared.FrameMax.Store(uint32(most + wire.FrameOverhead))
@@ -33,5 +33,28 @@ func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
 				t.Errorf("%d octets in frames of %d come out otherwise", size, most)
 			}
 		}
+	}
+}
+
+func TestBigBodiesShareAWriteUpToItsSize(t *testing.T) {
+	var got bytes.Buffer
+	var want []byte
+	s := &sender{shared: newShared(&endpoint.Status{}), outgoing: new(outgoing), w: &got}
+	s.shared.FrameMax.Store(128 << 10)
+	written := 0
+	for i := range 20 {
+		body := bytes.Repeat([]byte{byte(i)}, []int{5000, endpoint.WriteBytes / 4}[i%2])
+		s.record.BodySize, s.record.Body = uint64(len(body)), body
+		s.body(7, nil)
+		want = wire.AppendBody(wire.AppendHeader(want, 7, classBasic, uint64(len(body)), nil), 7, body)
+		if i%8 == 7 {
+			written = len(want)
+		}
+		if got.Len() != written {
+			t.Fatalf("%d octets are written after body %d, want %d", got.Len(), i, written)
+		}
+	}
+	if s.write(); !bytes.Equal(got.Bytes(), want) {
+		t.Error("they come out otherwise")
 	}
 }

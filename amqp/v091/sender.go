@@ -3,6 +3,7 @@ package v091
 import (
 	"io"
 	"log/slog"
+	"net"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
@@ -40,6 +41,9 @@ type sender struct {
 
 	buf []byte
 	err error // of the writer
+	// ahead is buf up to aheadEnd with big bodies in their places, of aheadBodies octets.
+	ahead                 net.Buffers
+	aheadEnd, aheadBodies int
 
 	channels []outChannel // by number
 	dirty    []uint16     // channels with pending confirms
@@ -108,13 +112,19 @@ func (s *sender) tellTags() {
 // write hands what is encoded to the socket.
 func (s *sender) write() {
 	s.tellTags()
+	if s.ahead != nil {
+		if s.ahead = append(s.ahead, s.buf[s.aheadEnd:]); s.err == nil {
+			_, s.err = s.w.ReadFrom(&s.ahead)
+		}
+		s.buf, s.ahead, s.aheadEnd, s.aheadBodies = s.buf[:0], nil, 0, 0
+	}
 	if s.buf, s.err = endpoint.WriteOut(s.w, s.buf, s.err); s.err == nil {
 		s.traced.Written()
 	}
 }
 
 func (s *sender) room() {
-	if len(s.buf) >= endpoint.WriteBytes {
+	if len(s.buf)+s.aheadBodies >= endpoint.WriteBytes {
 		s.write()
 	}
 }
