@@ -22,8 +22,10 @@ const (
 	// speedMeasure is how long a client is watched to know its speed.
 	speedMeasure = 50 * time.Millisecond
 	// pauseMost is how long a client is not read at a time.
-	pauseMost = 10 * time.Millisecond
-	// A pause shorter than pauseLeast is put off until pauseEvery publishes have come: what is read between two pauses shares its syncs.
+	pauseMost = 24 * time.Millisecond
+	// A pause shorter than that is put off until pauseFew publishes have come, and one shorter than pauseLeast until pauseEvery have:
+	// what is read between two pauses shares its syncs.
+	pauseFew   = 8
 	pauseLeast = 8 * time.Millisecond
 	pauseEvery = 2 * promptMessages
 )
@@ -73,14 +75,14 @@ func (p *tempo) pause(octets int, now time.Time) time.Duration {
 	// By octets, and not by the time between reads: a client that is not read goes on writing, and the next read has that much more.
 	allowed := p.speed / min(1+float64(n-promptMessages)/slowMessages, slowest)
 	ahead := p.due.Sub(now) + time.Duration(float64(octets)/allowed*float64(time.Second))
-	ahead = min(max(ahead, -pauseMost), pauseMost)
+	ahead = min(max(ahead, -pauseLeast), pauseMost)
 	p.due, p.slowed = now.Add(ahead), p.slowed || ahead > 0
 	return max(ahead, 0)
 }
 
 // takes says whether a pause is taken now, by a client that has published so many. If not, the next one is that much longer.
 func (p *tempo) takes(pause time.Duration, published uint64) bool {
-	if pause == 0 || pause < pauseLeast && published-p.paused < pauseEvery {
+	if n := published - p.paused; pause == 0 || pause < pauseLeast && n < pauseEvery || pause < pauseMost && n < pauseFew {
 		return false
 	}
 	p.paused = published

@@ -69,7 +69,11 @@ func TestShortPausesArePutOffUntilEnoughWasPublished(t *testing.T) {
 		pause     time.Duration
 		published uint64
 		want      bool
-	}{{pauseLeast - 1, 1, false}, {pauseLeast, 2, true}, {1, pauseEvery + 1, false}, {0, pauseEvery + 2, false}, {1, pauseEvery + 2, true}} {
+	}{
+		{pauseMost - 1, 1, false}, {pauseMost, 2, true},
+		{pauseLeast, 9, false}, {pauseLeast - 1, 10, false}, {pauseLeast, 10, true},
+		{1, pauseEvery + 9, false}, {0, pauseEvery + 10, false}, {1, pauseEvery + 10, true},
+	} {
 		if p.takes(c.pause, c.published) != c.want {
 			t.Errorf("%+v does not hold", c)
 		}
