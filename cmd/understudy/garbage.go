@@ -1,9 +1,11 @@
 package main
 
 import (
+	"os"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"strings"
 	"time"
 )
 
@@ -19,6 +21,14 @@ const (
 	quietBytes = 2 << 20
 	quietSpan  = 20 * time.Second
 )
+
+// sampleHeapRarely has the heap's profile take a sample every 4 MiB, unless GODEBUG says how often. At the runtime's own 512 KiB, most
+// entries of a busy node are sampled, which takes a fortieth of its time.
+func sampleHeapRarely() {
+	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate=") {
+		runtime.MemProfileRate = 4 << 20
+	}
+}
 
 // collectGarbage sets how often garbage is collected, and does so anew after each collection.
 func collectGarbage() {

@@ -46,3 +46,14 @@ func TestMemoryIsReleasedOnceAfterWorkAndNeverDuringIt(t *testing.T) {
 		t.Errorf("released at %v MiB, want %v", at, want)
 	}
 }
+
+func TestTheHeapIsSampledRarelyUnlessGODEBUGSaysHowOften(t *testing.T) {
+	defer func(rate int) { runtime.MemProfileRate = rate }(runtime.MemProfileRate)
+	for settings, want := range map[string]int{calmMonitor: 4 << 20, calmMonitor + ",memprofilerate=100000": 100000} {
+		t.Setenv("GODEBUG", settings)
+		runtime.MemProfileRate = 100000
+		if sampleHeapRarely(); runtime.MemProfileRate != want {
+			t.Errorf("with %s: every %d bytes", settings, runtime.MemProfileRate)
+		}
+	}
+}

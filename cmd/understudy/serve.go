@@ -68,6 +68,7 @@ func serve(cfg config.Config) error {
 		logger.Warn("the runtime's monitor stays restless, which costs processor time", "error", err)
 	}
 	logger.Info("starting", "version", versionText(), "node", cfg.NodeID, "data", cfg.Data)
+	sampleHeapRarely()
 	if os.Getenv("GOGC") == "" {
 		collectGarbage()
 	}
