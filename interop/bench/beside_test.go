@@ -38,7 +38,8 @@ func TestBesideOthers(t *testing.T) {
 }
 
 func beside(t *testing.T, l load) {
-	c := contest{rounds: *rounds, warmup: time.Second, duration: *duration}
+	// The warm-up has to outlast what the broker before still writes.
+	c := contest{rounds: *rounds, warmup: 3 * time.Second, duration: *duration}
 	names := []string{"RabbitMQ", "ours", "null"}
 	var all sides
 	for _, name := range names {
@@ -105,12 +106,12 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 	for range c.rounds {
 		for _, s := range taken {
 			// RabbitMQ writes its log out after every 512 MB, so rounds have to be long. A null broker puts nothing off.
-			lasts := c.duration
+			warmup, lasts := c.warmup, c.duration
 			if s.load.null {
-				lasts /= 5
+				warmup, lasts = warmup/5, lasts/5
 			}
 			s.meter.resume()
-			f, err := s.meter.measure(s.broker, c.warmup, lasts)
+			f, err := s.meter.measure(s.broker, warmup, lasts)
 			must(t, err)
 			s.meter.rest()
 			must(t, s.settle())
