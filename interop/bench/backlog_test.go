@@ -14,6 +14,9 @@ import (
 // go test ./interop/bench -run Backlog -count=1 -timeout 90m -v -args -measure [-messages=10000000] [-only=backlog,backlog-3] [-rabbitmq]
 var messages = flag.Int("messages", 10_000_000, "how many messages wait in the backlog")
 
+// rabbitDrains is how many of them RabbitMQ is waited for.
+const rabbitDrains = 1_000_000
+
 // TestABacklogIsFilledRestartedAndDrained measures a long queue: what it takes in memory, how soon a node serves again, and how fast it is drained
 // while more comes; with -rabbitmq that of RabbitMQ first. Without -measure it shows that this can be measured.
 func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
@@ -28,12 +31,10 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 		}
 		if *rabbit {
 			t.Run(l.name+"/RabbitMQ", func(t *testing.T) {
-				all := harness.StartRabbitMQs(t, l.nodes)
-				b.broker, b.arguments = otherOf(all), quorum
+				// It is spared the restart: ten minutes after one, it told of none of ten million messages.
+				b.broker, b.arguments = rabbitMQ(t, l.nodes), quorum
 				b.fill(t)
-				all[0].Kill9()
-				b.restart(t, func() { all[0].Start(); b.broker = otherOf(all) })
-				b.drain(t)
+				b.drain(t, min(b.length, rabbitDrains))
 			})
 		}
 		t.Run(l.name+"/ours", func(t *testing.T) {
@@ -42,7 +43,7 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 			b.fill(t)
 			c.Node(1).Kill9()
 			b.restart(t, func() { must(t, c.Node(1).Start()); must(t, c.WaitReady(harness.Patience)) })
-			b.drain(t)
+			b.drain(t, b.length)
 		})
 	}
 }
@@ -61,7 +62,7 @@ func (b *backlog) url() string { return b.broker.URLs()[0] }
 func (b *backlog) fill(t *testing.T) {
 	must(t, b.arrange(b.url(), b.declare))
 	m := newMeter()
-	b.until(t, "filled", m, m.confirmed.Load)
+	b.until(t, "filled", m, m.confirmed.Load, b.length)
 }
 
 func (b *backlog) restart(t *testing.T, start func()) {
@@ -73,7 +74,7 @@ func (b *backlog) restart(t *testing.T, start func()) {
 			q, err = ch.QueueDeclarePassive(b.queue(0), true, false, false, false, nil)
 			return err
 		})
-		if time.Since(begin) > 5*harness.Patience {
+		if time.Since(begin) > harness.Patience {
 			t.Fatalf("%d of %d messages are there: %v", q.Messages, b.length, err)
 		}
 		wait(t.Context(), 10*time.Millisecond)
@@ -82,7 +83,7 @@ func (b *backlog) restart(t *testing.T, start func()) {
 	b.resident(t)
 }
 
-func (b *backlog) drain(t *testing.T) {
+func (b *backlog) drain(t *testing.T, n int64) {
 	if b.half == 0 {
 		rate, _ := b.publish(t, 0)
 		b.half = max(1, rate/2)
@@ -91,7 +92,7 @@ func (b *backlog) drain(t *testing.T) {
 	t.Logf("at half, %d/s: confirm %v", rate, confirm)
 	m := newMeter()
 	m.consuming.Add(1)
-	b.until(t, "drained while more came", m, m.consumed.Load, func(ctx context.Context) { rawConsume(ctx, b.load, m, b.url(), b.names()) })
+	b.until(t, "drained while more came", m, m.consumed.Load, n, func(ctx context.Context) { rawConsume(ctx, b.load, m, b.url(), b.names()) })
 }
 
 // publish adds to the queue for a span, by the client library.
@@ -108,13 +109,13 @@ func (b *backlog) publish(t *testing.T, rate int) (reached int, confirm percenti
 	return reached, confirm
 }
 
-// until runs a publisher and other clients until they have reached the backlog's length.
-func (b *backlog) until(t *testing.T, what string, m *meter, reached func() int64, clients ...func(context.Context)) {
+// until runs a publisher and other clients until they have reached a number of messages.
+func (b *backlog) until(t *testing.T, what string, m *meter, reached func() int64, goal int64, clients ...func(context.Context)) {
 	before, err := b.broker.spent()
 	must(t, err)
 	begin := time.Now()
 	defer drive(t, append(clients, func(ctx context.Context) { rawProduce(ctx, b.load, m, b.url(), b.names()) })...)()
-	for at := reached(); at < b.length; at = reached() {
+	for at := reached(); at < goal; at = reached() {
 		must(t, m.hold(10*time.Millisecond))
 		must(t, m.until(func() bool { return reached() > at }))
 	}

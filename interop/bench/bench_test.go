@@ -108,10 +108,8 @@ func ours(t *testing.T, n int) nodes {
 	return nodes{harness.Start(t, harness.Options{Nodes: n, Direct: true})}
 }
 
-func rabbitMQ(t *testing.T, n int) other { return otherOf(harness.StartRabbitMQs(t, n)) }
-
-func otherOf(all []*harness.RabbitMQ) (b other) {
-	for _, r := range all {
+func rabbitMQ(t *testing.T, n int) (b other) {
+	for _, r := range harness.StartRabbitMQs(t, n) {
 		b.urls, b.pids = append(b.urls, r.URL), append(b.pids, r.Pid())
 	}
 	return b
