@@ -26,7 +26,7 @@ func TestTheFootprintOfWhatIsIdle(t *testing.T) {
 		connections, queues int
 		secure              bool
 	}{{"idle", 10_000, 0, false}, {"idle-tls", 10_000, 0, true}, {"empty-queue", 0, 100_000, false}} {
-		calm := 45 * time.Second
+		calm := 85 * time.Second // for the first heartbeats, and then for the node to find itself quiet
 		if !*measuring {
 			x.connections, x.queues, calm = x.connections/1000, x.queues/1000, 0
 		}
