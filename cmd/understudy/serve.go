@@ -89,6 +89,9 @@ func serve(cfg config.Config) error {
 	select {
 	case <-n.Started():
 		fmt.Println("ready:", n.Describe())
+		if os.Getenv("GOMAXPROCS") == "" {
+			go fitProcessors(up)
+		}
 		<-signals
 	case <-signals:
 	}

@@ -50,11 +50,9 @@ func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, e
 	return nil
 }
 
-// busySyncBytes in one sync say that other goroutines have work. With fewer, to hand the processor over only wakes a thread for nothing.
-const busySyncBytes = 128 << 10
-
-func syncData(fs vfs.FS, f vfs.File, unsynced int64) error {
-	if fs != vfs.Default || unsynced < busySyncBytes {
+// syncData makes a file's data durable. With handOver, other goroutines get the processor meanwhile.
+func syncData(fs vfs.FS, f vfs.File, handOver bool) error {
+	if fs != vfs.Default || !handOver {
 		return f.SyncData()
 	}
 	defer runtime.KeepAlive(f)
@@ -70,6 +68,7 @@ func syncData(fs vfs.FS, f vfs.File, unsynced int64) error {
 //
 //go:nosplit
 //go:norace
+//go:noinline
 func fdatasync(fd uintptr) syscall.Errno {
 	entersyscallblock()
 	_, _, errno := syscall.RawSyscall6(syscall.SYS_FDATASYNC, fd, 0, 0, 0, 0, 0)

@@ -41,13 +41,13 @@ func TestTheKernelGetsAnyNumberOfPiecesAndItsErrorsAreTold(t *testing.T) {
 	}
 	want := make([]byte, 7*piecesMost)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
-	if err := errors.Join(writeAt(fs, f, slices.Collect(slices.Chunk(want, 3)), 5), syncData(fs, f, busySyncBytes), f.Close()); err != nil {
+	if err := errors.Join(writeAt(fs, f, slices.Collect(slices.Chunk(want, 3)), 5), syncData(fs, f, true), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(readFile(t, fs, path)[5:], want) {
 		t.Error("the file has other bytes")
 	}
-	for _, err := range []error{writeAt(fs, f, [][]byte{want}, 0), syncData(fs, f, busySyncBytes)} {
+	for _, err := range []error{writeAt(fs, f, [][]byte{want}, 0), syncData(fs, f, true)} {
 		if !errors.Is(err, unix.EBADF) {
 			t.Errorf("of a closed file: %v", err)
 		}

@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -54,6 +55,7 @@ type writer struct {
 	durable int64  // up to here the current segment is synced
 	chain   uint32 // crc of the last record, in the buffer or written
 	number  uint64 // of writes
+	duty    duty
 
 	buf   buffer // records not yet written; they begin at offset
 	marks []mark
@@ -68,6 +70,9 @@ func (w *writer) run() {
 		var ok bool
 		if ops, ok = w.log.take(ops[:0]); !ok {
 			break
+		}
+		if soleProcessor() {
+			runtime.Gosched() // entries for peers and confirms of the last sync must not wait for this one
 		}
 		if !w.round(ops) {
 			return
@@ -418,12 +423,14 @@ func (w *writer) sync() error {
 		return nil
 	}
 	begun := time.Now()
-	if err := syncData(w.log.o.FS, w.current.file, w.offset-w.durable); err != nil {
+	if err := syncData(w.log.o.FS, w.current.file, w.duty.handsOver(w.offset-w.durable, soleProcessor())); err != nil {
 		return fmt.Errorf("log: fdatasync of %s: %w", w.log.segmentPath(w.current.id), durable.OfSync(err))
 	}
 	w.log.stats.syncs.Add(1)
 	w.durable = w.offset
-	w.log.o.Synced(time.Since(begun).Seconds())
+	took := time.Since(begun)
+	w.duty.synced(begun, took)
+	w.log.o.Synced(took.Seconds())
 	return nil
 }
 
