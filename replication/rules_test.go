@@ -363,8 +363,13 @@ func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 		if got := s.take(nil); woken != 1 || len(got) != 1 || string(got[0].commands) != "ab" {
 			t.Fatalf("woken %d, taken %v", woken, got)
 		}
+		time.Sleep(laterDelay / 2) // on the test's own clock
 		_ = s.submit([]byte("c"), 1, true)
-		time.Sleep(laterDelay) // on the test's own clock
+		time.Sleep(laterDelay - 1)
+		if synctest.Wait(); woken != 1 {
+			t.Fatal("the delay of what has left ended the wait of what came after it")
+		}
+		time.Sleep(1)
 		synctest.Wait()
 		if got := s.take(nil); woken != 2 || len(got) != 1 || string(got[0].commands) != "c" {
 			t.Fatalf("after the delay: woken %d, taken %v", woken, got)
@@ -372,6 +377,15 @@ func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 		_ = s.submit(make([]byte, batchBytes), 1, true)
 		if got := s.take(nil); woken != 3 || len(got) != 1 {
 			t.Fatalf("a full batch: woken %d, taken %d", woken, len(got))
+		}
+		s.flying = 0
+		_ = s.submit(make([]byte, batchBytes), 1, true)
+		_ = s.submit([]byte("d"), 1, true)
+		_ = s.take(nil)
+		time.Sleep(laterDelay)
+		synctest.Wait()
+		if got := s.take(nil); len(got) != 1 || string(got[0].commands) != "d" {
+			t.Fatalf("of what stayed behind a full batch: taken %v", got)
 		}
 	})
 }

@@ -193,6 +193,9 @@ func (s *submitter) take(dst []batch) []batch {
 	s.flying += len(s.sealed)
 	dst = append(dst, s.sealed...)
 	s.sealed = slices.Delete(s.sealed, 0, len(s.sealed))
+	if s.armed && s.openN == 0 && s.later.Stop() { // it would wake the node for nothing, or send the next acknowledgement off alone
+		s.armed = false
+	}
 	return dst
 }
 
