@@ -42,6 +42,11 @@ func (m membership) ids() []uint64 {
 	return slices.Compact(ids)
 }
 
+// alone says whether there is one member only, and no change is under way.
+func (m membership) alone() bool {
+	return len(m.raft.GetVoters())+len(m.raft.GetVotersOutgoing())+len(m.raft.GetLearners()) <= 1
+}
+
 func (m membership) voter(id uint64) bool {
 	return m.raft != nil && slices.Contains(m.raft.GetVoters(), id)
 }

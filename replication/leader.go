@@ -207,15 +207,16 @@ func (g *Group) proposeTick() {
 
 // gathers says whether what is pending waits for more, or for entries in flight to be applied. A little may follow a few entries at
 // once. Behind much, as much has to be there: it then takes each node one read and one sync, and at least half of all is under way.
-func (l *leadership) gathers() bool {
-	busy := l.entriesBytes >= busyBytes && len(l.control) == 0
+// Not so where the leader is alone: nobody reads, and its log gathers by itself.
+func (l *leadership) gathers(alone bool) bool {
+	busy := !alone && l.entriesBytes >= busyBytes && len(l.control) == 0
 	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMost)
 }
 
 // pack makes entries of all that is pending, unless that gathers.
 func (g *Group) pack() {
 	l := g.lead
-	if l.gathers() {
+	if l.gathers(g.members.alone()) {
 		return
 	}
 	for g.lead == l {

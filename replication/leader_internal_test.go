@@ -227,3 +227,14 @@ func TestBehindMuchAsMuchGathers(t *testing.T) {
 		}
 	}
 }
+
+func TestALeaderThatIsAloneLeavesTheGatheringToItsLog(t *testing.T) {
+	g := elected(t)
+	g.setMembers(firstMembership(map[uint64]string{1: "a:1"}))
+	l := g.lead
+	l.entries, l.entriesBytes, l.bytes, l.control = 1, busyBytes, 1, nil
+	l.pending = []arrival{{1, forward{commands: []byte{0}}}}
+	if g.pack(); l.bytes != 0 {
+		t.Errorf("%d bytes wait", l.bytes)
+	}
+}

@@ -98,7 +98,7 @@ func (g *Group) needlessBefore(after int64) uint64 {
 	if g.lead == nil {
 		lag /= 4
 	}
-	if len(g.members.ids()) <= 1 || after >= lag {
+	if g.members.alone() || after >= lag {
 		return limit
 	}
 	if g.lead == nil {
