@@ -121,7 +121,7 @@ func (o *Outbox) Notify(frame any) {
 
 // Bounds of the slices that an outbox keeps between bursts.
 const (
-	eventsKept  = 1024
+	eventsKept  = 2048 // what the usual prefetch of 1,000 grows to
 	noticesKept = 64
 )
 
