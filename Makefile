@@ -19,6 +19,9 @@ RUNTESTS := $(GO) run ./cmd/internal/tidy/runtests -vet=off -ldflags='-s -w' -pa
 # Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
 test check lint race: export GOGC ?= 400
 
+# A profile guides the compiler of the binary (make profile), for which it compiles every package a second time. Lint and the tests beside the code do without.
+beside check lint race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off
+
 # What is tested is what is released: a binary without C. That spares compiling C, too; the race detector alone needs it.
 export CGO_ENABLED ?= 0
 
@@ -93,6 +96,10 @@ leisurely:
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code
 	$(GO) test -count=1 -p 1 -run TestTheManualHas ./cmd/understudy ./cmd/internal/admin ./cmd/internal/telemetry -args -manual
+
+.PHONY: profile
+profile: build ## write cmd/understudy/default.pgo, which guides the compiler; after a change of the hot path
+	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(GO) test ./interop/bench -count=1 -run GuidesTheCompiler -args -guide=$(CURDIR)/cmd/understudy/default.pgo
 
 .PHONY: release
 release: ## write a release of the last commit to dist/: make release VERSION=0.2.0

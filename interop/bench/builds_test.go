@@ -1,0 +1,109 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/pprof/profile"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+var (
+	before = flag.String("before", "", "the binary that this version is compared with")
+	guide  = flag.String("guide", "", "the file that the profile for the compiler is written to")
+)
+
+// go test ./interop/bench -run Change -count=1 -timeout 40m -v -args -measure -before=BINARY -only=NAME,... [-rounds=10]
+//
+// TestWhatAChangeCosts puts loads on this version and on another binary, in turns so short that a few percent show. Without -measure it shows
+// that this can be measured.
+func TestWhatAChangeCosts(t *testing.T) {
+	chosen, times, warmup, lasts := []load{named("raw")}, 1, spell, spell
+	if *measuring && *before != "" {
+		chosen, times, warmup, lasts = loads, *rounds, 3*time.Second, time.Second
+	}
+	for _, l := range chosen {
+		if !wanted(l.name) {
+			continue
+		}
+		t.Run(l.name, func(t *testing.T) {
+			all := sides{
+				{name: "before", load: l, broker: nodes{harness.Start(t, harness.Options{Nodes: l.nodes, Direct: true, Binary: *before})}},
+				{name: "after", load: l, broker: ours(t, l.nodes), against: "before"},
+			}
+			must(t, all.take(times, warmup, lasts))
+			t.Logf("%s, %d rounds:%v", l.name, times, all)
+		})
+	}
+}
+
+// guideLoads are what the compiler is told that nodes do.
+var guideLoads = []string{"lib", "lib-4096", "lib3-500", "raw", "raw10", "raw3-4", "raw10-3", "fan-out"}
+
+// TestAProfileGuidesTheCompiler takes profiles of nodes under load and makes one of them, for `make profile`. Without -guide it shows that this
+// can be done.
+func TestAProfileGuidesTheCompiler(t *testing.T) {
+	names, warmup, seconds, file := guideLoads, 2*time.Second, "5", *guide
+	if file == "" {
+		names, warmup, seconds, file = []string{"raw"}, 0, "1", filepath.Join(t.TempDir(), "default.pgo")
+	}
+	var all []*profile.Profile
+	for _, name := range names {
+		t.Run(name, func(t *testing.T) { all = append(all, profiles(t, named(name), warmup, seconds)...) })
+	}
+	if t.Failed() {
+		return
+	}
+	merged, err := profile.Merge(all)
+	must(t, err)
+	// The compiler wants the names of functions and the lines of calls. Paths are those of whoever made the profile.
+	must(t, merged.Aggregate(true, true, false, true, false, false))
+	merged.Mapping = nil
+	for _, l := range merged.Location {
+		l.Mapping = nil
+	}
+	const hot = "github.com/understudy-mq/understudy/core.(*Machine).applyPublish"
+	if !slices.ContainsFunc(merged.Function, func(f *profile.Function) bool { return f.Name == hot && f.StartLine > 0 }) {
+		t.Fatalf("the profile does not have %s", hot)
+	}
+	out, err := os.Create(file)
+	must(t, err)
+	must(t, merged.Compact().Write(out))
+	must(t, out.Close())
+}
+
+// profiles answers one of each node that carries a load.
+func profiles(t *testing.T, l load, warmup time.Duration, seconds string) []*profile.Profile {
+	c, m := ours(t, l.nodes), newMeter()
+	defer drive(t, func(ctx context.Context) {
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		if err := l.start(ctx, c.URLs(), m, &clients); err != nil {
+			m.fail(err)
+		}
+	})()
+	must(t, m.until(func() bool { return m.consumed.Load() > 0 }))
+	must(t, m.hold(warmup))
+	all, errs := make([]*profile.Profile, l.nodes), make([]error, l.nodes)
+	var wg sync.WaitGroup
+	for i := range all {
+		wg.Go(func() {
+			var data []byte
+			if data, errs[i] = c.Node(i+1).Do(t.Context(), http.MethodGet, "/debug/pprof/profile?seconds="+seconds, nil); errs[i] == nil {
+				all[i], errs[i] = profile.ParseData(data)
+			}
+		})
+	}
+	wg.Wait()
+	must(t, errors.Join(errs...))
+	return all
+}
