@@ -365,11 +365,11 @@ func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 		}
 		time.Sleep(laterDelay / 2) // on the test's own clock
 		_ = s.submit([]byte("c"), 1, true)
-		time.Sleep(laterDelay - 1)
+		time.Sleep(laterDelay - time.Microsecond)
 		if synctest.Wait(); woken != 1 {
 			t.Fatal("the delay of what has left ended the wait of what came after it")
 		}
-		time.Sleep(1)
+		time.Sleep(time.Microsecond)
 		synctest.Wait()
 		if got := s.take(nil); woken != 2 || len(got) != 1 || string(got[0].commands) != "c" {
 			t.Fatalf("after the delay: woken %d, taken %v", woken, got)
