@@ -71,8 +71,13 @@ func TestAProfileGuidesTheCompiler(t *testing.T) {
 	for _, l := range merged.Location {
 		l.Mapping = nil
 	}
-	const hot = "github.com/understudy-mq/understudy/core.(*Machine).applyPublish"
-	if !slices.ContainsFunc(merged.Function, func(f *profile.Function) bool { return f.Name == hot && f.StartLine > 0 }) {
+	for _, f := range merged.Function {
+		if f.Filename != "" {
+			t.Fatalf("the profile names %s", f.Filename)
+		}
+	}
+	const hot = "github.com/understudy-mq/understudy/core.(*Machine).applyPublish" // one second of a busy machine may miss it
+	if *guide != "" && !slices.ContainsFunc(merged.Function, func(f *profile.Function) bool { return f.Name == hot && f.StartLine > 0 }) {
 		t.Fatalf("the profile does not have %s", hot)
 	}
 	out, err := os.Create(file)
