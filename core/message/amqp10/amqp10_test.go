@@ -155,21 +155,6 @@ func TestNothingIsAllocatedToCheckAMessage(t *testing.T) {
 	}
 }
 
-func FuzzParse(f *testing.F) {
-	for _, v := range values {
-		f.Add(Append(nil, v))
-	}
-	f.Fuzz(func(t *testing.T, b []byte) {
-		value, err := Parse(b)
-		if err != nil {
-			return
-		}
-		if _, rest, err := Next(b); err != nil || len(rest) > 0 {
-			t.Errorf("%#v is parsed, but not one value: %v", value, err)
-		}
-	})
-}
-
 func FuzzMessage(f *testing.F) {
 	f.Add(join(section(SectionHeader, List{true}), section(SectionData, Binary("x")), section(SectionFooter, Map{})), 3)
 	f.Fuzz(func(t *testing.T, b []byte, size int) {

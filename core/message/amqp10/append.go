@@ -6,8 +6,9 @@ import (
 	"math"
 )
 
-// Append encodes a value of the types that Parse answers, int and uint besides. Others panic: what is encoded was made by
-// the broker.
+// Append encodes any value that Parse returns, and int and uint. The elements of an Array must have
+// one type and the same descriptors, as parsed elements do. Other values are the caller's bug, and
+// panic.
 func Append(dst []byte, value any) []byte {
 	switch x := value.(type) {
 	case nil:
@@ -26,19 +27,11 @@ func Append(dst []byte, value any) []byte {
 		if len(x) == 0 {
 			return append(dst, codeList0)
 		}
-		dst, at := Begin(dst, codeList32)
-		for _, v := range x {
-			dst = Append(dst, v)
-		}
-		return Finish(dst, at, len(x))
+		return appendElement(append(dst, codeList32), value)
 	case Map:
-		dst, at := Begin(dst, codeMap32)
-		for _, p := range x {
-			dst = Append(Append(dst, p.Key), p.Value)
-		}
-		return Finish(dst, at, 2*len(x))
+		return appendElement(append(dst, codeMap32), value)
 	case Array:
-		return appendArray(dst, x)
+		return appendElement(append(dst, codeArray32), value)
 	}
 	return appendNumber(dst, value)
 }
@@ -105,7 +98,7 @@ func appendSized[T ~string | ~[]byte](dst []byte, short, long byte, x T) []byte 
 	if len(x) < 256 {
 		return append(append(dst, short, byte(len(x))), x...)
 	}
-	return append(binary.BigEndian.AppendUint32(append(dst, long), uint32(len(x))), x...)
+	return appendSized32(append(dst, long), x)
 }
 
 func appendNumber(dst []byte, value any) []byte {
@@ -116,6 +109,8 @@ func appendNumber(dst []byte, value any) []byte {
 		return AppendUlong(dst, x)
 	case int:
 		return appendNumber(dst, int64(x))
+	case uint:
+		return AppendUlong(dst, uint64(x))
 	}
 	c, b := fixed(value)
 	return append(append(dst, c), b...)
@@ -166,68 +161,4 @@ func Finish(dst []byte, at, count int) []byte {
 	binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	binary.BigEndian.PutUint32(dst[at+4:], uint32(count))
 	return dst
-}
-
-// appendArray encodes an array by its first element's type; an empty one is one of symbols.
-func appendArray(dst []byte, x Array) []byte {
-	dst, at := Begin(dst, codeArray32)
-	if len(x) == 0 {
-		return Finish(append(dst, codeSymbol32), at, 0)
-	}
-	c := elementCode(x[0])
-	dst = append(dst, c)
-	for _, v := range x {
-		dst = appendElement(dst, v)
-	}
-	return Finish(dst, at, len(x))
-}
-
-// elementCode is the constructor of all elements of an array: the widest of their type.
-func elementCode(value any) byte {
-	switch value.(type) {
-	case bool:
-		return codeBoolean
-	case string:
-		return codeString32
-	case Symbol:
-		return codeSymbol32
-	case Binary:
-		return codeBinary32
-	case List:
-		return codeList32
-	case Map:
-		return codeMap32
-	case Array:
-		return codeArray32
-	}
-	c, _ := fixed(value)
-	return c
-}
-
-func appendElement(dst []byte, value any) []byte {
-	sized := func(text string) []byte {
-		return append(binary.BigEndian.AppendUint32(dst, uint32(len(text))), text...)
-	}
-	switch x := value.(type) {
-	case bool:
-		if x {
-			return append(dst, 1)
-		}
-		return append(dst, 0)
-	case string:
-		return sized(x)
-	case Symbol:
-		return sized(string(x))
-	case Binary:
-		return sized(string(x))
-	case List:
-		if len(x) == 0 {
-			return append(dst, 0, 0, 0, 4, 0, 0, 0, 0)
-		}
-		return append(dst, Append(nil, x)[1:]...)
-	case Map, Array:
-		return append(dst, Append(nil, x)[1:]...)
-	}
-	_, b := fixed(value)
-	return append(dst, b...)
 }

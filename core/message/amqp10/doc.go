@@ -5,7 +5,8 @@
 // more of them; Parse makes Go values of the rest.
 //
 // Guarantees: Next and Parse never panic, go no deeper than 32 levels, and take no more memory than a few words for each
-// octet that is there, whatever counts and sizes claim: arrays of elements without octets included. A Body checks a
+// octet that is there, whatever counts and sizes claim: arrays of elements without octets included. Append
+// encodes every value that Parse returns, with the same types, in space linear in the input. A Body checks a
 // message's body in pieces of any size, and keeps none of it.
 //
 // Not guaranteed: that a text of a section beyond the first is UTF-8 where nobody has parsed it.

@@ -24,7 +24,7 @@ type (
 	List []any
 	// Map has pairs in the order in which they came.
 	Map []Pair
-	// Array has values of one type.
+	// Array has values of one type. An empty one from Parse keeps its element type for Append.
 	Array []any
 	// Described is a value with a descriptor, which is a uint64 or a Symbol.
 	Described struct{ Descriptor, Value any }
@@ -119,6 +119,9 @@ func (p *parser) inside(c byte) any {
 		return List(within.values(count, within.value))
 	}
 	descriptors, element := within.constructor()
+	if count == 0 {
+		return emptyArray(inner)
+	}
 	return Array(within.values(count, func() any { return within.described(descriptors, element) }))
 }
 

@@ -61,6 +61,8 @@ const (
 // ErrMalformed says that octets are no value, or no message; errors wrap it.
 var ErrMalformed = errors.New("malformed AMQP 1.0 value")
 
+var errEmpties = malformed("an array has more elements than octets")
+
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
 }
@@ -220,7 +222,7 @@ func (s *scanner) inside(c byte, b []byte, depth int) (rest []byte, err error) {
 
 func (s *scanner) array(count int, inner []byte, depth int) error {
 	if s.left -= count; s.left < 0 {
-		return malformed("an array has more elements than octets")
+		return errEmpties
 	}
 	c, inner, err := s.constructor(inner, depth+1)
 	for range count {
@@ -258,7 +260,7 @@ func counted(c byte, inner []byte) (count int, rest []byte, err error) {
 	rest = inner[width:]
 	if n > uint64(len(rest))+emptiesMax || c < codeArray8 && n > uint64(len(rest)) {
 		if c >= codeArray8 {
-			return 0, nil, malformed("an array has more elements than octets")
+			return 0, nil, errEmpties
 		}
 		return 0, nil, malformed("%d elements are announced in %d octets", n, len(rest))
 	}
