@@ -97,6 +97,10 @@ leisurely:
 reference: ## write the tables of docs/reference.md from the code
 	$(GO) test -count=1 -p 1 -run TestTheManualHas ./cmd/understudy ./cmd/internal/admin ./cmd/internal/telemetry -args -manual
 
+.PHONY: surface
+surface: ## add new exported names, flags, settings, routes, JSON fields and metrics to their records; removes none
+	$(GO) test -count=1 -run TestSurfaceOf ./cmd/internal/tidy ./cmd/understudy ./cmd/internal/admin ./cmd/internal/telemetry -args -surface
+
 .PHONY: profile
 profile: build ## write cmd/understudy/default.pgo, which guides the compiler; after a change of the hot path
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(GO) test ./interop/bench -count=1 -run GuidesTheCompiler -args -guide=$(CURDIR)/cmd/understudy/default.pgo

@@ -18,7 +18,7 @@ const Reference = "docs/reference.md"
 // Check fails the test unless the part of a page is text. With -manual it writes the part.
 func Check(t testing.TB, page, part, text string) {
 	t.Helper()
-	path, err := fromRoot(page)
+	path, err := FromRoot(page)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func difference(before, after string) string {
 // Pages are README and the manual's pages, by their names from the root.
 func Pages(t testing.TB) map[string]string {
 	t.Helper()
-	root, err := fromRoot("")
+	root, err := FromRoot("")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,8 +84,8 @@ func Pages(t testing.TB) map[string]string {
 	return pages
 }
 
-// fromRoot finds a file of the tree from a package's folder, where its tests run.
-func fromRoot(name string) (string, error) {
+// FromRoot finds a file of the tree from a package's folder, where its tests run.
+func FromRoot(name string) (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "", err

@@ -17,7 +17,9 @@ var emptySources = Sources{
 	ClusterID: func() string { return "" }, Ready: func() bool { return true },
 }
 
-func TestTheManualHasEveryMetric(t *testing.T) {
+// allMetrics returns Metrics in which every metric has a sample.
+func allMetrics(t *testing.T) *Metrics {
+	t.Helper()
 	m := NewMetrics(slog.New(slog.DiscardHandler))
 	if err := m.WatchLink(func() Link {
 		return Link{Groups: []LinkGroup{{}}, Readers: []LinkReader{{}}, Holds: []LinkHold{{}}, Confirms: []LinkConfirms{{}}}
@@ -27,7 +29,11 @@ func TestTheManualHasEveryMetric(t *testing.T) {
 	m.WatchSpans(func() (x Spans) { return })
 	m.Step("publish", 0, [16]byte{})
 	scrape(t, m, emptySources)
-	families, err := m.registry.Gather()
+	return m
+}
+
+func TestTheManualHasEveryMetric(t *testing.T) {
+	families, err := allMetrics(t).registry.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,17 @@
+package admin
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/surface"
+)
+
+func TestSurfaceOfRoutes(t *testing.T) {
+	h := (&fake{}).handler()
+	var lines []string
+	for _, r := range slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.upgradeRoutes()) {
+		lines = append(lines, variable.ReplaceAllString(r.path, "{}")+" "+r.method)
+	}
+	surface.Check(t, "routes.txt", lines)
+}
