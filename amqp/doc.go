@@ -8,4 +8,6 @@
 // Not guaranteed: that a connection is refused early; limits per user or vhost are judged when it opens.
 //
 // Concurrency: a Server is safe for concurrent use.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package amqp

@@ -8,4 +8,6 @@
 // Not guaranteed: anything about disks (core/store) or networks; effects may come again after a restart.
 //
 // Concurrency: none. A Machine belongs to one goroutine at a time.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package core

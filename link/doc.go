@@ -16,4 +16,6 @@
 // contact is. The report bounds it by time.
 //
 // Concurrency: Link and Conductor are safe from any goroutine; Run of each is called once.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package link

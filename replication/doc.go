@@ -13,4 +13,6 @@
 //
 // Concurrency: Node and Group may be used from any goroutine. A Machine's methods are called from its group's apply
 // goroutine only, but for those marked safe.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package replication

@@ -18,4 +18,6 @@
 //
 // Concurrency: a Session's command methods belong to one goroutine (the connection's reader); Written and Content may
 // be called from others. Events is called from the group's apply goroutine and must not block.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package session

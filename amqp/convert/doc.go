@@ -8,4 +8,6 @@
 // Not guaranteed: that a message which went from one version to the other and back is the same octets.
 //
 // Concurrency: pure functions.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package convert

@@ -21,4 +21,6 @@
 // Concurrency: the Receiver belongs to the reading goroutine, the Sender to the writing one. Info, Close and the
 // session.Endpoint methods of a Conn are safe from any, as are an Outbox and a Status. Commands belongs to the
 // reading goroutine, Reports to the writing one.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package endpoint

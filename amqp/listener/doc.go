@@ -6,4 +6,6 @@
 // Not guaranteed: that a connection that is closed hears a reason.
 //
 // Concurrency: one goroutine calls Accept; Close may be called from any.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package listener

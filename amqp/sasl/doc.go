@@ -6,4 +6,6 @@
 // Not guaranteed: that the credentials are right; that is package auth's.
 //
 // Concurrency: pure functions.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package sasl

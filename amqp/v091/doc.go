@@ -38,4 +38,6 @@
 // keep-alive that notices.
 //
 // Concurrency: New is safe from any goroutine; what it makes is as endpoint.Protocol says.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package v091

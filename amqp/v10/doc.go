@@ -25,4 +25,6 @@
 // Not guaranteed: filters but for the selectors of subscriptions; our answer to an attach has those that count.
 //
 // Concurrency: a Protocol is driven by its endpoint.Conn.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package v10

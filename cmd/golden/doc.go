@@ -8,4 +8,6 @@
 // Not guaranteed: that a sample has all that a format can say; whoever prints it sees to that.
 //
 // Concurrency: one test per file.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package golden

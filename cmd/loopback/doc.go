@@ -6,4 +6,6 @@
 // Not guaranteed: that a program which does not ask here leaves the port alone.
 //
 // Concurrency: its functions may be called from any goroutine.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package loopback

@@ -22,4 +22,6 @@
 //
 // Concurrency: as vfs.FS asks. Restart, Evict and Cut may be called while others write; the Disks that they answer
 // share nothing with theirs.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package pagecache

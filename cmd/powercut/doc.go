@@ -18,4 +18,6 @@
 //
 // Concurrency: FS as vfs.FS asks; one process at a time. A sync holds up writes to the same file, and a folder's sync all changes of
 // names. Cut is alone.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package powercut

@@ -6,4 +6,6 @@
 // Not guaranteed: a bound on what it keeps.
 //
 // Concurrency: a Receiver is safe from any goroutine.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package spans

@@ -8,4 +8,6 @@
 // Not guaranteed: speed.
 //
 // Concurrency: none.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package coretest

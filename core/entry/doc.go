@@ -11,4 +11,6 @@
 // Not guaranteed: that commands make sense; the machine judges that.
 //
 // Concurrency: everything here is a value or a pure function.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package entry

@@ -7,4 +7,6 @@
 // Not guaranteed: that a record's properties are well-formed beyond their length; the endpoint that took them in checks.
 //
 // Concurrency: values and pure functions.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package message

@@ -7,4 +7,6 @@
 // Not guaranteed: the rest of PCRE (recursion, conditions, possessive quantifiers). Compile refuses it.
 //
 // Concurrency: a Pattern may be used by many goroutines.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package pattern

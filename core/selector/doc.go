@@ -8,4 +8,6 @@
 // Not guaranteed: what JMS leaves open, as an order of texts; such a comparison is false.
 //
 // Concurrency: a Selector may be used by many goroutines.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package selector

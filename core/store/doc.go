@@ -13,4 +13,6 @@
 //
 // Concurrency: a Group's methods belong to its apply goroutine, but for Applied, Durable, Conf, Content, Stage and View,
 // which any goroutine may call. A DB may be used from any goroutine. Nothing may be used after Close.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package store

@@ -7,4 +7,6 @@
 // Not guaranteed: what other client libraries do with the same answers.
 //
 // Concurrency: tests share one node per file at most and use queues of their own names.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package amqp091go

@@ -6,4 +6,6 @@
 // Not guaranteed: anything about other versions of the packages or of Node (18 or later).
 //
 // Concurrency: every program is a process; a test talks to its own.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package amqplib

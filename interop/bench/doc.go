@@ -7,4 +7,6 @@
 // Not guaranteed: that figures of two machines or of two hours compare. Nothing here judges a figure.
 //
 // Concurrency: measurements run one after the other.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package bench

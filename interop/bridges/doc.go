@@ -6,4 +6,6 @@
 // Not guaranteed: that a RabbitMQ of another version does the same.
 //
 // Concurrency: each test has its own nodes.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package bridges

@@ -5,4 +5,6 @@
 // Not guaranteed: anything about other versions of it or of Ruby.
 //
 // Concurrency: every program is a process; a test talks to its own.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package bunny

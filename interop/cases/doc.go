@@ -13,4 +13,6 @@
 // Not guaranteed: parts of reports that need what does not exist; interop/README.md lists them with the reason.
 //
 // Concurrency: the tests share one node and use queues and exchanges of their own.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package cases

@@ -12,4 +12,6 @@
 //
 // Concurrency: each Producer and each Consumer belongs to one goroutine, their counters may be read from any. Check is
 // called once they have all ended.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package checker

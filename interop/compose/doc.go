@@ -6,4 +6,6 @@
 // docker-compose and the schemas of Kubernetes judge the files' form.
 //
 // Concurrency: tests run one by one.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package compose

@@ -12,4 +12,6 @@
 // come to one channel (such a conversation is broken off as unclear), and about what the conversation does not come to.
 //
 // Concurrency: a Pair plays one conversation at a time; several Pairs with vhosts of their own may play at once.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package differential

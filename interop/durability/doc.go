@@ -7,4 +7,6 @@
 // Not guaranteed: that the disk keeps what it was told to sync.
 //
 // Concurrency: one cluster per test.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package durability

@@ -12,4 +12,6 @@
 // Not guaranteed: that a fault which did not bite in its round is harmless, or anything about disks that lose what they synced.
 //
 // Concurrency: rounds run one after the other.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package failover

@@ -5,4 +5,6 @@
 // Not guaranteed: what other client libraries do with the same answers.
 //
 // Concurrency: each test has a node of its own.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package goamqp

@@ -10,4 +10,6 @@
 // cannot get acknowledged, and go on when the cut heals.
 //
 // Concurrency: a Cluster belongs to one test, but its methods may be called from several goroutines.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package harness

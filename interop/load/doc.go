@@ -7,4 +7,6 @@
 // Not guaranteed: a steady rate while nodes are down.
 //
 // Concurrency: a Load's methods are called from one goroutine; its counters from any.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package load

@@ -9,4 +9,6 @@
 // Not guaranteed: speed; interop/bench measures that.
 //
 // Concurrency: one cluster per test.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package long

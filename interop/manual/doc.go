@@ -7,4 +7,6 @@
 // Not guaranteed: what a page says in words.
 //
 // Concurrency: a page has its own nodes, on ports of their own; pages run one after the other.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package manual

@@ -6,4 +6,6 @@
 // Not guaranteed: anything about other browsers.
 //
 // Concurrency: a tab belongs to one test.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package page

@@ -7,4 +7,6 @@
 // Not guaranteed: anything about other versions of pika or of Python.
 //
 // Concurrency: every program is a process; a test talks to its own.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package pika

@@ -17,4 +17,6 @@
 // Not guaranteed: how fast a client reconnects; it must within a minute.
 //
 // Concurrency: a Program belongs to one test. Several test processes may install the same thing at once.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package programs

@@ -11,4 +11,6 @@
 //
 // Concurrency: one goroutine may write (Publish, Ack, Flush; Write, Send) while another reads (Confirm, Next). A
 // Tap belongs to the goroutine that writes to it, in which Say is called.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package rawclient

@@ -9,4 +9,6 @@
 // Not guaranteed: signs of life (a connection has traffic), more than one link per connection but for a Worker, messages of many frames.
 //
 // Concurrency: one goroutine may write (Publish, Ack, Flush) while another reads (Confirm, Next). A Worker is one goroutine's.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package rawlink

@@ -7,4 +7,6 @@
 // Not guaranteed: that systemd, docker or podman take what they are given; files are checked as far as tools without a daemon can.
 //
 // Concurrency: one release is made for all tests, which run one after the other.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package release

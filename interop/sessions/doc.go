@@ -7,4 +7,6 @@
 // Not guaranteed: that a cut falls on the same octet of the conversation twice: the broker's answers gather as they may.
 //
 // Concurrency: a talk belongs to one goroutine; many run at once over one cluster.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package sessions

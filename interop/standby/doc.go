@@ -16,4 +16,6 @@
 // Not guaranteed: anything about disks that lose what they had synced.
 //
 // Concurrency: rounds run one after the other.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package standby

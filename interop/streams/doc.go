@@ -5,4 +5,6 @@
 // Not guaranteed: anything about speed.
 //
 // Concurrency: one cluster per test.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package streams

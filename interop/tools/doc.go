@@ -9,4 +9,6 @@
 // Not guaranteed: anything about other versions than the pinned ones of rabbit-hole and PerfTest and the one of rabbitmq-server that is installed.
 //
 // Concurrency: the tests run one after the other; every broker is a process of its own.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package tools

@@ -7,4 +7,6 @@
 // Not guaranteed: anything about others' collectors. Tests with the tag interop have instrumented clients of other languages.
 //
 // Concurrency: tests run one by one.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package tracing

@@ -6,4 +6,6 @@
 // Not guaranteed: anything about versions that were never released.
 //
 // Concurrency: everything may be called from several tests, and processes, at once.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package upgrade

@@ -11,4 +11,6 @@
 // Not guaranteed: that the same seed has goroutines meet in the same order; a failing one is worth running a few times.
 //
 // Concurrency: a World belongs to one testing/synctest bubble.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package simtest

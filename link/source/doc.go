@@ -9,4 +9,6 @@
 // whoever has a token may use any reader's name.
 //
 // Concurrency: a Server is safe from any goroutine.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package source

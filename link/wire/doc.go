@@ -13,4 +13,6 @@
 // machine's to judge.
 //
 // Concurrency: a Reader or a Writer belongs to one goroutine; the rest are values.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package wire

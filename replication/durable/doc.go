@@ -13,4 +13,6 @@
 // Errors are the file system's own, which name the file or the folder.
 //
 // Concurrency: calls are independent; two of them on one name at a time are not to be.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package durable

@@ -13,4 +13,6 @@
 //
 // Concurrency: Log and Group may be used from any goroutine. The Appends of one group take effect in call order, so one
 // goroutine should make them. Every done runs on the writer's goroutine, in order, and must not block.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package log

@@ -7,4 +7,6 @@
 // Not guaranteed: anything about the real log's or transport's bytes; they have tests of their own.
 //
 // Concurrency: Machine serves one group of a replication.Node and guards itself; a Sim belongs to one goroutine.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package simtest

@@ -11,4 +11,6 @@
 //
 // Concurrency: Transport may be used from any goroutine. Receive is called from one goroutine per connection; a frame's
 // payload is valid only during the call.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package transport

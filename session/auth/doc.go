@@ -14,4 +14,6 @@
 //
 // Concurrency: an Authenticator and a Registry are safe for use by any number of goroutines; an Access belongs to one, but
 // for the methods that say otherwise.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package auth

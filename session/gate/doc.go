@@ -20,4 +20,6 @@
 // confirms, and the rest by what their windows allow.
 //
 // Concurrency: safe from any goroutine, but Dispatch is called by one at a time for each group.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package gate

@@ -8,6 +8,8 @@
 // is allowed where it came.
 //
 // Concurrency: values and pure functions.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package wire
 
 //go:generate go run ./internal/gen methods.go internal/gen/amqp0-9-1.stripped.extended.xml internal/gen/access.xml

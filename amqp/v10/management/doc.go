@@ -9,4 +9,6 @@
 // Not guaranteed: that a queue or binding that was told of is still there.
 //
 // Concurrency: everything is a pure function of its arguments, but for what Look answers.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package management

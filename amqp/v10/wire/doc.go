@@ -12,4 +12,6 @@
 // Not guaranteed: that a frame is allowed where it came, or that its values make sense together.
 //
 // Concurrency: values and pure functions.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package wire

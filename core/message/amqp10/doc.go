@@ -12,4 +12,6 @@
 // Not guaranteed: that a text of a section beyond the first is UTF-8 where nobody has parsed it.
 //
 // Concurrency: values and pure functions; a Body belongs to one goroutine.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package amqp10

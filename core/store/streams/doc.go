@@ -7,4 +7,6 @@
 // Not guaranteed: anything that was written after the last Collect, which whoever opens the files again writes once more.
 //
 // Concurrency: who writes is one goroutine. Readers are of any, each of one at a time; so is Unsaved.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package streams

@@ -5,4 +5,6 @@
 // Not guaranteed: that a line can be read back.
 //
 // Concurrency: pure functions.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package wiretest
