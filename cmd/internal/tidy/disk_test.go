@@ -13,6 +13,7 @@ var pastVFS = map[string]string{
 	"cmd/internal/certs":          "certstest: tests",
 	"cmd/internal/manual":         "tests",
 	"cmd/internal/node":           "the lock file, which says nothing; a rewind's folder, which nobody takes up before it has its name",
+	"cmd/internal/surface":        "tests",
 	"cmd/loopback":                "tests",
 	"cmd/powercut":                "it is the file system whose power goes",
 	"cmd/understudy":              "what verbs write for whoever runs them; a crash's trace",
