@@ -135,8 +135,19 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 
 // joined is a table with the fields of more, which come before its own.
 func joined(t, more message.Table) message.Table {
+	if len(more) == 0 {
+		return t
+	}
+	index := make(map[string]int, len(t)+len(more)) // of the first field with each key
+	for i := len(t) - 1; i >= 0; i-- {
+		index[t[i].Key] = i
+	}
 	for _, f := range more {
-		t = set(t, f.Key, f.Value)
+		if i, ok := index[f.Key]; ok {
+			t[i].Value = f.Value
+		} else {
+			index[f.Key], t = len(t), append(t, f)
+		}
 	}
 	return t
 }

@@ -1,8 +1,6 @@
 package session
 
 import (
-	"slices"
-
 	"github.com/understudy-mq/understudy/core/message"
 )
 
@@ -16,7 +14,7 @@ const (
 // filtered is a reader that gets the messages of some filter values.
 type filtered struct {
 	Reader
-	values     []string
+	values     map[string]bool
 	unfiltered bool // and those that have none
 	record     message.Record
 	list       []message.Numbered
@@ -28,15 +26,15 @@ func filter(r Reader, arguments []byte) Reader {
 	if err != nil {
 		return r
 	}
-	f := &filtered{Reader: r}
+	f := &filtered{Reader: r, values: map[string]bool{}}
 	asked, there := t.Get(argumentFilter)
 	switch x := asked.(type) {
 	case string:
-		f.values = []string{x}
+		f.values[x] = true
 	case []any:
 		for _, value := range x {
 			if text, ok := value.(string); ok {
-				f.values = append(f.values, text)
+				f.values[text] = true
 			}
 		}
 	default:
@@ -80,5 +78,5 @@ func (f *filtered) matches(record []byte) bool {
 		return f.unfiltered
 	}
 	text, isText := message.Value(value).(string)
-	return isText && (slices.Contains(f.values, text) || text == "" && f.unfiltered)
+	return isText && (f.values[text] || text == "" && f.unfiltered)
 }

@@ -12,12 +12,7 @@ import (
 // reading is the queues that a session consumes from.
 type reading struct {
 	mu     sync.Mutex
-	queues map[consumerKey]string
-}
-
-type consumerKey struct {
-	channel uint16
-	tag     string
+	queues map[uint16]map[string]string // by channel and consumer tag
 }
 
 // admit puts a consumer on the list if may does not refuse it, and answers what that says. Whoever takes a permission away
@@ -29,35 +24,36 @@ func (r *reading) admit(channel uint16, tag, queue string, may func() string) st
 		return refusal
 	}
 	if r.queues == nil {
-		r.queues = map[consumerKey]string{}
+		r.queues = map[uint16]map[string]string{}
 	}
-	r.queues[consumerKey{channel, tag}] = queue
+	if r.queues[channel] == nil {
+		r.queues[channel] = map[string]string{}
+	}
+	r.queues[channel][tag] = queue
 	return ""
 }
 
 func (r *reading) remove(channel uint16, tag string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.queues, consumerKey{channel, tag})
+	delete(r.queues[channel], tag)
 }
 
 func (r *reading) removeAll(channel uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for k := range r.queues {
-		if k.channel == channel {
-			delete(r.queues, k)
-		}
-	}
+	delete(r.queues, channel)
 }
 
 // refused answers the text for a queue that may not be read any more, "" if all may.
 func (r *reading) refused(a *auth.Access) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, queue := range r.queues {
-		if text := a.StillReads(queue); text != "" {
-			return text
+	for _, consumers := range r.queues {
+		for _, queue := range consumers {
+			if text := a.StillReads(queue); text != "" {
+				return text
+			}
 		}
 	}
 	return ""

@@ -94,13 +94,22 @@ func ofBroker(headers message.Table) (told message.Table) {
 
 // remarked is the publisher's own with what others have said, which counts more.
 func remarked(own amqp10.Map, said message.Table) amqp10.Map {
-	for _, f := range said {
-		own = slices.DeleteFunc(own, func(p amqp10.Pair) bool {
-			key, _ := amqp10.Text(p.Key)
-			return key == f.Key
-		})
-		if value, ok := to10(f.Value); ok {
-			own = append(own, amqp10.Pair{Key: symbol(f.Key), Value: value})
+	if len(said) == 0 {
+		return own
+	}
+	last := make(map[string]int, len(said)) // of a repeated key the last field counts
+	for i, f := range said {
+		last[string(symbol(f.Key))] = i
+	}
+	own = slices.DeleteFunc(own, func(p amqp10.Pair) bool {
+		key, _ := amqp10.Text(p.Key)
+		_, replaced := last[key]
+		return replaced
+	})
+	for i, f := range said {
+		key := symbol(f.Key)
+		if value, ok := to10(f.Value); ok && last[string(key)] == i {
+			own = append(own, amqp10.Pair{Key: key, Value: value})
 		}
 	}
 	return own

@@ -18,6 +18,10 @@ import (
 // inLink is what the receiver keeps of a link.
 type inLink struct {
 	*link
+	session     *inSession
+	attachBytes int                     // size of its attach
+	declared    map[string]*transaction // of a coordinator link: its open transactions, by id
+
 	at      place          // of a publisher: where its messages go
 	message assembly       // of a publisher: the one under way
 	last    inLikeness     // of a publisher: the one before it
@@ -54,7 +58,7 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 	}
 	delete(s.gone, x.Handle)
 	r.steal(x)
-	l := &inLink{link: &link{name: x.Name, handle: x.Handle, publisher: !x.Receiver}, mode: x.SenderSettleMode}
+	l := &inLink{link: &link{name: x.Name, handle: x.Handle, publisher: !x.Receiver}, mode: x.SenderSettleMode, session: s, attachBytes: len(list)}
 	answer := &wire.Attach{
 		Name: x.Name, Handle: x.Handle, Receiver: !x.Receiver, SenderSettleMode: x.SenderSettleMode, ReceiverSettleMode: x.ReceiverSettleMode,
 		Source: slices.Clone(x.Source), Target: slices.Clone(x.Target), MaxMessageSize: r.opts.MaxMessageBytes,
@@ -64,10 +68,9 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 	} else {
 		answer.InitialDeliveryCount = wire.Some(0)
 	}
-	if l.channel = r.channels.take(fmt.Sprint(x.Receiver, x.Name)); l.channel == 0 {
+	if f := r.reserve(l, fmt.Sprint(x.Receiver, x.Name)); f != nil {
 		s.gone[x.Handle] = true
 		r.out.Notify(frameNotice{channel: s.channel, body: withoutTerminus(answer)})
-		f := refuse(limitExceeded, "a connection has %d links at most", channelsMax)
 		r.out.Notify(frameNotice{channel: s.channel, body: &wire.Detach{Handle: x.Handle, Closed: true, Error: encoded(f)}})
 		return nil
 	}
@@ -75,7 +78,7 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 	if f == nil && l.keeps > 0 {
 		f = r.keep(l, x, answer)
 	}
-	s.links[x.Handle] = l
+	r.attached.add(l)
 	r.shared.Channels.Add(1)
 	r.out.Notify(attachNotice{s.channel, l.link, answer})
 	r.session.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: l.channel}})
@@ -89,12 +92,8 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 
 // steal ends a link of the same name and direction: the one that comes later has it.
 func (r *receiver) steal(x *wire.Attach) {
-	for _, s := range r.sessions {
-		for _, l := range s.links {
-			if l.name == x.Name && l.publisher == !x.Receiver {
-				r.refuseLink(s, l, refuse(linkStolen, "link %q was attached again", x.Name))
-			}
-		}
+	if l := r.attached.byName[linkName{x.Name, !x.Receiver}]; l != nil {
+		r.refuseLink(l.session, l, refuse(linkStolen, "link %q was attached again", x.Name))
 	}
 }
 
@@ -126,7 +125,8 @@ func (r *receiver) lead(s *inSession, l *inLink, x, answer *wire.Attach) *fault 
 	}
 	f = l.find(&source.Address, source.Dynamic, source.Capabilities, sourceOf)
 	if l.at.own && l.at.exchange != "" && (source.Durable > 0 || source.ExpiryPolicy == "never") {
-		l.at.own, l.at.subscription, l.at.queue = false, true, r.subscription(l)
+		l.at.own, l.at.subscription = false, true
+		l.at.queue, _ = r.subscriptionQueue(l)
 	}
 	l.keeps = l.outlives(source.Timeout, source.ExpiryPolicy)
 	if f == nil {
@@ -139,22 +139,6 @@ func (r *receiver) lead(s *inSession, l *inLink, x, answer *wire.Attach) *fault 
 	source.Outcomes = []amqp10.Symbol{"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"}
 	answer.Source = wire.Append(nil, &source)
 	return f
-}
-
-// subscription is the queue of a durable subscription, as JMS has them: of a client and a link's name.
-func (r *receiver) subscription(l *inLink) string {
-	return "subscription." + r.container + "." + l.name
-}
-
-// lookUp is for a link without a source, by which a client asks for a subscription, to end it.
-func (r *receiver) lookUp(l *inLink, answer *wire.Attach) *fault {
-	name := r.subscription(l)
-	if _, there := r.opts.Look.Queue(r.vhost, name); !there {
-		return refuse(notFound, "no subscription %q of client %q", l.name, r.container)
-	}
-	l.at = place{queue: name, subscription: true, looked: true}
-	answer.Source = wire.Append(nil, &wire.Source{Address: amqp10.Append(nil, convert.Queue(name)), Durable: 2, ExpiryPolicy: "never"})
-	return nil
 }
 
 func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
@@ -228,11 +212,7 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Exclusive: true, Generated: true, NoWait: true})
 		r.bind(at, ref)
 	case at.subscription && !at.looked:
-		if r.isOther(at) {
-			r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, NoWait: true})
-		}
-		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true})
-		r.bind(at, ref)
+		r.subscribe(l, ref)
 	case at.queue != "":
 		_, there := r.opts.Look.Queue(r.vhost, at.queue)
 		if there && l.publisher { // be it another connection's own: replies go there

@@ -3,6 +3,7 @@ package v10
 import (
 	"hash/fnv"
 	"io"
+	"math/bits"
 )
 
 // channelsMax is how many links, and requests under way, a connection may have at once.
@@ -11,24 +12,39 @@ const channelsMax = 4095
 // channels are the numbers of a connection's channels in its core session. A link of a name gets the same one on every
 // connection, unless another has it: there are its deliveries, under their tags, where the session is resumed.
 type channels struct {
-	taken map[uint16]bool
+	taken [channelsMax/64 + 1]uint64 // bit n is channel n+1
+	count int
 	freed func() []uint16 // those that the machine has closed since
 }
 
 // take answers a channel that is free, 0 for none.
 func (c *channels) take(name string) uint16 {
 	for _, n := range c.freed() {
-		delete(c.taken, n)
+		word, bit := &c.taken[(n-1)/64], uint64(1)<<((n-1)%64)
+		c.count -= bits.OnesCount64(*word & bit)
+		*word &^= bit
 	}
-	if len(c.taken) == channelsMax {
+	if c.count == channelsMax {
 		return 0
 	}
 	h := fnv.New32a()
 	_, _ = io.WriteString(h, name)
-	n := h.Sum32() % channelsMax
-	for c.taken[uint16(n+1)] {
-		n = (n + 1) % channelsMax
-	}
-	c.taken[uint16(n+1)] = true
+	n := c.firstFree(int(h.Sum32() % channelsMax))
+	c.taken[n/64] |= 1 << (n % 64)
+	c.count++
 	return uint16(n + 1)
+}
+
+// firstFree returns the first clear bit from n on, wrapping around. There must be one.
+func (c *channels) firstFree(n int) int {
+	for {
+		if free := ^c.taken[n/64] >> (n % 64); free != 0 {
+			if n += bits.TrailingZeros64(free); n < channelsMax {
+				return n
+			}
+		}
+		if n = (n/64 + 1) * 64; n >= channelsMax {
+			n = 0
+		}
+	}
 }

@@ -79,11 +79,13 @@ func (s *sender) frameRoom() int { return int(s.shared.FrameMax.Load()) - perfor
 // next takes up the first message that waits.
 func (s *sender) next(x *outSession) bool {
 	for x.first < len(x.waiting) {
-		if x.waiting[x.first].question == nil && x.window <= 0 {
+		if h := &x.waiting[x.first]; h.question == nil && x.window <= 0 && !h.link.ended {
 			return false
 		}
 		h := x.pop()
-		s.letGo(&h)
+		if s.letGo(&h); h.link.ended {
+			continue
+		}
 		if h.question != nil {
 			s.credited(h.link, h.question, &h.Event)
 			continue

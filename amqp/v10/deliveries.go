@@ -1,7 +1,7 @@
 package v10
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 	"sync"
 )
@@ -19,20 +19,20 @@ const pageSize = 256
 const sparesMax = 2
 
 type page struct {
-	left int // that are not settled
-	list [pageSize]delivery
+	number int64
+	left   int // that are not settled
+	list   [pageSize]delivery
 }
 
 // deliveries number what a session delivers, and are what its client is to settle. An id is the lower half of a number, so
 // that ids wrap and numbers do not. Safe from any goroutine.
 type deliveries struct {
-	mu    sync.Mutex
-	pages map[int64]*page
-	last  *page   // the newest, nil once it is empty
-	high  int64   // its number
-	spare []*page // empty ones, to be used again
-	low   int64   // the first page that may be there
-	next  int64   // number of the next delivery
+	mu     sync.Mutex
+	pages  []*page            // by number; none is empty
+	used   map[uint16][]int64 // by channel, the numbers of the pages that may hold its deliveries
+	recent uint16             // a channel that is known to list the last page in used, or 0
+	spare  []*page            // empty ones, to be used again
+	next   int64              // number of the next delivery
 }
 
 // add numbers a delivery, and answers its id. One of channel 0 is settled.
@@ -44,29 +44,53 @@ func (d *deliveries) add(channel uint16, tag uint64) (id uint32) {
 	if channel == 0 {
 		return uint32(n)
 	}
-	if d.last == nil || d.high != n/pageSize {
-		d.last, d.high = d.open(n/pageSize), n/pageSize
+	if len(d.pages) == 0 || d.pages[len(d.pages)-1].number != n/pageSize {
+		d.open(n / pageSize)
 	}
-	d.last.left++
-	d.last.list[n%pageSize] = delivery{channel, tag}
+	p := d.pages[len(d.pages)-1]
+	p.left++
+	p.list[n%pageSize] = delivery{channel, tag}
+	if d.recent != channel {
+		d.use(channel, p.number)
+	}
 	return uint32(n)
 }
 
 // open adds an empty page.
-func (d *deliveries) open(number int64) (p *page) {
-	if d.pages == nil {
-		d.pages = map[int64]*page{}
-	}
-	if len(d.pages) == 0 {
-		d.low = number
-	}
+func (d *deliveries) open(number int64) {
+	var p *page
 	if n := len(d.spare); n > 0 {
 		p, d.spare = d.spare[n-1], d.spare[:n-1]
 	} else {
 		p = &page{}
 	}
-	d.pages[number] = p
-	return p
+	p.number, d.pages, d.recent = number, append(d.pages, p), 0
+}
+
+// use records that a channel has a delivery in the last page. Numbers of pages that are gone are
+// dropped whenever the list is full, and the list then has room for as many again.
+func (d *deliveries) use(channel uint16, number int64) {
+	d.recent = channel
+	list := d.used[channel]
+	if n := len(list); n > 0 && list[n-1] == number {
+		return
+	}
+	if len(list) == cap(list) {
+		list = slices.DeleteFunc(list, func(number int64) bool {
+			_, there := d.find(number)
+			return !there
+		})
+		list = slices.Grow(list, len(list))
+	}
+	if d.used == nil {
+		d.used = map[uint16][]int64{}
+	}
+	d.used[channel] = append(list, number)
+}
+
+// find returns the index of the first page with at least this number, and whether it is equal.
+func (d *deliveries) find(number int64) (at int, there bool) {
+	return slices.BinarySearchFunc(d.pages, number, func(p *page, n int64) int { return cmp.Compare(p.number, n) })
 }
 
 // number is the one nearest to the next whose id this is.
@@ -76,29 +100,36 @@ func (d *deliveries) number(id uint32) int64 { return d.next + int64(int32(id-ui
 func (d *deliveries) settle(first, last uint32, each func(uint32, delivery)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for len(d.pages) > 0 && d.pages[d.low] == nil {
-		d.low++
-	}
-	for n, end := max(d.number(first), d.low*pageSize), min(d.number(last)+1, d.next); n < end; n = (n/pageSize + 1) * pageSize {
-		p := d.pages[n/pageSize]
-		for k := n; p != nil && k < min(end, (n/pageSize+1)*pageSize); k++ {
-			if x := &p.list[k%pageSize]; x.channel != 0 {
-				each(uint32(k), *x)
-				d.clear(k/pageSize, p, x)
+	for n, end := d.number(first), d.number(last)+1; n < end; {
+		at, _ := d.find(n / pageSize)
+		if at == len(d.pages) {
+			return
+		}
+		p := d.pages[at]
+		for n = max(n, p.number*pageSize); n < min(end, (p.number+1)*pageSize); n++ {
+			if x := &p.list[n%pageSize]; x.channel != 0 {
+				each(uint32(n), *x)
+				*x = delivery{}
+				p.left--
 			}
 		}
+		d.tidy(at)
 	}
 }
 
-func (d *deliveries) clear(number int64, p *page, x *delivery) {
-	*x = delivery{}
-	if p.left--; p.left == 0 {
-		if delete(d.pages, number); p == d.last {
-			d.last = nil
-		}
-		if len(d.spare) < sparesMax {
-			d.spare = append(d.spare, p)
-		}
+// tidy removes the page at an index if it is empty.
+func (d *deliveries) tidy(at int) {
+	p := d.pages[at]
+	if p.left > 0 {
+		return
+	}
+	if at == 0 && len(d.pages) > pageSize { // a long list is not moved for each page
+		d.pages[0], d.pages = nil, d.pages[1:]
+	} else {
+		d.pages = slices.Delete(d.pages, at, at+1)
+	}
+	if len(d.spare) < sparesMax {
+		d.spare = append(d.spare, p)
 	}
 }
 
@@ -106,13 +137,21 @@ func (d *deliveries) clear(number int64, p *page, x *delivery) {
 func (d *deliveries) forget(channel uint16, each func(delivery)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, number := range slices.Sorted(maps.Keys(d.pages)) {
-		p := d.pages[number]
+	for _, number := range d.used[channel] {
+		at, there := d.find(number)
+		if !there {
+			continue
+		}
+		p := d.pages[at]
 		for i := range p.list {
 			if x := &p.list[i]; x.channel == channel {
 				each(*x)
-				d.clear(number, p, x)
+				*x = delivery{}
+				p.left--
 			}
 		}
+		d.tidy(at)
 	}
+	delete(d.used, channel)
+	d.recent = 0
 }

@@ -21,6 +21,9 @@ type fate struct {
 // keyDeliveryTime is the annotation that says when a message is to come again.
 const keyDeliveryTime = "x-opt-delivery-time"
 
+// remarksMax is how many bytes of annotations the machine keeps with a message.
+const remarksMax = 16 << 10
+
 // command gives a delivery its fate.
 func (x fate) command(d delivery) entry.Modify {
 	cmd := entry.Modify{Settle: entry.Settle{Ref: entry.Ref{Channel: d.channel}, Outcome: x.Outcome, First: d.tag, Last: d.tag}, Until: x.until}
@@ -99,6 +102,9 @@ func modified(list []byte) (how fate, f *fault) {
 	table := convert.Table(said)
 	if len(table) > 0 {
 		how.remarks = string(message.AppendTable(nil, table))
+	}
+	if len(how.remarks) > remarksMax {
+		return how, refuse(limitExceeded, "the annotations of a modified outcome have %d bytes; the limit is %d", len(how.remarks), remarksMax)
 	}
 	at, _ := table.Get(keyDeliveryTime)
 	how.until, _ = message.Integer(at)

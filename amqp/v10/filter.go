@@ -1,11 +1,9 @@
 package v10
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/core/selector"
@@ -83,13 +81,4 @@ func (p *place) bindingArguments() []byte {
 		return nil
 	}
 	return message.AppendTable(nil, message.Table{{Key: selector.Argument, Value: p.selector}})
-}
-
-// isOther says whether a subscription of that name is to another topic, or with another selector. JMS has it that to subscribe anew then ends it, and
-// begins another one.
-func (r *receiver) isOther(at *place) bool {
-	bindings := r.opts.Look.BindingsTo(r.vhost, at.queue)
-	return len(bindings) > 0 && !slices.ContainsFunc(bindings, func(b core.BindingInfo) bool {
-		return b.Source == at.exchange && b.Key == at.key && bytes.Equal(b.Arguments, at.bindingArguments())
-	})
 }

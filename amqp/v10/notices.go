@@ -98,7 +98,7 @@ func (n closeNotice) send(s *sender) {
 }
 
 func (n beginNotice) send(s *sender) {
-	x := &outSession{channel: n.channel, window: int64(n.window), counts: n.counts}
+	x := &outSession{channel: n.channel, window: int64(n.window), counts: n.counts, links: map[uint16]*outLink{}}
 	s.sessions[n.channel] = x
 	s.frame(wire.TypeAMQP, n.channel, &wire.Begin{
 		RemoteChannel: wire.Some(uint32(n.channel)), NextOutgoingID: x.next, IncomingWindow: windowFrames, OutgoingWindow: windowMax, HandleMax: handleMax,
@@ -107,8 +107,8 @@ func (n beginNotice) send(s *sender) {
 
 func (n endNotice) send(s *sender) {
 	s.tellOutcomes()
-	for _, l := range s.links {
-		if l.session.channel == n.channel {
+	if x := s.sessions[n.channel]; x != nil {
+		for _, l := range x.links {
 			s.silence(l)
 		}
 	}
@@ -143,7 +143,8 @@ func (n incomingNotice) send(s *sender) {
 }
 
 func (n attachNotice) send(s *sender) {
-	s.links[n.channel] = &outLink{link: n.link, session: s.sessions[n.session], answer: n.answer}
+	l := &outLink{link: n.link, session: s.sessions[n.session], answer: n.answer}
+	s.links[n.channel], l.session.links[n.channel] = l, l
 }
 
 func (n detachNotice) send(s *sender) {
@@ -159,9 +160,16 @@ func (n creditQuestion) send(s *sender) {
 }
 
 func (n creditNotice) send(s *sender) {
-	for _, l := range s.links {
-		if l.publisher && l.answer == nil && !l.ended && (n.link == nil || n.link == l.link) {
+	tell := func(l *outLink) {
+		if l.publisher && l.answer == nil && !l.ended {
 			s.grant(l, true)
 		}
+	}
+	if n.link == nil {
+		for _, l := range s.links {
+			tell(l)
+		}
+	} else if l := s.links[n.channel]; l != nil && l.link == n.link {
+		tell(l)
 	}
 }

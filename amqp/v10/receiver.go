@@ -44,6 +44,7 @@ type receiver struct {
 	sessions     map[uint16]*inSession // by channel
 	recent       *inSession            // of the last frame, nil once it has ended
 	channels     channels
+	attached     attached
 	transactions map[string]*transaction // by id
 	declared     uint32                  // transactions so far
 	blocked      bool                    // publishers get no more credit
@@ -60,7 +61,7 @@ type receiver struct {
 
 func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoint.Outbox, sh *shared, begins phase) *receiver {
 	return &receiver{opts: opts, log: log, world: w, out: out, shared: sh, phase: begins, sessions: map[uint16]*inSession{}, transactions: map[string]*transaction{},
-		channels: channels{taken: map[uint16]bool{}, freed: sh.freed}}
+		channels: channels{freed: sh.freed}}
 }
 
 // FrameSize implements endpoint.Receiver.

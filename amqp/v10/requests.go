@@ -37,13 +37,8 @@ type request struct {
 
 // request takes a message to /management. Its response goes to the receiver of the same name.
 func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte) *fault {
-	var to *link
-	for _, p := range s.links {
-		if p.at.management && !p.publisher && p.name == l.name {
-			to = p.link
-		}
-	}
-	if to == nil {
+	to := r.attached.byName[linkName{l.name, false}]
+	if to == nil || to.session != s || !to.at.management {
 		return refuse(preconditionFailed, "a request on link %q, and no link of that name receives from %s", l.name, managementAddress)
 	}
 	f := amqp10.FieldsOf(h.Properties)
@@ -54,7 +49,7 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look}
 	in.Path, _ = textOf(path)
 	in.Method, _ = textOf(method)
-	q := &request{link: l.link, to: to}
+	q := &request{link: l.link, to: to.link}
 	q.id, _ = amqp10.Parse(slices.Clone(id)) // octets are a view, and what came is soon another connection's memory
 	if value, _ := amqp10.Parse(body); value != nil {
 		x, _ := value.(amqp10.Described)

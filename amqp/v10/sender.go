@@ -22,9 +22,11 @@ type outSession struct {
 	next    uint32 // id of the next transfer
 	window  int64  // transfers that the client takes
 	*counts
-	current outgoing // a message of which frames are left, if it has a link
-	waiting []held   // behind it
-	first   int      // of those: memory is used again
+	current outgoing            // a message of which frames are left, if it has a link
+	waiting []held              // behind it
+	first   int                 // of those: memory is used again
+	stale   load                // those of links that have ended
+	links   map[uint16]*outLink // by channel of the machine
 }
 
 // outLink is what the sender keeps of a link.
@@ -40,6 +42,8 @@ type outLink struct {
 	questions []creditQuestion // about a consumer's credit, that the machine has not answered
 	last      outLikeness      // what a consumer got last
 	reading   *reading         // nil unless it reads a stream
+	waiting   load             // its part of outSession.waiting
+	undrained bool             // it is in sender.undrained
 
 	responses []response // of /management, that wait for credit
 	limit     uint64     // responses that the client takes in all
@@ -130,7 +134,7 @@ func (s *sender) Report(all bool) (left bool) {
 	left = s.reports.Tell(all, s.get())
 	if !left && len(s.undrained) > 0 {
 		for _, l := range s.undrained {
-			if !l.ended {
+			if l.undrained = false; !l.ended {
 				s.call(func(r *receiver) { r.drain(l.link) })
 			}
 		}
@@ -241,7 +245,9 @@ func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 		return
 	}
 	if q.drain && e.Count > 0 {
-		s.undrained = append(s.undrained, l)
+		if !l.undrained {
+			l.undrained, s.undrained = true, append(s.undrained, l)
+		}
 		return
 	}
 	l.count = uint32(e.Tag) // a drain counts what it gives up
@@ -275,6 +281,7 @@ func (s *sender) over(l *outLink) {
 	l.session.deliveries.forget(l.channel, func(delivery) {})
 	s.reports.Drop(l.channel)
 	delete(s.links, l.channel)
+	delete(l.session.links, l.channel)
 	if l.kept != nil {
 		s.call(func(r *receiver) { r.part(l.link) })
 	} else {

@@ -132,18 +132,18 @@ func (r *receiver) dropLinks(s *inSession) {
 
 // drop closes what a link has in the broker. The machine's answer frees its channel.
 func (r *receiver) drop(s *inSession, l *inLink) {
-	delete(s.links, l.handle)
+	r.attached.remove(l)
 	r.forget(&l.message)
 	r.shared.Channels.Add(-1)
 	if l.at.coordinator {
-		r.dropTransactions(l.link)
+		r.dropTransactions(l)
 	}
 	if l.reads.Load() {
 		r.shared.readers.Report(true, r.session)
 	}
 	if t := r.session.termini[l.channel]; t != nil {
 		if t.closed = l.closed; !l.closed {
-			t.Do(&entry.SessionStatus{}) // its answer ends the link, and the terminus stays
+			r.session.of(l.channel).Do(&entry.SessionStatus{}) // its answer ends the link, and the terminus stays
 			return
 		}
 	}
@@ -251,14 +251,14 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		r.settleRuns(s, x, told.Outcome)
 		return nil
 	}
-	var second []answers
+	var second answers
 	s.deliveries.settle(x.First, x.Last.Or(x.First), func(id uint32, d delivery) {
 		how := told
 		if !terminal {
 			how = s.untold(d.channel)
 		}
 		if !x.Settled {
-			second = answered(second, id, d.channel)
+			second.add(id, d.channel)
 		}
 		if t != nil && !endpoint.OfStream(d.tag) {
 			t.settle(d, how)
@@ -266,8 +266,8 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		}
 		r.settle(d, how)
 	})
-	if second != nil {
-		r.settleSecond(s, second, slices.Clone(x.State))
+	if second.channels != nil {
+		r.settleSecond(&second, slices.Clone(x.State))
 	}
 	return nil
 }
@@ -291,39 +291,40 @@ func (r *receiver) settleRuns(s *inSession, x *wire.Disposition, o entry.Outcome
 	flush()
 }
 
-// answers are deliveries of a link, in runs that are told as settled.
+// answers are deliveries that are told as settled, in runs by link.
 type answers struct {
-	channel uint16
-	runs    []wire.Disposition
+	channels []uint16 // in the order of their first delivery
+	runs     map[uint16][]wire.Disposition
 }
 
-// answered adds a delivery, whose id is above all others.
-func answered(list []answers, id uint32, channel uint16) []answers {
-	at := slices.IndexFunc(list, func(a answers) bool { return a.channel == channel })
-	if at < 0 {
-		at, list = len(list), append(list, answers{channel: channel})
+// add adds a delivery, whose id is above all others.
+func (a *answers) add(id uint32, channel uint16) {
+	if a.runs == nil {
+		a.runs = map[uint16][]wire.Disposition{}
 	}
-	a := &list[at]
-	if n := len(a.runs); n > 0 && a.runs[n-1].Last.Value+1 == id && id != 0 {
-		a.runs[n-1].Last.Value = id
-	} else {
-		a.runs = append(a.runs, wire.Disposition{First: id, Last: wire.Some(id), Settled: true})
+	runs := a.runs[channel]
+	n := len(runs)
+	if n == 0 {
+		a.channels = append(a.channels, channel)
+	} else if runs[n-1].Last.Value+1 == id && id != 0 {
+		runs[n-1].Last.Value = id
+		return
 	}
-	return list
+	a.runs[channel] = append(runs, wire.Disposition{First: id, Last: wire.Some(id), Settled: true})
 }
 
 // settleSecond tells a client that waits for it that deliveries are settled, once the machine says so: it answers a question
 // about each link's credit behind them.
-func (r *receiver) settleSecond(s *inSession, list []answers, state []byte) {
-	for _, a := range list {
-		for i := range a.runs {
-			a.runs[i].State = state
+func (r *receiver) settleSecond(a *answers, state []byte) {
+	for _, channel := range a.channels {
+		l, runs := r.attached.byChannel[channel], a.runs[channel]
+		if l == nil {
+			continue
 		}
-		for _, l := range s.links {
-			if l.channel == a.channel {
-				r.out.Notify(creditQuestion{link: l.link, settles: a.runs})
-				r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: a.channel}, Count: l.credit.Load(), Echo: true})
-			}
+		for i := range runs {
+			runs[i].State = state
 		}
+		r.out.Notify(creditQuestion{link: l.link, settles: runs})
+		r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: channel}, Count: l.credit.Load(), Echo: true})
 	}
 }

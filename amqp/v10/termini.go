@@ -20,6 +20,7 @@ type terminus struct {
 	channel uint16 // the link's, among the connection's
 	of      *receiver
 	closed  bool // it ends with its link
+	listed  bool // it is in commands.unflushed
 }
 
 // terminusChannel is the channel of a terminus in its own session.
@@ -60,17 +61,27 @@ func (t *terminus) Ending() bool { return t.of.shared.Closing.Load() }
 // commands go to the connection's session, or to that of the terminus whose channel they name.
 type commands struct {
 	*endpoint.Commands
-	termini map[uint16]*terminus
+	termini   map[uint16]*terminus
+	unflushed []*terminus // those that were given commands since the last Flush
 }
 
 func newCommands(own *endpoint.Commands) *commands {
-	return &commands{own, map[uint16]*terminus{}}
+	return &commands{Commands: own, termini: map[uint16]*terminus{}}
+}
+
+// of returns the terminus of a channel, or nil, and has the next Flush include it.
+func (c *commands) of(channel uint16) *terminus {
+	t := c.termini[channel]
+	if t != nil && !t.listed {
+		t.listed, c.unflushed = true, append(c.unflushed, t)
+	}
+	return t
 }
 
 // Do encodes a command.
 func (c *commands) Do(cmd entry.Addressed) {
 	if x, ok := cmd.(entry.OnChannel); ok && len(c.termini) > 0 {
-		if t := c.termini[x.ChannelNumber()]; t != nil {
+		if t := c.of(x.ChannelNumber()); t != nil {
 			x.SetChannelNumber(terminusChannel)
 			t.Do(cmd)
 			return
@@ -81,7 +92,7 @@ func (c *commands) Do(cmd entry.Addressed) {
 
 // Fragment encodes a piece of a big body.
 func (c *commands) Fragment(channel uint16, piece []byte) {
-	if t := c.termini[channel]; t != nil {
+	if t := c.of(channel); t != nil {
 		t.Fragment(terminusChannel, piece)
 		return
 	}
@@ -90,7 +101,7 @@ func (c *commands) Fragment(channel uint16, piece []byte) {
 
 // Settle encodes the fate of deliveries.
 func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
-	if t := c.termini[channel]; t != nil {
+	if t := c.of(channel); t != nil {
 		t.Settle(terminusChannel, o, multiple, first, last)
 		return
 	}
@@ -99,11 +110,16 @@ func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first,
 
 // Flush hands on what was encoded.
 func (c *commands) Flush() error {
-	for _, t := range c.termini {
+	for _, t := range c.unflushed {
+		if t.listed = false; c.termini[t.channel] != t {
+			continue // leaving its session has flushed it
+		}
 		if err := t.Flush(); err != nil {
 			return err
 		}
 	}
+	clear(c.unflushed)
+	c.unflushed = c.unflushed[:0]
 	return c.Commands.Flush()
 }
 
@@ -241,12 +257,8 @@ func (r *receiver) dispossessed(t *terminus, why *session.Error) {
 	if why.Taken {
 		f = refuse(linkStolen, "the link was attached on another connection")
 	}
-	for _, s := range r.sessions {
-		for _, l := range s.links {
-			if l.channel == t.channel {
-				r.refuseLink(s, l, f)
-			}
-		}
+	if l := r.attached.byChannel[t.channel]; l != nil {
+		r.refuseLink(l.session, l, f)
 	}
 	r.out.Push([]session.Event{{Kind: core.EffectReply, Command: entry.KindChannelClose, Channel: t.channel}}) // the machine answers no more
 }

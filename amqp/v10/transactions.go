@@ -16,15 +16,20 @@ import (
 // settlesMax is how many settlements one transaction has at most; deliveries in a row that are settled alike are one.
 const settlesMax = 1 << 16
 
+// remarksBytesMax bounds the annotations of a transaction's modified outcomes together. One
+// disposition repeats its annotations for every delivery in its range.
+const remarksBytesMax = 1 << 20
+
 // transaction is one that a client has declared. Its messages wait on a channel of its own until it is discharged; its
 // settlements wait here, and take effect in the same step.
 type transaction struct {
-	channel uint16
-	by      *link // to the coordinator
-	settles []entry.Modify
-	ending  *ending
-	accepts []byte // the state of its messages, until it ends
-	spoilt  string // why it comes to nothing, once that is known here
+	channel      uint16
+	by           *inLink // to the coordinator
+	remarksBytes int     // of settles
+	settles      []entry.Modify
+	ending       *ending
+	accepts      []byte // the state of its messages, until it ends
+	spoilt       string // why it comes to nothing, once that is known here
 }
 
 // ending is what the sender knows of a transaction, and how it answers its discharge.
@@ -58,6 +63,7 @@ func (r *receiver) control(l *inLink, body []byte) *fault {
 		return refuse(unknownTransaction, "no transaction %x", x.TransactionID)
 	}
 	delete(r.transactions, string(x.TransactionID))
+	delete(t.by.declared, string(x.TransactionID))
 	r.discharge(t, &ending{link: l.link, delivery: id, fail: x.Fail, settles: t.settles})
 	return nil
 }
@@ -69,9 +75,12 @@ func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	}
 	r.declared++
 	id := binary.BigEndian.AppendUint32(nil, r.declared)
-	t := &transaction{channel: channel, by: l.link, ending: &ending{}}
+	t := &transaction{channel: channel, by: l, ending: &ending{}}
 	t.accepts = wire.Append(nil, &wire.TransactionalState{TransactionID: id, Outcome: accepted})
-	r.transactions[string(id)] = t
+	if l.declared == nil {
+		l.declared = map[string]*transaction{}
+	}
+	r.transactions[string(id)], l.declared[string(id)] = t, t
 	ref := entry.Ref{Channel: channel}
 	r.out.Notify(callNotice{channel, t.ending})
 	r.session.Do(&entry.ChannelOpen{Ref: ref})
@@ -122,6 +131,11 @@ func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, 
 
 // settle has a delivery settled once the transaction is committed.
 func (t *transaction) settle(d delivery, how fate) {
+	if t.remarksBytes += len(how.remarks); t.remarksBytes > remarksBytesMax {
+		if how.remarks = ""; t.spoilt == "" {
+			t.spoilt = fmt.Sprintf("the annotations of its modified outcomes exceed %d bytes", remarksBytesMax)
+		}
+	}
 	next := how.command(d)
 	if n := len(t.settles); n > 0 && how.remarks == "" {
 		if x := &t.settles[n-1]; x.Channel == d.channel && x.Outcome == next.Outcome && x.Until == next.Until && x.Remarks == nil && x.Last+1 == d.tag {
@@ -146,12 +160,10 @@ func (r *receiver) giveBack(settles []entry.Modify) {
 }
 
 // dropTransactions ends those that a link has declared: nobody can discharge them.
-func (r *receiver) dropTransactions(l *link) {
-	for id, t := range r.transactions {
-		if t.by == l {
-			delete(r.transactions, id)
-			r.discharge(t, nil)
-		}
+func (r *receiver) dropTransactions(l *inLink) {
+	for id, t := range l.declared {
+		delete(r.transactions, id)
+		r.discharge(t, nil)
 	}
 }
 

@@ -276,7 +276,7 @@ func (r *receiver) publish(l *inLink) *fault {
 		r.out.Notify(outcomeNotice{l.link, a.id, a.settled, a.in.accepts})
 	}
 	if a.sum != nil {
-		r.session.termini[l.channel].PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
+		r.session.of(l.channel).PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
 	} else {
 		r.session.Publish(l.on(), !l.at.topic, a.pieces, &r.record)
 	}

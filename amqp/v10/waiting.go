@@ -33,6 +33,9 @@ func (x *outSession) free() bool {
 // hold puts something behind all that waits in its session, and sends what may go.
 func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	x := l.session
+	if l.ended {
+		return
+	}
 	if question == nil && x.free() {
 		if !s.sendAlike(l, e) && s.start(x, l, e) {
 			s.pump(x)
@@ -41,23 +44,44 @@ func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	}
 	x.waiting = append(x.waiting, held{*e, l, question})
 	h := &x.waiting[len(x.waiting)-1]
-	if question != nil {
-		if s.answers++; s.answers > answersMax {
-			s.refuse(l, refuse(limitExceeded, "%d questions about credit wait for the client's window", answersMax))
-			return
-		}
-	} else if e.Kind == core.EffectDelivered && l.reading == nil && s.held+len(e.Record) > heldBytes {
+	if question == nil && e.Kind == core.EffectDelivered && l.reading == nil && s.held+len(e.Record) > heldBytes {
 		h.Record = nil
 	}
-	s.held += len(h.Record)
+	s.count(l, h.load(), 1)
+	if question != nil && s.answers > answersMax {
+		s.refuse(l, refuse(limitExceeded, "%d questions about credit wait for the client's window", answersMax))
+		return
+	}
 	s.pump(x)
+}
+
+// load measures entries of outSession.waiting.
+type load struct{ entries, bytes, answers int }
+
+func (a *load) add(b load, sign int) {
+	a.entries, a.bytes, a.answers = a.entries+sign*b.entries, a.bytes+sign*b.bytes, a.answers+sign*b.answers
+}
+
+func (h *held) load() load {
+	x := load{entries: 1, bytes: len(h.Record)}
+	if h.question != nil {
+		x.answers = 1
+	}
+	return x
+}
+
+// count adds (sign 1) or subtracts (sign -1) waiting entries of a link that has not ended.
+func (s *sender) count(l *outLink, x load, sign int) {
+	l.waiting.add(x, sign)
+	s.held, s.answers = s.held+sign*x.bytes, s.answers+sign*x.answers
 }
 
 // letGo stops counting what waits no longer.
 func (s *sender) letGo(h *held) {
-	s.held -= len(h.Record)
-	if h.question != nil {
-		s.answers--
+	if h.link.ended {
+		h.link.session.stale.add(h.load(), -1)
+	} else {
+		s.count(h.link, h.load(), -1)
 	}
 }
 
@@ -71,13 +95,13 @@ func (s *sender) silence(l *outLink) {
 	if x.current.link == l {
 		x.current = outgoing{}
 	}
-	x.waiting = slices.DeleteFunc(x.waiting[x.first:], func(h held) bool {
-		if h.link == l {
-			s.letGo(&h)
-		}
-		return h.link == l
-	})
-	x.first = 0
+	x.stale.add(l.waiting, 1)
+	s.count(l, l.waiting, -1)
+	// Stale entries are skipped in their turn. Removing them for each link would be quadratic.
+	if 2*x.stale.entries > len(x.waiting)-x.first || x.stale.bytes > heldBytes/4 {
+		x.waiting = slices.DeleteFunc(x.waiting[x.first:], func(h held) bool { return h.link.ended })
+		x.first, x.stale = 0, load{}
+	}
 }
 
 // asked takes the machine's answer to the oldest question about a consumer's credit.

@@ -1,0 +1,45 @@
+package v10
+
+// attachedBytesMax bounds the attach frames of a connection's links together: names, addresses
+// and filters stay in memory for as long as their link does.
+const attachedBytesMax = 32 << 20
+
+// linkName identifies a link within its connection.
+type linkName struct {
+	name      string
+	publisher bool
+}
+
+// attached indexes the links of all sessions of a connection, so that no frame scans them.
+type attached struct {
+	byName    map[linkName]*inLink
+	byChannel map[uint16]*inLink
+	bytes     int // of their attach frames
+}
+
+func (a *attached) add(l *inLink) {
+	if a.byName == nil {
+		a.byName, a.byChannel = map[linkName]*inLink{}, map[uint16]*inLink{}
+	}
+	l.session.links[l.handle] = l
+	a.byName[linkName{l.name, l.publisher}], a.byChannel[l.channel] = l, l
+	a.bytes += l.attachBytes
+}
+
+func (a *attached) remove(l *inLink) {
+	delete(l.session.links, l.handle)
+	delete(a.byName, linkName{l.name, l.publisher})
+	delete(a.byChannel, l.channel)
+	a.bytes -= l.attachBytes
+}
+
+// reserve gives a new link its channel, or returns the limit that the connection has reached.
+func (r *receiver) reserve(l *inLink, name string) *fault {
+	if r.attached.bytes+l.attachBytes > attachedBytesMax {
+		return refuse(limitExceeded, "the attach frames of a connection's links may total %d bytes: use shorter names and filters, or another connection", attachedBytesMax)
+	}
+	if l.channel = r.channels.take(name); l.channel == 0 {
+		return refuse(limitExceeded, "a connection has %d links at most", channelsMax)
+	}
+	return nil
+}

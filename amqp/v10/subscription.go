@@ -1,0 +1,109 @@
+package v10
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
+)
+
+// A durable subscription is a durable queue that is named after a container-id and a link name.
+
+const (
+	// queueNameMax is the longest queue name in bytes.
+	queueNameMax = 255
+	// argumentSubscription is the queue argument that holds the subscription's digest. The name
+	// alone is ambiguous: client "a.b" with link "c" and client "a" with link "b.c" share it.
+	argumentSubscription = "x-subscription"
+)
+
+// digest returns 32 hex digits that identify a list of strings.
+func digest(parts ...string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
+	return hex.EncodeToString(sum[:16])
+}
+
+// subscriptionQueue returns the name of the queue of a link's subscription, and whether it exists.
+// The plain name is used unless it is invalid or belongs to another subscription. An existing
+// queue without a digest was made by an earlier release and keeps its name, however long.
+func (r *receiver) subscriptionQueue(l *inLink) (name string, exists bool) {
+	own := digest(r.container, l.name)
+	plain := "subscription." + r.container + "." + l.name
+	hashed := hashedName(plain, own)
+	if q, ok := r.opts.Look.Queue(r.vhost, hashed); ok && queueArgument(q.Arguments, argumentSubscription) == own {
+		return hashed, true
+	}
+	if q, ok := r.opts.Look.Queue(r.vhost, plain); ok {
+		if owner := queueArgument(q.Arguments, argumentSubscription); owner == "" || owner == own {
+			return plain, true
+		}
+		return hashed, false
+	}
+	if len(plain) > queueNameMax || strings.ContainsFunc(plain, unprintable) {
+		return hashed, false
+	}
+	return plain, false
+}
+
+func unprintable(r rune) bool { return !unicode.IsPrint(r) }
+
+// hashedName returns a valid queue name that ends with sum. It keeps the start of plain, which
+// permissions and policies match.
+func hashedName(plain, sum string) string {
+	start := strings.ToValidUTF8(plain[:min(len(plain), queueNameMax-len(sum)-1)], "")
+	return strings.Map(func(r rune) rune {
+		if unprintable(r) {
+			return '_'
+		}
+		return r
+	}, start) + "~" + sum
+}
+
+// queueArgument returns a string argument of a queue, or "".
+func queueArgument(arguments []byte, key string) string {
+	t, _ := message.ParseTable(arguments)
+	value, _ := t.Get(key)
+	text, _ := value.(string)
+	return text
+}
+
+// lookUp is for a link without a source, by which a client asks for a subscription, to end it.
+func (r *receiver) lookUp(l *inLink, answer *wire.Attach) *fault {
+	name, exists := r.subscriptionQueue(l)
+	if !exists {
+		return refuse(notFound, "no subscription %q of client %q", l.name, r.container)
+	}
+	l.at = place{queue: name, subscription: true, looked: true}
+	answer.Source = wire.Append(nil, &wire.Source{Address: amqp10.Append(nil, convert.Queue(name)), Durable: 2, ExpiryPolicy: "never"})
+	return nil
+}
+
+// subscribe declares and binds the queue of a durable subscription.
+func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
+	at := &l.at
+	if r.isOther(at) {
+		r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, NoWait: true})
+	}
+	arguments := message.Table{{Key: argumentSubscription, Value: digest(r.container, l.name)}}
+	r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true, Arguments: message.AppendTable(nil, arguments)})
+	r.bind(at, ref)
+}
+
+// isOther says whether a subscription of that name is to another topic, or with another selector. JMS has it that to subscribe anew then ends it, and
+// begins another one.
+func (r *receiver) isOther(at *place) bool {
+	bindings := r.opts.Look.BindingsTo(r.vhost, at.queue)
+	return len(bindings) > 0 && !slices.ContainsFunc(bindings, func(b core.BindingInfo) bool {
+		return b.Source == at.exchange && b.Key == at.key && bytes.Equal(b.Arguments, at.bindingArguments())
+	})
+}
