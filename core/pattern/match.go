@@ -57,18 +57,22 @@ type end struct {
 
 var failed = end{at: -1}
 
-func (p *program) match(name string) bool {
+// stepWeight converts the steps of a matcher, which remembers states in a map, to those of Evaluate.
+const stepWeight = 8
+
+func (p *program) match(name string) (matches bool, steps int) {
+	if p.Prog == nil {
+		return false, 0
+	}
 	m := &matcher{program: p, name: name, seen: map[state]bool{}}
 	var groups []int
 	if p.refers {
 		groups = slices.Repeat([]int{-1}, 2*len(p.marks))
 	}
-	for at := 0; at <= len(name); at++ {
-		if m.run(uint32(p.Start), at, -1, groups).at >= 0 {
-			return true
-		}
+	for at := 0; at <= len(name) && !matches && m.steps <= stepsMax; at++ {
+		matches = m.run(uint32(p.Start), at, -1, groups).at >= 0
 	}
-	return false
+	return matches, stepWeight * m.steps
 }
 
 // run goes on from an instruction to the end of the pattern, or of the assertion that it is in.

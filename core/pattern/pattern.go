@@ -2,8 +2,10 @@ package pattern
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
 	"regexp/syntax"
+	"strings"
 )
 
 // instructionsMax bounds a program: a short pattern with repetitions may stand for a long one.
@@ -12,6 +14,7 @@ const instructionsMax = 10_000
 // Pattern is a compiled pattern; the zero Pattern matches nothing.
 type Pattern struct {
 	plain *regexp.Regexp // nil for one that needs a program of ours
+	flat  *automaton     // the same expression as plain
 	program
 }
 
@@ -19,7 +22,11 @@ type Pattern struct {
 func Compile(text string) (*Pattern, error) {
 	plain, err := regexp.Compile(text)
 	if err == nil {
-		return &Pattern{plain: plain}, nil
+		flat, err := newAutomaton(text)
+		if err != nil {
+			return nil, err
+		}
+		return &Pattern{plain: plain, flat: flat}, nil
 	}
 	t, wrong := translate(text)
 	if wrong != nil {
@@ -55,12 +62,33 @@ func (p *Pattern) Level() uint64 {
 	return 2
 }
 
+// Size returns the number of instructions that the pattern was compiled to.
+func (p *Pattern) Size() int {
+	switch {
+	case p.flat != nil:
+		return len(p.flat.Inst)
+	case p.Prog != nil:
+		return len(p.Inst)
+	}
+	return 0
+}
+
+// CheckSize returns an error if the pattern is too large to be accepted from a user. Compile still
+// reads such a pattern, because older versions have stored some.
+func (p *Pattern) CheckSize() error {
+	if n := p.Size(); n > instructionsMax {
+		return fmt.Errorf("its repetitions expand to %d instructions, and the limit is %d: use smaller repetition counts", n, instructionsMax)
+	}
+	return nil
+}
+
 // MatchString says whether the pattern matches somewhere in a name.
 func (p *Pattern) MatchString(name string) bool {
 	if p.plain != nil {
-		return p.plain.MatchString(name)
+		return strings.Contains(name, p.flat.literal) && p.plain.MatchString(name)
 	}
-	return p.Prog != nil && p.match(name)
+	matches, _ := p.match(name)
+	return matches
 }
 
 // Match is MatchString for bytes.
@@ -69,4 +97,13 @@ func (p *Pattern) Match(name []byte) bool {
 		return p.plain.Match(name)
 	}
 	return p.MatchString(string(name))
+}
+
+// Evaluate is MatchString, and also returns the work done, in steps of about 10 ns. The count
+// depends on the pattern and the name alone. Evaluate stops beyond limit steps; matches is false then.
+func (p *Pattern) Evaluate(name string, limit int) (matches bool, steps int) {
+	if p.flat != nil {
+		return p.flat.match(name, limit)
+	}
+	return p.match(name)
 }

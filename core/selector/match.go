@@ -7,13 +7,28 @@ type Fields func(name string) any
 
 // Matches says whether a message is one of those that the selector asks for.
 func (s *Selector) Matches(of Fields) bool {
-	return s.root.value(&subject{of, likeStepsMax}) == true
+	matches, _ := s.Evaluate(of)
+	return matches
 }
+
+// Evaluate is Matches, and also returns the work done, in steps of about 10 ns. The count depends
+// on the selector and the fields alone.
+func (s *Selector) Evaluate(of Fields) (matches bool, steps int) {
+	x := &subject{field: of, steps: likeStepsMax}
+	matches = s.root.value(x) == true
+	return matches, stepsBase + 2*s.length + likeStepsMax - x.steps + x.textBytes/textBytesPerStep
+}
+
+const (
+	stepsBase        = 10
+	textBytesPerStep = 256
+)
 
 // subject is a message that a selector looks at, and how many steps all its LIKEs may still take.
 type subject struct {
-	field Fields
-	steps int
+	field     Fields
+	steps     int
+	textBytes int // of the fields that were read: two long ones take time to compare
 }
 
 // node is a part of a selector. Its value is one of Fields; nil is what SQL calls unknown.
@@ -43,9 +58,16 @@ type (
 )
 
 func (x literal) value(*subject) any   { return x.is }
-func (x field) value(of *subject) any  { return of.field(string(x)) }
 func (x isNull) value(of *subject) any { return (x.x.value(of) == nil) != x.negated }
 func (x binary) value(of *subject) any { return x.operation(x.a.value(of), x.b.value(of)) }
+
+func (x field) value(of *subject) any {
+	value := of.field(string(x))
+	if text, ok := value.(string); ok {
+		of.textBytes += len(text)
+	}
+	return value
+}
 
 // value asks once what x is: nested ones would otherwise take twice the time for each level.
 func (x between) value(of *subject) any {

@@ -15,7 +15,10 @@ const (
 )
 
 // Selector is a condition.
-type Selector struct{ root node }
+type Selector struct {
+	root   node
+	length int // of its text
+}
 
 // parser reads by recursive descent; each method reads what its name says, from the token at hand on.
 type parser struct {
@@ -43,7 +46,7 @@ func Parse(text string) (*Selector, error) {
 	if p.err != nil {
 		return nil, p.err
 	}
-	return &Selector{root}, nil
+	return &Selector{root, len(text)}, nil
 }
 
 func (p *parser) step() {

@@ -114,7 +114,7 @@ func TestHostileTopicMatchingIsBoundedByPatternTimesKey(t *testing.T) {
 	var root node
 	root.insert(pattern).bucket.add(new(binding))
 	var w topicWalk
-	w.match(&root, []byte(key))
+	w.match(&root, []byte(key), 1<<30)
 	if most := 127; len(w.here) > most || cap(w.next) > 2*most {
 		t.Errorf("%d places at once, of %d in the trie", len(w.here), most)
 	}

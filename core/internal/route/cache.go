@@ -6,8 +6,8 @@ const (
 	cacheIDsMax  = 1 << 20 / 4 // 1 MiB of them
 )
 
-// span is a result: ids[from:to] of the cache.
-type span struct{ from, to int }
+// span is a result: ids[from:to] of the cache, and the steps that finding it took.
+type span struct{ from, to, steps int }
 
 // cache remembers results by exchange and routing key; any change of a binding drops all of it. Results that depend on
 // headers never enter.
@@ -17,23 +17,23 @@ type cache struct {
 	warm []*exchange // those that have anything cached
 }
 
-func (c *cache) get(x *exchange, key []byte) ([]uint32, bool) {
+func (c *cache) get(x *exchange, key []byte) (ids []uint32, steps int, ok bool) {
 	s, ok := x.whole, x.hasAll
 	if !ok {
 		s, ok = x.cached[string(key)]
 	}
-	return c.ids[s.from:s.to], ok
+	return c.ids[s.from:s.to], s.steps, ok
 }
 
 // put remembers a result, for every key if it did not depend on it. The cache is emptied first where it is full.
-func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32) {
+func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32, steps int) {
 	if len(ids) > cacheIDsMax {
 		return
 	}
 	if c.keys == cacheKeysMax || len(c.ids)+len(ids) > cacheIDsMax {
 		c.drop()
 	}
-	s := span{len(c.ids), len(c.ids) + len(ids)}
+	s := span{len(c.ids), len(c.ids) + len(ids), steps}
 	c.ids = append(c.ids, ids...)
 	c.keys++
 	if !x.warm {

@@ -22,11 +22,16 @@ type binding struct {
 }
 
 // bucket holds bindings that match together, in no particular order (results are sorted).
-type bucket struct{ list []*binding }
+type bucket struct {
+	list   []*binding
+	weight int    // of all its bindings
+	round  uint64 // the last walk that followed it
+}
 
 func (u *bucket) add(b *binding) {
 	b.at, b.slot = u, len(u.list)
 	u.list = append(u.list, b)
+	u.weight += b.weight
 }
 
 // remove takes time that does not grow with the bucket: a fanout exchange may have very many bindings.
@@ -36,6 +41,7 @@ func (u *bucket) remove(b *binding) {
 	u.list[b.slot].slot = b.slot
 	u.list[last] = nil
 	u.list = u.list[:last]
+	u.weight -= b.weight
 }
 
 // exchange holds the bindings of which it is the source.

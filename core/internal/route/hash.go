@@ -38,6 +38,15 @@ func mix(a, b uint64) uint64 {
 	return high ^ low
 }
 
+// choose returns the binding that a hash leads to; nil if there is none, or if finding it would
+// exceed the limit.
+func (w *walk) choose(x *exchange, hash uint64) *binding {
+	if w.steps += (len(x.all.list) + x.all.weight) / 3; w.over() {
+		return nil
+	}
+	return x.all.heaviest(hash)
+}
+
 // heaviest chooses a binding for a hash: of each binding's points, weight many, the one that scores highest wins, so that
 // adding or removing a binding moves no key between the others (rendezvous hashing).
 func (u *bucket) heaviest(hash uint64) *binding {
@@ -58,13 +67,14 @@ func (u *bucket) heaviest(hash uint64) *binding {
 func (w *walk) hash(x *exchange) uint64 {
 	if x.hashed == "" {
 		w.byKey = true
+		w.steps += len(w.keys[0]) / bytesPerStep
 		return xxhash.Sum64(w.keys[0])
 	}
-	w.byHeaders = true
-	w.headers.open()
-	value, ok := w.headers.table.Get(x.hashed)
+	w.openHeaders()
+	value, ok := w.headers.get(x.hashed)
 	if !ok {
 		return 0
 	}
+	w.steps += 4 * weigh(value)
 	return xxhash.Sum64(message.AppendTable(nil, message.Table{{Value: value}}))
 }

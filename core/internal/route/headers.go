@@ -35,10 +35,11 @@ func parseMatch(args message.Table) (*match, error) {
 	return m, nil
 }
 
-// holds says whether a message with headers h is one. With no fields to look at, all is true and any is false.
-func (m *match) holds(h *headers) bool {
+// holds reports whether the walk's message matches. With no fields to look at, all is true and any is false.
+func (m *match) holds(w *walk) bool {
 	for i := range m.fields {
-		if h.has(&m.fields[i]) == m.any {
+		w.steps += weigh(m.fields[i].Value)
+		if w.headers.has(&m.fields[i]) == m.any {
 			return m.any
 		}
 	}
@@ -50,6 +51,8 @@ type headers struct {
 	read  func() message.Table
 	table message.Table
 	index map[string]any // of a long table, so that matching stays linear
+	texts map[string]any // byte arrays that selectors have read as text
+	wait  *int64         // the result of Wait, once known
 }
 
 // indexFrom is how many fields a table has from which on an index pays.
@@ -70,6 +73,15 @@ func (h *headers) open() {
 			h.index[f.Key] = f.Value
 		}
 	}
+}
+
+// waits reports whether the headers ask for a delay.
+func (h *headers) waits() bool {
+	if h.wait == nil {
+		wait := Wait(h.table)
+		h.wait = &wait
+	}
+	return *h.wait > 0
 }
 
 // has says whether the headers have a binding's field; void asks only for the key.
@@ -98,7 +110,7 @@ func equal(a, b any) bool {
 		y, ok := b.([]any)
 		return ok && equalArrays(x, y)
 	case []byte:
-		return equalText(string(x), b)
+		return equalText(x, b)
 	case string:
 		return equalText(x, b)
 	case float32:
@@ -143,12 +155,12 @@ func equalArrays(a, b []any) bool {
 	return true
 }
 
-func equalText(a string, b any) bool {
+func equalText[T string | []byte](a T, b any) bool {
 	switch y := b.(type) {
 	case string:
-		return a == y
+		return string(a) == y
 	case []byte:
-		return a == string(y)
+		return string(a) == string(y)
 	}
 	return false
 }

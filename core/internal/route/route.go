@@ -3,6 +3,7 @@ package route
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -73,7 +74,7 @@ type name struct {
 
 // New makes an empty table; only the default exchange "" is there.
 func New() *Router {
-	return &Router{exchanges: make(map[string]*exchange), names: make(map[string]*name)}
+	return &Router{exchanges: make(map[string]*exchange), names: make(map[string]*name), walk: walk{limit: math.MaxInt}}
 }
 
 // Declare adds an exchange. One that exists is left as it is.
@@ -211,7 +212,7 @@ func Identity(args message.Table) string {
 // that is not declared leads nowhere. headers is called at most once, and only if a headers exchange is on the way; nil means
 // that there are none.
 func (r *Router) Route(exchange, key []byte, headers func() message.Table, out []uint32) []uint32 {
-	r.walk.held = r.walk.held[:0]
+	r.walk.held, r.walk.steps = r.walk.held[:0], 0
 	if len(exchange) == 0 {
 		if r.last == nil || r.last.queue != string(key) {
 			if r.last = r.names[string(key)]; r.last == nil {
@@ -232,14 +233,15 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 			return append(out, at.list[0].queue)
 		}
 	}
-	if ids, ok := r.cache.get(x, key); ok {
+	if ids, steps, ok := r.cache.get(x, key); ok {
+		r.walk.steps = steps // as on a replica that has nothing cached
 		return append(out, ids...)
 	}
 	start := len(out)
 	r.walk.keys = append(r.walk.keys[:0], key)
 	out = r.search(x, headers, out)
-	if !r.walk.byHeaders && !r.walk.byChance {
-		r.cache.put(x, key, r.walk.byKey, out[start:])
+	if !r.walk.byHeaders && !r.walk.byChance && !r.walk.over() {
+		r.cache.put(x, key, r.walk.byKey, out[start:], r.walk.steps)
 	}
 	return out
 }
@@ -247,7 +249,7 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 // RouteAll is Route for a message that has several keys, one at least. Every exchange on the way looks at all of them, and its
 // alternate gets what none of them leads on from it; an exchange that goes by a key's hash goes by the first one's.
 func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message.Table, out []uint32) []uint32 {
-	r.walk.held = r.walk.held[:0]
+	r.walk.held, r.walk.steps = r.walk.held[:0], 0
 	if len(exchange) > 0 {
 		x := r.exchanges[string(exchange)]
 		if x == nil {
@@ -260,13 +262,14 @@ func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message
 	for _, key := range keys {
 		out = r.Route(nil, key, nil, out)
 	}
+	r.walk.steps = len(keys) * stepsBinding
 	return compact(out, start)
 }
 
 // search walks from x by the walk's keys, past the cache.
 func (r *Router) search(x *exchange, headers func() message.Table, out []uint32) []uint32 {
 	start := len(out)
-	r.walk.exchanges = r.exchanges
+	r.walk.exchanges, r.walk.steps = r.exchanges, 0
 	out = compact(r.walk.run(x, headers, out), start)
 	slices.Sort(r.walk.held)
 	return out

@@ -32,9 +32,10 @@ func (w *walk) selects(b *binding) bool {
 	if b.selector == nil {
 		return true
 	}
-	w.byHeaders = true
-	w.headers.open()
-	return b.selector.Matches(w.headers.named)
+	w.openHeaders()
+	matches, steps := b.selector.Evaluate(w.headers.named)
+	w.steps += steps
+	return matches
 }
 
 // jmsNames are what selectors call properties.
@@ -60,10 +61,20 @@ func (h *headers) named(name string) any {
 				return int64(seconds) * 1000
 			}
 		}
-		return plain(value)
+		name = PropertyPrefix + property
 	}
 	value, _ := h.get(name)
-	return plain(value)
+	b, isBytes := value.([]byte)
+	if !isBytes {
+		return plain(value)
+	}
+	if h.texts[name] == nil { // copied once, however often selectors mention it
+		if h.texts == nil {
+			h.texts = map[string]any{}
+		}
+		h.texts[name] = string(b)
+	}
+	return h.texts[name]
 }
 
 // plain is a field's value as selectors compare it, nil for what they do not.
@@ -71,8 +82,6 @@ func plain(value any) any {
 	switch x := value.(type) {
 	case string, bool, float64:
 		return x
-	case []byte:
-		return string(x)
 	case float32:
 		return float64(x)
 	case message.Timestamp:

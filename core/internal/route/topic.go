@@ -96,22 +96,27 @@ type topicWalk struct {
 	step       uint64
 }
 
-// match answers the nodes whose patterns match key. The slice is good until the next call.
-func (t *topicWalk) match(root *node, key []byte) []*node {
+// match returns the nodes whose patterns match key, and the steps that it took. It stops beyond
+// limit. The slice is good until the next call.
+func (t *topicWalk) match(root *node, key []byte, limit int) (nodes []*node, steps int) {
 	t.next = t.next[:0]
 	t.step++
 	t.enter(root)
 	t.here, t.next = t.next, t.here[:0]
-	for more := len(key) > 0; more; {
+	steps = stepsLookup + len(key)/bytesPerStep
+	for more := len(key) > 0; more && len(t.here) > 0; {
 		var word []byte
 		word, key, more = bytes.Cut(key, dot)
+		if steps += len(t.here) * (stepsLookup + len(word)/bytesPerStep); steps > limit {
+			return nil, steps
+		}
 		t.step++
 		for _, n := range t.here {
 			t.advance(n, word)
 		}
 		t.here, t.next = t.next, t.here[:0]
 	}
-	return t.here
+	return t.here, steps
 }
 
 var dot = []byte{'.'}

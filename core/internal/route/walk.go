@@ -16,6 +16,8 @@ type walk struct {
 	waited    bool // nothing is held back
 	held      []string
 	seed      uint64
+	steps     int // of the last run
+	limit     int // a run stops beyond so many steps
 	exchanges map[string]*exchange
 	way       *Way // what is noted for somebody who asks; nil for messages
 }
@@ -28,10 +30,11 @@ func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []u
 	w.headers = headers{read: read}
 	first.round = w.round
 	w.todo = append(w.todo[:0], first)
-	for len(w.todo) > 0 {
+	for len(w.todo) > 0 && !w.over() {
 		last := len(w.todo) - 1
 		x := w.todo[last]
 		w.todo = w.todo[:last]
+		w.steps += stepsExchange
 		if x.delays && w.holds() {
 			w.held = append(w.held, x.name)
 			continue
@@ -55,8 +58,8 @@ func (w *walk) holds() bool {
 	if w.waited {
 		return false
 	}
-	w.headers.open()
-	return Wait(w.headers.table) > 0
+	w.openHeaders()
+	return w.headers.waits()
 }
 
 // leave takes all ways out of x that match.
@@ -64,33 +67,36 @@ func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 	switch x.kind {
 	case Direct:
 		w.byKey = true
-		for _, key := range w.keys {
-			if at := x.keys[string(key)]; at != nil {
+		for i := 0; i < len(w.keys) && !w.over(); i++ {
+			w.steps += stepsLookup + len(w.keys[i])/bytesPerStep
+			if at := x.keys[string(w.keys[i])]; at != nil {
 				out = w.follow(at, out)
 			}
 		}
 	case Topic:
 		w.byKey = true
-		for _, key := range w.keys {
-			for _, n := range w.topics.match(&x.words, key) {
+		for i := 0; i < len(w.keys) && !w.over(); i++ {
+			nodes, steps := w.topics.match(&x.words, w.keys[i], w.limit-w.steps)
+			w.steps += steps
+			for _, n := range nodes {
 				out = w.follow(&n.bucket, out)
 			}
 		}
 	case Headers:
-		w.byHeaders = true
-		w.headers.open()
-		for _, b := range x.all.list {
-			if b.match.holds(&w.headers) {
+		w.openHeaders()
+		for i := 0; i < len(x.all.list) && !w.over(); i++ {
+			b := x.all.list[i]
+			if w.steps += stepsLookup; b.match.holds(w) {
 				out = w.take(b, out)
 			}
 		}
 	case ConsistentHash, ModulusHash:
-		if b := x.all.heaviest(w.hash(x)); b != nil {
+		if b := w.choose(x, w.hash(x)); b != nil {
 			out = w.take(b, out)
 		}
 	case Random, LocalRandom:
 		w.byChance = true
-		if b := x.all.heaviest(w.seed); b != nil {
+		if b := w.choose(x, w.seed); b != nil {
 			out = w.take(b, out)
 		}
 	default:
@@ -99,15 +105,20 @@ func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 	return out
 }
 
+// follow takes the bindings of a bucket, once per run however many keys lead to it.
 func (w *walk) follow(at *bucket, out []uint32) []uint32 {
-	for _, b := range at.list {
-		out = w.take(b, out)
+	if at.round == w.round {
+		return out
+	}
+	at.round = w.round
+	for i := 0; i < len(at.list) && !w.over(); i++ {
+		out = w.take(at.list[i], out)
 	}
 	return out
 }
 
 func (w *walk) take(b *binding, out []uint32) []uint32 {
-	if !w.selects(b) {
+	if w.steps += stepsBinding; !w.selects(b) {
 		return out
 	}
 	if b.to == nil {
