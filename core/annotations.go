@@ -35,6 +35,7 @@ type particulars struct {
 	Deaths      []Death // most recent first, one per queue and reason
 	Waited      bool    // an exchange has held it back
 	Lowest      bool    // see rank
+	Spread      uint32  // copies that it has become by dying, since a client last rejected it; 0 for one
 }
 
 // Death is how often a message left a queue for a reason, and how it was when it first did.
@@ -77,7 +78,10 @@ func (t *particulars) code(c *rowCoder) {
 	c.strs(&t.BCC)
 	c.bytes(&t.Headers)
 	c.u8(&t.Priority)
-	c.booleans(&t.Moved, &t.Waited, &t.Lowest)
+	spread := t.Spread != 0
+	if c.booleans(&t.Moved, &t.Waited, &t.Lowest, &spread); spread {
+		c.u32(&t.Spread)
+	}
 	c.str(&t.Exchange)
 	c.boolean(&t.NewKey)
 	c.str(&t.FirstQueue)
@@ -101,10 +105,33 @@ func (d *Death) code(c *rowCoder) {
 	c.strs(&d.Keys)
 }
 
+// size is about the bytes of the row; t may be nil.
+func (t *particulars) size() int {
+	if t == nil {
+		return 0
+	}
+	const perText, perDeath = 16, 48
+	sum := func(list []string) (n int) {
+		for _, s := range list {
+			n += perText + len(s)
+		}
+		return n
+	}
+	n := len(t.Key) + sum(t.CC) + sum(t.BCC) + len(t.Headers)
+	for i := range t.Deaths {
+		d := &t.Deaths[i]
+		n += perDeath + len(d.Queue) + len(d.Exchange) + sum(d.Keys)
+	}
+	return n
+}
+
+// steps is the cost of making, comparing and hashing the row.
+func (t *particulars) steps() int { return t.size() / 4 }
+
 // equal compares what differs most often first.
 func (t *particulars) equal(o *particulars) bool {
 	return t.Key == o.Key && slices.EqualFunc(t.Deaths, o.Deaths, Death.equal) && t.Exchange == o.Exchange &&
-		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved && t.Waited == o.Waited && t.NewKey == o.NewKey && t.Priority == o.Priority && t.Lowest == o.Lowest &&
+		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved && t.Waited == o.Waited && t.NewKey == o.NewKey && t.Priority == o.Priority && t.Lowest == o.Lowest && t.Spread == o.Spread &&
 		slices.Equal(t.CC, o.CC) && slices.Equal(t.BCC, o.BCC) && slices.Equal(t.Headers, o.Headers)
 }
 
@@ -146,6 +173,7 @@ func (annotationTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x b
 	if p == nil {
 		return false
 	}
+	m.steps += p.steps()
 	row := annotationsRow{sideRow{v.Vhost, number, refs}, v.sharing.shared(p)}
 	m.touch(v.annotations.add(&annotations{annotationsRow: row}))
 	return true

@@ -90,6 +90,7 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 	} else if err != nil {
 		return CodeInternalError, err.Error()
 	}
+	m.steps += stepsObject + stepsByte*len(b.Key)
 	v.addBinding(b)
 	v.configureBinding(b)
 	m.touch(b)
@@ -139,6 +140,7 @@ func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 // removeBinding removes a binding and puts its source on the doomed list if that was its last and it is
 // auto-delete: so one that never had a binding stays.
 func (m *Machine) removeBinding(v *vhost, b *binding) {
+	m.steps += stepsObject + len(b.Key) + len(b.Arguments)
 	args, err := message.ParseTable(b.Arguments)
 	if err == nil { // it parsed when it was bound
 		v.router.Unbind(b.Source, b.dest(), b.Key, args)

@@ -139,9 +139,7 @@ func (m *Machine) release(h *channel, how ending) {
 	m.rollback(h)
 	h.Tx = false
 	consumers := slices.Clone(h.consumers)
-	for len(h.consumers) > 0 {
-		m.removeConsumer(h.consumers[len(h.consumers)-1])
-	}
+	m.removeConsumers(consumers, slices.Backward(consumers))
 	m.trouble = troubles[how]
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		if h.failsAgain(tag, outcome) {
@@ -159,14 +157,16 @@ func (m *Machine) release(h *channel, how ending) {
 		h.LastTag = 0
 	}
 	m.dropParts(h)
+	var left []*queue
 	for _, c := range consumers {
 		if !m.outlasts(c.queue, how) {
-			m.autoDelete(c.queue)
+			left = append(left, c.queue)
 		}
 	}
+	m.autoDelete(left...)
 	h.Runs, h.Shortest, h.Checked = nil, 0, 0
 	h.Confirm, h.Prefetch, h.Limit, h.Written, h.Served = false, 0, 0, h.LastTag, 0
-	h.Owed, h.OwedGets, h.Resent = 0, 0, nil
+	h.Owed, h.OwedGets, h.Resent, h.resentTimes = 0, 0, nil, nil
 	h.grant = grant{}
 	m.touch(h)
 }
@@ -275,6 +275,7 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 
 // takeFlight ends a delivery and gives its credit back. It answers the delivery's queue, nil if that was deleted.
 func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
+	m.steps += stepsDelivery
 	r, _ := h.flight.Take(&m.tagPool, tag)
 	m.fingerprint -= flightHash(h, tag, &r)
 	m.touch(h)
@@ -307,7 +308,9 @@ func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
 		return
 	}
 	full := h.Limit > 0 && h.InFlight-h.Owed >= h.Limit
-	h.InFlight--
+	if h.InFlight--; full && h.InFlight-h.Owed >= h.Limit && m.header.guarded() {
+		full = false // there is still no room, so nobody else gains any
+	}
 	if c != nil {
 		c.InFlight--
 		m.touch(c)

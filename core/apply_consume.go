@@ -73,13 +73,16 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 
 // judgeConsume answers the queue of a new consumer and the claim that it adopts, which may be nil, or its refusal.
 func (m *Machine) judgeConsume(h *channel, x *entry.Consume) (q *queue, claim *consumer, code Code, text string) {
-	if h.tagged(x.Tag) != nil {
+	if h.byTag[x.Tag] != nil {
 		return nil, nil, CodeNotAllowed, fmt.Sprintf("attempt to reuse consumer tag '%s'", x.Tag)
 	}
 	if q, code, text = h.find(x.Queue); code != CodeOK {
 		return nil, nil, code, text
 	}
 	others := len(q.consumers)
+	if h.session.Adopt != 0 || h.session.named() && q.stream != nil {
+		m.steps += others * stepsVisit
+	}
 	if claim = h.claimFor(q, x); claim != nil {
 		others--
 	}
@@ -135,19 +138,22 @@ func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
 	q.vhost.consumer[c.Number] = c
 	q.consumers = append(q.consumers, c)
 	h.consumers = append(h.consumers, c)
+	h.tag(c)
+	m.steps += stepsObject
 	if c.Exclusive {
 		q.exclusive = c
 	}
 }
 
-// tagged answers the channel's consumer with a tag; a claim has none as long as nobody adopts it.
-func (h *channel) tagged(tag string) *consumer {
-	for _, c := range h.consumers {
-		if c.Tag == tag && !c.Claim {
-			return c
-		}
+// tag has the channel find a consumer by its tag; a claim has none as long as nobody adopts it.
+func (h *channel) tag(c *consumer) {
+	if c.Claim {
+		return
 	}
-	return nil
+	if h.byTag == nil {
+		h.byTag = map[string]*consumer{}
+	}
+	h.byTag[c.Tag] = c
 }
 
 func (m *Machine) applyCancel(x *entry.Cancel) {
@@ -155,43 +161,16 @@ func (m *Machine) applyCancel(x *entry.Cancel) {
 	if h == nil {
 		return
 	}
-	c := h.tagged(x.Tag)
+	c := h.byTag[x.Tag]
 	if c != nil {
 		m.removeConsumer(c)
+		m.unlistConsumer(c)
 		m.giveBackOwed(c)
 	}
 	m.replyNamed(h, entry.KindCancel, x.NoWait, x.Tag, 0, 0)
 	if c != nil {
 		m.autoDelete(c.queue)
 	}
-}
-
-// removeConsumer ends a consumer. Its deliveries stay with the channel.
-func (m *Machine) removeConsumer(c *consumer) {
-	q, h := c.queue, c.channel
-	q.leave(c)
-	q.consumers = without(q.consumers, c)
-	h.consumers = without(h.consumers, c)
-	if q.exclusive == c {
-		q.exclusive = nil
-	}
-	delete(q.vhost.consumer, c.Number)
-	m.use(q)
-	if q.Active == c.Number {
-		m.promote(q)
-	}
-	q.vhost.lastConsumer = nil
-	if q.stream != nil && !c.Claim { // the tag of a claim may be another reader's
-		m.endReading(c)
-	}
-	c.gone = true
-	m.touch(c)
-	m.touch(q)
-}
-
-func without(list []*consumer, c *consumer) []*consumer {
-	at, _ := slices.BinarySearchFunc(list, c.Number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
-	return slices.Delete(list, at, at+1)
 }
 
 // windowed says that the consumer has no prefetch.
@@ -216,7 +195,10 @@ func (c *consumer) credit() bool {
 // That one follows as soon as all that this one holds is settled, and no message is overtaken.
 func (m *Machine) yields(c *consumer) bool {
 	q := c.queue
-	if !q.set.singleActive || !q.set.quorum || m.header.Level < 2 || q.Active != c.Number || !q.outranks(c) {
+	if !q.set.singleActive || !q.set.quorum || m.header.Level < 2 || q.Active != c.Number {
+		return false
+	}
+	if m.steps += len(q.consumers); !q.outranks(c) {
 		return false
 	}
 	if c.InFlight == 0 {
@@ -235,6 +217,7 @@ func (q *queue) outranks(c *consumer) bool {
 func (m *Machine) promote(q *queue) {
 	former := q.vhost.consumer[q.Active]
 	q.Active = 0
+	m.steps += len(q.consumers)
 	var next *consumer
 	for _, c := range q.consumers {
 		if next == nil || next.Claim && !c.Claim || next.Claim == c.Claim && c.Priority > next.Priority {
@@ -265,7 +248,7 @@ func (m *Machine) regain(c *consumer) {
 	if c.queue.set.singleActive && c.queue.Active != c.Number || m.yields(c) {
 		return
 	}
-	c.queue.join(c)
+	m.steps += c.queue.join(c)
 	m.touch(c)
 	m.touch(c.queue)
 	m.wait(c.queue)
@@ -275,6 +258,7 @@ func (m *Machine) regain(c *consumer) {
 // served last, or that one would be served for ever.
 func (m *Machine) regainAll(h *channel) {
 	n := len(h.consumers)
+	m.steps += n * stepsVisit
 	at, found := slices.BinarySearchFunc(h.consumers, h.Served, func(c *consumer, n uint32) int { return compare(c.Number, n) })
 	if found {
 		at++
@@ -292,18 +276,22 @@ func (m *Machine) renew(c *consumer, r *ledger.Record) {
 	m.regain(c)
 }
 
-// join puts a consumer at the end of the service ring.
-func (q *queue) join(c *consumer) {
+// join puts a consumer at the end of the service ring, and returns the steps.
+func (q *queue) join(c *consumer) (steps int) {
 	q.Turns++
 	c.Turn = q.Turns
-	q.link(c)
+	return q.link(c)
 }
 
-// link puts a consumer into the ring behind those of its own priority and of higher ones.
-func (q *queue) link(c *consumer) {
+// link puts a consumer into the ring behind those of its own priority and of higher ones, and returns
+// the steps. It looks for the place from both ends.
+func (q *queue) link(c *consumer) (steps int) {
 	before := q.last
-	for before != nil && before.Priority < c.Priority {
-		before = before.previous
+	for ahead := q.first; before != nil && before.Priority < c.Priority; before, ahead = before.previous, ahead.next {
+		if steps += stepsVisit; ahead.Priority < c.Priority {
+			before = ahead.previous
+			break
+		}
 	}
 	c.previous = before
 	if before == nil {
@@ -318,6 +306,7 @@ func (q *queue) link(c *consumer) {
 	} else {
 		c.next.previous = c
 	}
+	return steps
 }
 
 // leave takes a consumer out of the service ring.
@@ -378,6 +367,10 @@ func (m *Machine) feed(q *queue) {
 		return
 	}
 	for q.first != nil && q.ready.len() > 0 {
+		if m.commandSpent() {
+			m.leaveBehind(q)
+			return
+		}
 		if q.notes.Len() > 0 && !m.expireHead(q) {
 			return
 		}
@@ -389,7 +382,7 @@ func (m *Machine) feed(q *queue) {
 		}
 		m.deliver(q, c)
 		if c.credit() {
-			q.join(c)
+			m.steps += q.join(c)
 		}
 	}
 }
@@ -407,6 +400,7 @@ func (m *Machine) takeFrom(q *queue, lane *ready.List) ready.Ref {
 // taken counts a message out that was ready.
 func (m *Machine) taken(q *queue, r *ready.Ref) {
 	q.vhost.ready--
+	m.steps += stepsVisit
 	m.fingerprint -= readyHash(q, r)
 	q.bytes -= q.vhost.sizeOf(r)
 	if q.set.maxBytes != none {
@@ -417,6 +411,7 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 
 // fly enters a delivery of r into the channel's ledger. c is nil for a get.
 func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool) (tag uint64) {
+	m.countDelivery()
 	rec := ledger.Record{Ref: r, Queue: q.ID}
 	if c != nil {
 		rec.Consumer = c.Number
@@ -486,6 +481,9 @@ func (m *Machine) applyGet(x *entry.Get) {
 		return
 	}
 	m.use(q)
+	if h.OwedGets > 0 {
+		m.steps += h.flight.Len() * stepsVisit
+	}
 	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.fence.Holds() {
 		m.sendAgain(h, tag)
 		m.got(h, q, tag, &h.flight.Get(tag).Ref, false)

@@ -28,8 +28,8 @@ func cleanName(name string) string {
 
 func reserved(name string) bool { return strings.HasPrefix(name, "amq.") }
 
-func (v *vhost) addExchange(row exchangeRow) *exchange {
-	x := &exchange{exchangeRow: row}
+func (v *vhost) addExchange(row exchangeRow, policies chosen) *exchange {
+	x := &exchange{exchangeRow: row, chosen: policies}
 	at, _ := v.searchExchange(x.Name)
 	v.exchanges = slices.Insert(v.exchanges, at, x)
 	v.exchange[x.Name] = x
@@ -122,12 +122,18 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 	v := h.session.vhost
 	var code Code
 	var text string
+	var policies chosen
 	switch old := v.exchange[x.Name]; {
 	case x.Name == "":
 		code, text = CodeAccessRefused, textDefaultExchange
 	case !x.Passive:
 		if code, text = v.checkExchangeDeclare(x, old); code == CodeOK && old == nil {
 			code, text = m.checkExchanges(v, x.Name)
+		}
+		if old != nil {
+			m.steps += len(old.Arguments)
+		} else if code == CodeOK {
+			policies, code, text = m.chooseForNew(v, exchangeSubject(x.Name), v.passedExchange(x.Name))
 		}
 	case old == nil:
 		code, text = CodeNotFound, "no "+v.named("exchange", x.Name)
@@ -138,8 +144,12 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 	}
 	if v.exchange[x.Name] == nil {
 		kind, delayed, _ := v.exchangeType(x)
-		m.touch(v.addExchange(exchangeRow{Vhost: v.Vhost, Name: x.Name, Type: kind, Delayed: delayed, Durable: x.Durable,
-			AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: clone(x.Arguments)}))
+		row := exchangeRow{Vhost: v.Vhost, Name: x.Name, Type: kind, Delayed: delayed, Durable: x.Durable,
+			AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: clone(x.Arguments)}
+		v.recordChosen(&row.chosenRow, policies)
+		at, _ := v.searchExchange(x.Name)
+		m.steps += stepsObject + (len(v.exchanges)-at)/pointersMoved
+		m.touch(v.addExchange(row, policies))
 	}
 	m.reply(h, entry.KindExchangeDeclare, x.NoWait)
 }
@@ -224,8 +234,7 @@ func (m *Machine) deleteDoomed(v *vhost) {
 		for len(x.to) > 0 {
 			m.removeBinding(v, x.to[len(x.to)-1])
 		}
-		at, _ := v.searchExchange(x.Name)
-		v.exchanges = slices.Delete(v.exchanges, at, at+1)
+		m.steps += stepsObject
 		delete(v.exchange, x.Name)
 		v.router.Delete(x.Name)
 		if x.Delayed {
@@ -234,6 +243,21 @@ func (m *Machine) deleteDoomed(v *vhost) {
 		v.lastExchange = nil
 		m.touch(x)
 	}
+	m.unlistExchanges(v)
 	clear(m.doomed)
 	m.doomed = m.doomed[:0]
+}
+
+// unlistExchanges takes the doomed exchanges out of their vhost's list, in one pass if there are several.
+func (m *Machine) unlistExchanges(v *vhost) {
+	switch len(v.exchanges) - len(v.exchange) {
+	case 0:
+	case 1:
+		at, _ := v.searchExchange(m.doomed[0].Name)
+		m.steps += (len(v.exchanges) - at) / pointersMoved
+		v.exchanges = slices.Delete(v.exchanges, at, at+1)
+	default:
+		m.steps += len(v.exchanges)
+		v.exchanges = slices.DeleteFunc(v.exchanges, func(x *exchange) bool { return x.gone })
+	}
 }

@@ -9,9 +9,9 @@ import (
 // partBytesMax bounds the pieces of a big message that a channel holds while it comes in.
 const partBytesMax = 128 << 20
 
-// applyPublish routes a message: it enters all the queues that it routes to, in one step. offset is where the record
-// begins in the entry.
-func (m *Machine) applyPublish(x *entry.Publish, offset int) {
+// applyPublish routes a message: it enters all the queues that it routes to, in one step. loc is where the
+// record lies.
+func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	h := m.channelOf(&x.Ref)
 	if h == nil || !m.admit(h, x) {
 		return
@@ -28,7 +28,7 @@ func (m *Machine) applyPublish(x *entry.Publish, offset int) {
 		held, wait = m.heldBack(v)
 	}
 	if h.Tx {
-		m.gather(h, x, offset, &marks, held, wait, parts)
+		m.gather(h, x, loc, &marks, held, wait, parts)
 		return
 	}
 	if len(held) > 0 && m.header.Level < 2 {
@@ -41,7 +41,7 @@ func (m *Machine) applyPublish(x *entry.Publish, offset int) {
 	}
 	if len(held) > 0 && full == nil {
 		for _, exchange := range held {
-			m.delay(v, exchange, x, offset, &marks, wait, parts, traced)
+			m.delay(v, exchange, x, loc, &marks, wait, parts, traced)
 		}
 		if len(m.routes) == 0 {
 			m.live.removeParts(parts)
@@ -61,7 +61,7 @@ func (m *Machine) applyPublish(x *entry.Publish, offset int) {
 	m.freshen(v)
 	v.Messages++
 	m.touch(v)
-	r, trouble := ready.Ref{Number: v.Messages, Loc: uint64(message.NewLoc(m.index, offset)), Size: uint32(len(x.Record))}, Trouble("")
+	r, trouble := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}, Trouble("")
 	switch {
 	case full != nil:
 		m.turnAway(v, r, &marks, with)
@@ -150,10 +150,15 @@ func (m *Machine) route(v *vhost) (Code, string) {
 		return code, text
 	}
 	v.router.Seed(v.Messages)
-	if mayHaveCopies(m.record.Properties) {
-		return m.routeCopies(v)
+	if !mayHaveCopies(m.record.Properties) {
+		m.routes = v.router.Route(m.record.Exchange, m.record.RoutingKey, m.fieldsFor(v), m.routes[:0])
+	} else if code, text := m.routeCopies(v); code != CodeOK {
+		return code, text
 	}
-	m.routes = v.router.Route(m.record.Exchange, m.record.RoutingKey, m.fieldsFor(v), m.routes[:0])
+	if !m.routed(v, len(m.routes), len(m.record.Properties)) {
+		m.work.Refused++
+		return CodePreconditionFailed, m.tooMuchRouting(v, string(m.record.Exchange))
+	}
 	return CodeOK, ""
 }
 
@@ -254,6 +259,7 @@ func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
 func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	q.ready.push(&m.queuePool, r)
 	q.vhost.ready++
+	m.steps += stepsCopy
 	m.fingerprint += readyHash(q, &r)
 	q.bytes += q.vhost.sizeOf(&r)
 	if q.set.maxBytes != none {
@@ -263,8 +269,8 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	m.wait(q)
 }
 
-// applyFragment keeps a piece of a big message until its Publish comes. offset is where the piece begins in the entry.
-func (m *Machine) applyFragment(x *entry.Fragment, offset int) {
+// applyFragment keeps a piece of a big message until its Publish comes. loc is where the piece lies.
+func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
 		return
@@ -273,7 +279,7 @@ func (m *Machine) applyFragment(x *entry.Fragment, offset int) {
 		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "message is larger than the largest that can be kept")
 		return
 	}
-	p := message.Part{Loc: message.NewLoc(m.index, offset), Size: uint32(len(x.Piece))}
+	p := message.Part{Loc: loc, Size: uint32(len(x.Piece))}
 	h.Parts = append(h.Parts, p)
 	m.live.add(uint64(p.Loc), p.Size)
 	m.touch(h)

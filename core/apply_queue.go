@@ -28,8 +28,12 @@ func (v *vhost) queueByID(id uint32) *queue {
 	return q
 }
 
-func (v *vhost) addQueue(row queueRow) *queue {
-	q := &queue{queueRow: row, vhost: v}
+func searchQueue(list []*queue, id uint32) (at int, ok bool) {
+	return slices.BinarySearchFunc(list, id, func(q *queue, id uint32) int { return compare(q.ID, id) })
+}
+
+func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
+	q := &queue{queueRow: row, vhost: v, chosen: policies}
 	lanes := settingsOf(tableOf(row.Arguments)).maxPriority
 	if len(row.Firsts) == ranks-1 {
 		lanes = max(lanes, ranks-1) // of a quorum queue that has needed them
@@ -62,6 +66,9 @@ func (v *vhost) countQueue(q *queue, n int) {
 	}
 	if q.set.deadLetters {
 		v.deadLettering += n
+	}
+	if len(q.Arguments) > largeArguments {
+		v.argumentBytes += n * len(q.Arguments)
 	}
 }
 
@@ -102,21 +109,26 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	v := h.session.vhost
 	v.giveType(x)
 	if x.Generated && h.session.named() {
-		if q := h.declaredBefore(x); q != nil {
+		if q := m.declaredBefore(h, x); q != nil {
 			x.Name = q.Name
 		}
 	}
 	q := v.queueByName[x.Name]
 	var code Code
 	var text string
+	var policies chosen
 	switch {
 	case x.Passive:
 		q, code, text = h.find(x.Name)
 	case q != nil:
+		m.steps += len(q.Arguments)
 		code, text = q.checkDeclare(x, h.session)
 	default:
 		if code, text = v.checkNewQueue(x); code == CodeOK {
 			code, text = m.checkQueues(v, x.Name)
+		}
+		if code == CodeOK {
+			policies, code, text = m.chooseForNew(v, queueSubject(x.Name, typeOf(tableOf(x.Arguments))), v.passedQueue(v.Queues+1))
 		}
 	}
 	if code != CodeOK {
@@ -125,7 +137,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	}
 	made := q == nil
 	if made {
-		q = m.newQueue(h.session, x)
+		q = m.newQueue(h.session, x, policies)
 		h.session.counters().QueuesCreated++
 	}
 	m.use(q)
@@ -140,7 +152,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	}
 }
 
-func (m *Machine) newQueue(s *session, x *entry.QueueDeclare) *queue {
+func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *queue {
 	v := s.vhost
 	v.Queues++
 	m.touch(v)
@@ -149,7 +161,9 @@ func (m *Machine) newQueue(s *session, x *entry.QueueDeclare) *queue {
 	if x.Exclusive {
 		row.Owner = s.ID
 	}
-	q := v.addQueue(row)
+	v.recordChosen(&row.chosenRow, policies)
+	m.steps += stepsObject
+	q := v.addQueue(row, policies)
 	if x.Exclusive {
 		s.exclusive = append(s.exclusive, q)
 	}
@@ -228,30 +242,49 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 // deleteQueue removes a queue with its bindings and ready messages. Deliveries in flight stay with their channels and
 // settle as no-ops; consumers are told.
 func (m *Machine) deleteQueue(q *queue) {
+	m.dissolveQueue(q)
+	m.unlistQueues(q.vhost, []*queue{q})
+}
+
+// unlistQueues takes dissolved queues out of their vhost's list, in one pass if there are several.
+func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
+	if len(gone) == 0 {
+		return
+	}
+	at, _ := searchQueue(v.queues, slices.MinFunc(gone, func(a, b *queue) int { return compare(a.ID, b.ID) }).ID)
+	if len(gone) == 1 {
+		m.steps += (len(v.queues) - at) / pointersMoved
+		v.queues = slices.Delete(v.queues, at, at+1)
+		return
+	}
+	m.steps += len(v.queues) - at
+	v.queues = v.queues[:at+len(slices.DeleteFunc(v.queues[at:], func(q *queue) bool { return q.gone }))]
+}
+
+// dissolveQueue is deleteQueue but for unlistQueues.
+func (m *Machine) dissolveQueue(q *queue) {
 	v := q.vhost
 	v.countersOf(0).QueuesDeleted++
-	for len(q.consumers) > 0 {
-		c := q.consumers[0]
-		if !c.Claim {
-			if e := m.emit(c.channel.session, EffectConsumerCancelled, c.Channel); e != nil {
-				e.Name = c.Tag
-			}
+	m.steps += stepsObject
+	consumers := slices.Clone(q.consumers)
+	m.removeConsumers(consumers, func(yield func(int, *consumer) bool) {
+		for i, c := range consumers {
+			m.tellCancelled(c)
+			yield(i, c)
 		}
-		m.removeConsumer(c)
-	}
+	})
 	m.clearQueue(q)
 	if q.stream != nil {
 		m.endStream(q)
 	}
 	m.dropDelayed(q)
+	m.steps += q.notes.Len() * stepsVisit
 	q.notes.Each(func(x ready.Note) { m.fingerprint -= noteHash(q, &x) }) // of deliveries in flight
 	q.notes.Clear()
 	for len(q.bindings) > 0 {
 		m.removeBinding(v, q.bindings[len(q.bindings)-1])
 	}
 	m.deleteDoomed(v)
-	at, _ := slices.BinarySearchFunc(v.queues, q.ID, func(q *queue, id uint32) int { return compare(q.ID, id) })
-	v.queues = slices.Delete(v.queues, at, at+1)
 	delete(v.queue, q.ID)
 	v.unacked -= uint64(q.Unacked)
 	delete(v.queueByName, q.Name)
@@ -261,8 +294,8 @@ func (m *Machine) deleteQueue(q *queue) {
 	}
 	v.countQueue(q, -1)
 	v.lastQueue = nil
-	if s := m.session[q.Owner]; s != nil {
-		at := slices.Index(s.exclusive, q)
+	if s := m.session[q.Owner]; s != nil && len(s.exclusive) > 0 { // it has none once it is ending
+		at, _ := searchQueue(s.exclusive, q.ID)
 		s.exclusive = slices.Delete(s.exclusive, at, at+1)
 	}
 	if q.Maker != 0 {
@@ -293,10 +326,17 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	m.replyNamed(h, entry.KindQueuePurge, x.NoWait, x.Name, n, 0)
 }
 
-// autoDelete deletes an auto-delete queue that has lost its last consumer. It is called when one has gone: a queue that
-// never had any stays.
-func (m *Machine) autoDelete(q *queue) {
-	if q.AutoDelete && len(q.consumers) == 0 && !q.gone {
-		m.deleteQueue(q)
+// autoDelete deletes those of some queues of one vhost that are auto-delete and have lost their last
+// consumer. It is called when one has gone: a queue that never had any stays.
+func (m *Machine) autoDelete(queues ...*queue) {
+	var gone []*queue
+	for _, q := range queues {
+		if q.AutoDelete && len(q.consumers) == 0 && !q.gone {
+			m.dissolveQueue(q)
+			gone = append(gone, q)
+		}
+	}
+	if len(gone) > 0 {
+		m.unlistQueues(gone[0].vhost, gone)
 	}
 }

@@ -17,7 +17,11 @@ func (m *Machine) applySettle(x *entry.Settle) {
 		m.settleLater(h, &what, x.Outcome)
 		return
 	}
-	m.settleRange(h, &what, 0)
+	if what.First == what.Last {
+		m.settleRange(h, &what, 0)
+		return
+	}
+	m.settleInSlices(h, &what, 0, nil)
 }
 
 // meant answers what a command settles, and on which channel. One unknown tag refuses the whole command and settles nothing.
@@ -89,6 +93,8 @@ func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 		for tag := h.flight.Before(x.Last); tag >= max(x.First, 1); tag = h.flight.Before(tag - 1) {
 			if x.covers(h, tag, gathered) {
 				m.settleTag(h, tag, outcome, gathered)
+			} else {
+				m.steps += 2 * stepsVisit
 			}
 		}
 		return
@@ -96,6 +102,8 @@ func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 	for tag := h.flight.Next(x.First); tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
 		if x.covers(h, tag, gathered) {
 			m.settleTag(h, tag, outcome, gathered)
+		} else {
+			m.steps += stepsVisit
 		}
 	}
 }
@@ -227,7 +235,7 @@ func (m *Machine) applyRecover(x *entry.Recover) {
 		m.askAgain(h)
 		return
 	}
-	m.settleRange(h, &settlement{settled: settled{Outcome: uint8(entry.Released), Last: h.LastTag}}, 0)
+	m.settleInSlices(h, &settlement{settled: settled{Outcome: uint8(entry.Released), Last: h.LastTag}}, 0, nil)
 }
 
 // applyWritten renews windows for what has reached the socket, and settles its no-ack deliveries.
@@ -245,6 +253,7 @@ func (m *Machine) applyWritten(x *entry.Written) {
 	}
 	v := h.session.vhost
 	for tag := h.flight.Next(h.Written + 1); tag != 0 && tag <= last; tag = h.flight.Next(tag + 1) {
+		m.steps += stepsVisit
 		r := h.flight.Get(tag)
 		if r.Flags&flagAgain != 0 {
 			continue

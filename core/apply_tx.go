@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -80,6 +81,10 @@ func (x *settled) code(c *rowCoder) {
 
 func (h *channelRow) codeTx(c *rowCoder) {
 	c.boolean(&h.Tx)
+	if c.gathered != nil {
+		c.gathered.code(c)
+		return
+	}
 	n, k := uint64(len(h.Pending)), uint64(len(h.Settled))
 	if c.count(&n); !c.encoding {
 		h.Pending = make([]pending, n)
@@ -126,14 +131,15 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 }
 
 // gather keeps the publish at hand, which is routed, for its commit.
-func (m *Machine) gather(h *channel, x *entry.Publish, offset int, marks *marks, held []string, wait int64, parts []message.Part) {
+func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, marks *marks, held []string, wait int64, parts []message.Part) {
 	if len(h.Pending) == txMost {
 		m.live.removeParts(parts)
-		m.refuse(h, entry.KindPublish, CodePreconditionFailed, "transaction is too large")
+		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMost, "publishes"))
 		return
 	}
-	p := pending{Loc: message.NewLoc(m.index, offset), Size: uint32(len(x.Record)), Mandatory: x.Mandatory && !m.toReplies(), Parts: parts,
+	p := pending{Loc: loc, Size: uint32(len(x.Record)), Mandatory: x.Mandatory && !m.toReplies(), Parts: parts,
 		Priority: marks.priority, Lowest: marks.lowest, TTL: marks.ttl, Body: marks.body}
+	p.Routes = slices.Grow(p.Routes, len(m.routes))
 	for _, id := range m.routes {
 		p.Routes = append(p.Routes, uint64(id))
 	}
@@ -151,6 +157,11 @@ func (m *Machine) gather(h *channel, x *entry.Publish, offset int, marks *marks,
 	m.live.add(uint64(p.Loc), p.Size)
 	h.Pending = append(h.Pending, p)
 	m.touch(h)
+	m.steps += stepsDecode + len(p.Routes) + p.Annotations.particulars.steps()
+	if text := m.checkGathered(h); text != "" {
+		m.work.Refused++
+		m.refuse(h, entry.KindPublish, CodePreconditionFailed, text)
+	}
 }
 
 // settleLater marks deliveries for a settlement that waits for its commit. It is kept as ranges without those in between that it does not
@@ -160,6 +171,7 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 	for tag := h.flight.Next(x.First); tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
 		switch {
 		case !x.covers(h, tag, 0):
+			m.steps += stepsVisit
 			open = open && !h.unsettled(tag)
 			continue
 		case !open:
@@ -170,12 +182,13 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 		m.mark(h, tag, flagGathered, 0)
 	}
 	if m.touch(h); len(h.Settled) > txMost {
-		m.refuseSettle(h, said, "transaction is too large")
+		m.refuseSettle(h, said, tooLarge(txMost, "settlements"))
 	}
 }
 
 // mark changes the flags of a delivery.
 func (m *Machine) mark(h *channel, tag uint64, set, clear uint32) {
+	m.steps += stepsDelivery
 	r := h.flight.Get(tag)
 	m.fingerprint -= flightHash(h, tag, r)
 	h.flight.Mark(tag, set, clear)
@@ -195,7 +208,8 @@ func (m *Machine) unmark(h *channel, x *settled) {
 // takeTransaction empties a channel's transaction for the caller to carry out.
 func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	p, s := h.Pending, h.Settled
-	h.Pending, h.Settled = nil, nil
+	h.Pending, h.Settled, h.gathered = nil, nil, gathered{}
+	m.steps += len(p) * stepsCommand
 	m.touch(h)
 	return p, s
 }

@@ -38,7 +38,7 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate) {
 	m.touch(v)
 	for _, row := range predeclared {
 		row.Vhost, row.Durable = v.Vhost, true
-		m.touch(v.addExchange(row))
+		m.touch(v.addExchange(row, chosen{}))
 	}
 }
 
@@ -61,6 +61,7 @@ func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 
 func (m *Machine) addVhost(v *vhost) {
 	v.header = &m.header
+	v.router.Limit(m.messageSteps())
 	m.vhosts = append(m.vhosts, v)
 	if !v.Deleted {
 		m.vhost[v.Name] = v

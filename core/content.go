@@ -42,6 +42,7 @@ func (contentTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x besi
 	if len(parts) == 0 {
 		return false
 	}
+	m.steps += len(parts) * stepsVisit
 	m.touch(v.contents.add(&content{contentRow: contentRow{sideRow{v.Vhost, number, refs}, parts}}))
 	return true
 }
@@ -112,6 +113,7 @@ func (v *vhost) partBytes(number uint64) (n uint64) {
 
 // dropContent ends one reference to a message.
 func (m *Machine) dropContent(v *vhost, r *ready.Ref) {
+	m.steps += stepsVisit
 	m.live.remove(r.Loc, r.Size)
 	if r.Flags&(flagFragmented|flagBeside) != 0 {
 		m.dropBeside(v, r)

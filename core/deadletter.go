@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -42,6 +43,7 @@ func (m *Machine) bury(q *queue, r *ready.Ref, why reason) {
 	}
 	if q.set.deadLetters && !q.vhost.Deleted {
 		q.vhost.buried[why]++
+		m.steps += stepsLetter
 		x := delayedRow{Vhost: q.Vhost, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags, Body: q.bodyOf(r),
 			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
 		q.address(&x)
@@ -65,12 +67,13 @@ const (
 	nothing lack = iota
 	aReader      // somebody has to say what its record says
 	aWay         // there is none, and its queue lets go of it only once there is
+	aBudget      // routing it is over budget
 )
 
 // post is publishLetter for a message that has died in this very step.
 func (m *Machine) post(q *queue, x *delayedRow) lack {
 	r := x.ref()
-	if m.isFresh(q.vhost, &r) {
+	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread has replaced this
 		if m.cascade++; m.cascade > m.bounds.cascades {
 			return m.noWay(q, x)
 		}
@@ -78,9 +81,13 @@ func (m *Machine) post(q *queue, x *delayedRow) lack {
 	if q.unread > 0 { // it would overtake them
 		return aReader
 	}
+	if m.lettersSpent() { // the reader's commands carry it on, in order
+		return aReader
+	}
 	lacks := m.publishLetter(q.vhost, x, nil)
-	if lacks == aReader {
+	if lacks == aReader && !m.lettersSpent() {
 		if said := m.readAtHand(x); said != nil {
+			m.steps += len(said.Headers)
 			lacks = m.publishLetter(q.vhost, x, said)
 		}
 	}
@@ -114,20 +121,36 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *particulars) lack
 	}
 	p := afterDeath(x, old)
 	routes := m.routeLetter(v, x, p, old, said)
+	m.buried = routes[:0]
+	size := p.size()
+	m.steps += size / 4
+	if !m.routed(v, len(routes), size+said.size()) {
+		m.holdBack(m.tooMuchRouting(v, x.Exchange))
+		return aBudget
+	}
 	if m.unread {
 		return aReader
 	}
-	full, noLoss := false, q != nil && q.set.deadNoLoss
+	if size > m.budget.sideRow && m.header.guarded() {
+		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue", v.named("queue", x.From), m.budget.sideRow))
+		return aBudget
+	}
+	full, noLoss, ring := false, q != nil && q.set.deadNoLoss, false
+	cycles := cyclesOf(p.Deaths)
 	routes = slices.DeleteFunc(routes, func(id uint32) bool {
 		to := v.queueByID(id)
-		if isCycle(p.Deaths, to.Name) {
+		if m.steps += stepsVisit; cycles(to.Name) {
+			ring = true
 			return true
 		}
 		refuses := to.turnsAway(x.Body)
 		full = full || refuses
 		return refuses && !noLoss
 	})
-	m.buried = routes[:0]
+	if ring && p.Spread == 0 && m.header.guarded() { // the message has entered the ring in as many copies as it has members
+		p.Spread = spreadOf(countQueues(v, routes, (*queue).diesAlone))
+	}
+	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
 	held := v.router.Held()
 	if noWay != nothing && (full || len(routes)+len(held) == 0) {
 		return noWay
@@ -174,6 +197,9 @@ func afterDeath(x *delayedRow, old *particulars) *particulars {
 	if old != nil {
 		p.Key, p.CC, p.Headers, p.NewKey, p.Waited = old.Key, old.CC, old.Headers, old.NewKey, old.Waited
 		p.Priority, p.Lowest = old.Priority, old.Lowest
+		if why := reason(x.Reason); why == reasonExpired || why == reasonMaxLength {
+			p.Spread = old.Spread
+		}
 		if old.Moved {
 			p.FirstQueue, p.FirstReason = old.FirstQueue, old.FirstReason
 			d.Published, d.Exchange, d.Keys = false, old.Exchange, append([]string{old.Key}, old.CC...)
@@ -231,6 +257,7 @@ func (m *Machine) routeKeys(v *vhost, exchange, key string, headers func() messa
 	v.router.Seed(v.Messages)
 	keys := [][]byte{[]byte(key)}
 	for _, list := range more {
+		m.steps += len(list) * stepsCopy
 		for _, key := range list {
 			keys = append(keys, []byte(key))
 		}
@@ -262,15 +289,74 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 	m.addDelay(v, row)
 }
 
-// isCycle says whether a message that died these deaths would come to a queue again without anybody's reject.
-func isCycle(deaths []Death, queue string) bool {
-	for i := range deaths {
-		if deaths[i].Reason == reasonNames[reasonRejected] {
-			return false
+// cyclesOf returns a function that reports whether a message that died these deaths would come to a
+// queue again without anybody's reject.
+func cyclesOf(deaths []Death) func(queue string) bool {
+	if at := slices.IndexFunc(deaths, func(d Death) bool { return d.Reason == reasonNames[reasonRejected] }); at >= 0 {
+		deaths = deaths[:at]
+	}
+	var index map[string]bool
+	const scansMost = 8 // before an index pays
+	scans := 0
+	return func(queue string) bool {
+		if scans++; scans <= scansMost || len(deaths) <= scansMost {
+			return slices.ContainsFunc(deaths, func(d Death) bool { return d.Queue == queue })
 		}
-		if deaths[i].Queue == queue {
-			return true
+		if index == nil {
+			index = make(map[string]bool, len(deaths))
+			for i := range deaths {
+				index[deaths[i].Queue] = true
+			}
+		}
+		return index[queue]
+	}
+}
+
+// lettersSpent reports whether further dead letters of the command at hand have to wait. Expiry and
+// overflow stop by themselves before that, and a part of a long settlement mostly fits in between.
+func (m *Machine) lettersSpent() bool {
+	return m.steps >= m.budget.command-m.budget.message && m.header.guarded()
+}
+
+// diesAlone reports whether the queue dead-letters messages without a client's doing.
+func (q *queue) diesAlone() bool {
+	return q.set.deadLetters && (q.set.ttl != none || q.trims)
+}
+
+func countQueues(v *vhost, routes []uint32, is func(*queue) bool) (n int) {
+	for _, id := range routes {
+		if is(v.queueByID(id)) {
+			n++
 		}
 	}
-	return false
+	return n
+}
+
+func spreadOf(copies int) uint32 {
+	if copies <= 1 {
+		return 0
+	}
+	return uint32(copies)
+}
+
+// limitSpread keeps dead letters from multiplying: n queues that expire or overflow into each other
+// would make n! of them. If a letter that has multiplied before would do so beyond the limit, the
+// queues that would pass it on are taken out of its routes. It returns those, and the new spread.
+func (m *Machine) limitSpread(v *vhost, exchange string, routes []uint32, spread uint32, passesOn func(*queue) bool) ([]uint32, uint32) {
+	if len(routes) <= 1 || !m.header.guarded() {
+		return routes, spread
+	}
+	m.steps += len(routes) * stepsVisit
+	n := countQueues(v, routes, passesOn)
+	switch {
+	case n <= 1:
+		return routes, spread
+	case spread == 0:
+		return routes, spreadOf(n)
+	case int(spread)*n <= m.budget.spread:
+		return routes, spread * uint32(n)
+	}
+	m.noteOverrun(&m.work.Dropped, fmt.Sprintf("copies of a dead letter were dropped at %s, because queues that dead-letter into each other "+
+		"would have multiplied it beyond the limit of %d copies: remove the loop from their bindings", v.named("exchange", exchange), m.budget.spread))
+	return slices.DeleteFunc(routes, func(id uint32) bool { return passesOn(v.queueByID(id)) }), spread
 }

@@ -120,7 +120,7 @@ func (m *Machine) timersOf(o timed) *timers {
 
 // NextDeadline is the stamp (Unix ms) at which a Tick is due, 0 for none.
 func (m *Machine) NextDeadline() int64 {
-	if len(m.draining) > 0 {
+	if len(m.draining)+len(m.behind) > 0 {
 		return 1
 	}
 	at := m.link.Fence.Drain
@@ -134,7 +134,7 @@ func (m *Machine) NextDeadline() int64 {
 
 // nextDue answers what is due next in a heap, as far as the entry's budget goes; nil for nothing.
 func (m *Machine) nextDue(h *timers) timed {
-	if m.dueLeft <= 0 || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
+	if m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
 		return nil
 	}
 	m.dueLeft--
@@ -159,4 +159,5 @@ func (m *Machine) applyTick() {
 		m.schedule(o)
 	}
 	m.drain()
+	m.workOff()
 }

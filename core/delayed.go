@@ -88,6 +88,7 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 
 // addDelay keeps a message until its time. Its reference to the content is the caller's.
 func (m *Machine) addDelay(v *vhost, row delayedRow) {
+	m.steps += stepsObject + row.Annotations.particulars.steps() + len(row.Parts)*stepsVisit
 	v.Delayed++
 	m.touch(v)
 	row.Vhost, row.ID = v.Vhost, v.Delayed
@@ -96,6 +97,7 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) {
 
 // endDelay ends a message's wait.
 func (m *Machine) endDelay(x *delayed) {
+	m.steps += stepsObject
 	x.vhost.countUnread(x, -1)
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		if y := take(&q.delayed, x.atQueue); y != nil {
@@ -125,8 +127,8 @@ func (x *delayed) due(m *Machine) {
 		return
 	}
 	v := x.vhost
-	m.endDelay(x)
 	if x.Queue != 0 {
+		m.endDelay(x)
 		m.enqueue(v.queue[x.Queue], x.ref())
 		return
 	}
@@ -134,12 +136,24 @@ func (x *delayed) due(m *Machine) {
 	v.router.Waited(true)
 	m.routes = m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.routes[:0], p.CC, p.BCC)
 	v.router.Waited(false)
+	if !m.routed(v, len(m.routes), 0) {
+		m.holdBack(m.tooMuchRouting(v, x.Exchange))
+		x.Until = m.nextTry(v)
+		m.touch(x)
+		return
+	}
+	m.endDelay(x)
 	m.arrive(x)
 	m.live.remove(uint64(x.Loc), x.Size)
 }
 
 // arrive enters a message whose delay is over into the queues that it is routed to.
 func (m *Machine) arrive(x *delayed) {
+	spread := x.Annotations.Spread
+	if x.Annotations.Moved { // it is in a loop if its queues send it back here
+		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }
+		m.routes, spread = m.limitSpread(x.vhost, x.Exchange, m.routes, spread, back)
+	}
 	if len(m.routes) == 0 {
 		m.strays(x)
 		m.live.removeParts(x.Parts)
@@ -157,6 +171,7 @@ func (m *Machine) arrive(x *delayed) {
 	}
 	if m.header.Level >= 2 {
 		with.annotations = x.Annotations.waited()
+		with.annotations.Spread = spread
 	}
 	if m.refuses(v, marks.body) != nil {
 		m.turnAway(v, r, &marks, with)
@@ -202,9 +217,9 @@ func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 }
 
 // delay has the publish at hand wait at an exchange.
-func (m *Machine) delay(v *vhost, exchange string, x *entry.Publish, offset int, marks *marks, wait int64, parts []message.Part, t *tracing) {
+func (m *Machine) delay(v *vhost, exchange string, x *entry.Publish, loc message.Loc, marks *marks, wait int64, parts []message.Part, t *tracing) {
 	row := delayedRow{
-		Until: m.header.Stamp + wait, Loc: message.NewLoc(m.index, offset), Size: uint32(len(x.Record)),
+		Until: m.header.Stamp + wait, Loc: loc, Size: uint32(len(x.Record)),
 		Exchange: exchange, TTL: marks.ttl, Body: marks.body, Parts: parts,
 		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, marks, true)},
 	}

@@ -59,6 +59,9 @@ func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	}
 	v.router.Seed(v.Messages)
 	queues, way := v.router.Explain(m.record.Exchange, keys, m.fieldsFor(v))
+	if _, ok := v.router.Steps(); !ok {
+		return x, errors.New(m.tooMuchRouting(v, string(m.record.Exchange)))
+	}
 	x = WayInfo{Exchanges: way.Exchanges, Delayed: way.Held, ByChance: way.ByChance, Alternates: map[string]string{}}
 	for _, id := range queues {
 		name := v.queueByID(id).Name

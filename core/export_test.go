@@ -12,6 +12,7 @@ func NewNarrow(group uint64) *Machine {
 	m := New(group)
 	m.bounds = bounds{queues: 12, exchanges: 13, bindings: 30, consumers: 4, copies: 2, windowIDs: 300, groupIDs: 600, numbering: 3,
 		tombstones: 3, clears: 2, dues: 3, unread: 2, trims: 2, cascades: 4, traced: 9}
+	m.budget.spread = 6
 	return m
 }
 
@@ -26,3 +27,13 @@ func Untraced(make func(group uint64) *Machine) func(group uint64) *Machine {
 
 // CascadeMost is how many dead letters of dead letters a command makes.
 var CascadeMost = ourBounds.cascades
+
+// NewThrifty makes a Machine whose slices are tiny, so that small tests see work that takes many entries.
+func NewThrifty(group uint64) *Machine {
+	m := New(group)
+	m.budget.slice, m.budget.command, m.budget.free, m.budget.burst = 600, m.budget.message+900, 0, 1000
+	return m
+}
+
+// StepsMax is 50 ms of apply, at the 10 ns per step that BenchmarkStep checks.
+const StepsMax = 5_000_000

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"math"
 	"math/bits"
 
 	"github.com/cespare/xxhash/v2"
@@ -47,19 +48,31 @@ func flightHash(h *channel, tag uint64, r *ledger.Record) uint64 {
 
 // rowHash is what an object counts.
 func (m *Machine) rowHash(o object) uint64 {
-	if t := o.state(); t.gone || t.local {
+	t := o.state()
+	if t.gone || t.local {
 		return 0
 	}
 	m.coder = rowCoder{buf: o.key(m.coder.buf[:0]), encoding: true, hashing: true}
+	if h, ok := o.(*channel); ok && len(h.Pending)+len(h.Settled) > 0 {
+		m.coder.gathered = m.digest(h)
+	}
 	o.code(&m.coder)
+	t.weight = uint16(min(len(m.coder.buf)/rowBytes, math.MaxUint16))
 	return mix(xxhash.Sum64(m.coder.buf), mixD)
 }
 
 // touch notes that an object changed in this entry.
 func (m *Machine) touch(o object) {
 	if t := o.state(); !t.touched {
-		t.touched = true
-		m.touched = append(m.touched, o)
+		m.touchFirst(o, t)
+	}
+}
+
+func (m *Machine) touchFirst(o object, t *meta) {
+	t.touched = true
+	m.touched = append(m.touched, o)
+	if !t.local {
+		m.steps += stepsRow + int(t.weight)
 	}
 }
 
@@ -81,7 +94,7 @@ func (m *Machine) settleRows() {
 		m.changed(o)
 		switch x := o.(type) {
 		case *queue:
-			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 {
+			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind {
 				m.schedule(x)
 			}
 		case *channel:
@@ -111,7 +124,12 @@ func (m *Machine) Fingerprint() uint64 { return m.fingerprint }
 // Recompute is Fingerprint from scratch, in time proportional to the state.
 func (m *Machine) Recompute() uint64 {
 	sum := uint64(0)
-	m.each(func(o object) { sum += m.rowHash(o) })
+	m.each(func(o object) {
+		if h, ok := o.(*channel); ok {
+			h.gathered = gathered{}
+		}
+		sum += m.rowHash(o)
+	})
 	return sum + m.refHashes()
 }
 
@@ -158,6 +176,7 @@ func (m *Machine) each(visit func(object)) {
 		visitAll(v.policies, visit)
 		visitAll(v.parameters, visit)
 		v.delayed.each(func(x *delayed) { visit(x) })
+		v.eachBacklogged(func(x *backlogged) { visit(x) })
 	}
 	m.sessions.each(func(s *session) {
 		visit(s)

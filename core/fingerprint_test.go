@@ -78,6 +78,9 @@ func populated(t *testing.T) *Machine {
 		apply(1, 1, seq, &entry.Publish{Ref: ref, Record: append(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("s"), BodySize: 1}), 'x')})
 		now += 1000 // a small segment ends no sooner
 	}
+	m.budget.free, m.budget.burst = 0, stepsPerMicro // the last command waits
+	apply(0, 0, 0, &entry.VhostCreate{ID: "busy", Name: "busy"}, &entry.PolicySet{Vhost: "busy", Name: "p", ApplyTo: "all"}, &entry.PolicyDelete{Vhost: "busy", Name: "p"})
+	m.budget = ourBudget
 	return m
 }
 
@@ -88,7 +91,33 @@ func delayedRecord() []byte {
 
 // derived are the fields beside rows that need not be in the fingerprint, each with its reason.
 var derived = map[string]string{
-	"vhost.sieve": "counts of vhost.traced", "vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
+	"queue.chosen":          "found among the vhost's policies by the names in the row, or by their patterns",
+	"exchange.chosen":       "likewise",
+	"vhost.ranking":         "the policies in another order",
+	"vhost.operatorRanking": "the policies in another order",
+	"vhost.change":          "made of the first command in the backlog",
+	"vhost.backlog":         "the objects themselves are rows",
+	"vhost.argumentBytes":   "counted from the queues",
+	"backlogged.vhost":      "pointer to what the row names",
+	"backlogged.backlogRow": "the row",
+	"backlogRow.Loc":        "local knowledge",
+	"policy.users":          "compiled from the row",
+	"policy.arguments":      "parsed from the row",
+	"channel.byTag":         "index of the consumers",
+	"channel.resentTimes":   "index of Resent",
+	"channel.gathered":      "summary of Pending and Settled",
+	"Machine.budget":        "constant",
+	"Machine.behind":        "the vhosts that have a backlog",
+	"Machine.busy":          "the latest of the vhosts' Busy",
+	"Machine.work":          "counters of this process",
+	"Machine.steps":         "of the command at hand",
+	"Machine.deliveries":    "of the command at hand",
+	"Machine.payer":         "of the command at hand",
+	"Machine.wary":          "of the entry at hand",
+	"Machine.resumed":       "of the command at hand",
+	"Machine.unfinished":    "of the command at hand",
+	"Machine.reading":       "of the entry at hand",
+	"vhost.sieve":           "counts of vhost.traced", "vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
 	"Machine.replayed": "of the entry at hand", "Machine.trouble": "of the command at hand", "Machine.multiple": "of the command at hand",
 
 	"vhost.sharing": "memory", "vhost.settings": "memory",
@@ -161,11 +190,7 @@ var derived = map[string]string{
 	"policy.definition":            "from the row",
 	"policy.lack":                  "from the row",
 	"queue.configured":             "true once it was added",
-	"queue.policy":                 "found among the vhost's",
-	"queue.operator":               "found among the vhost's",
 	"exchange.configured":          "says only that the router knows",
-	"exchange.policy":              "found among the vhost's",
-	"exchange.operator":            "found among the vhost's",
 	"vhost.deadLettering":          "count over the queues",
 	"vhost.byHeaders":              "count over the bindings",
 	"vhost.annotations":            "the objects themselves are rows",
@@ -373,14 +398,14 @@ func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {
 			f.Set(old)
 		}
 	})
-	if len(seen) != 29 {
+	if len(seen) != 30 {
 		t.Errorf("only %d kinds of rows were there: %v", len(seen), seen)
 	}
 }
 
 func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
 	for _, x := range []any{header{}, local{}, link{}, node{}, vhost{}, exchange{}, binding{}, queue{}, consumer{}, session{}, channel{},
-		content{}, annotations{}, remarks{}, traced{}, policy{}, delayed{}, streamState{}, closedSegment{}, window{}, publisher{}, accessVersion{}, vhostRegistry{}, registered{}, user{}, permission{}, topicPermission{}, Machine{}} {
+		content{}, annotations{}, remarks{}, traced{}, policy{}, delayed{}, backlogged{}, streamState{}, closedSegment{}, window{}, publisher{}, accessVersion{}, vhostRegistry{}, registered{}, user{}, permission{}, topicPermission{}, Machine{}} {
 		typ := reflect.TypeOf(x)
 		for i := range typ.NumField() {
 			f := typ.Field(i)

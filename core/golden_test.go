@@ -15,7 +15,8 @@ import (
 // tails are fields that are in a row only where they say something: rows without them are what older versions write. Their order is that in
 // which they came, so that none has others printed anew.
 var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.Waited", ".Pending.Annotations.Waited", ".Died", ".Reason", ".From", ".Keyed", ".ToKey",
-	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest", ".Trace", ".Origin", ".Reads", ".Offset", ".NotBefore", ".Paused"}
+	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest", ".Trace", ".Origin", ".Reads", ".Offset", ".NotBefore", ".Paused",
+	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread"}
 
 // Rows as they lie in the store: of every table one in which each field says something of its own. Their number is the store's.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {

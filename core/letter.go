@@ -28,10 +28,12 @@ type Unread struct {
 // Unread lists the first of them, in the order in which their records are to be read: an entry.LetterRead each is what they wait for.
 // Effects.Unread tells when there are any.
 func (m *Machine) Unread(most int) (list []Unread) {
-	for _, v := range m.vhosts {
+	vhosts := slices.DeleteFunc(slices.Clone(m.vhosts), func(v *vhost) bool { return v.toRead == 0 })
+	for i, v := range vhosts {
+		share := len(list) + (most-len(list)+len(vhosts)-i-1)/(len(vhosts)-i) // no vhost waits for all of another's
 		for _, x := range v.unread {
-			if len(list) == most {
-				return list
+			if len(list) == share {
+				break
 			}
 			if x.isUnread() {
 				u := Unread{Vhost: v.Vhost, Letter: x.ID, Loc: x.Loc, Size: x.Size}
@@ -71,6 +73,9 @@ func (m *Machine) keepLetter(v *vhost, x *delayedRow, lacks lack) {
 func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, lacks lack) int64 {
 	if lacks == aReader {
 		return 0
+	}
+	if lacks == aBudget {
+		return m.nextTry(v)
 	}
 	most := int64(patienceMost)
 	if q := v.queue[x.Queue]; q != nil {
@@ -125,9 +130,15 @@ func (v *vhost) tidyUnread() bool {
 	return len(v.unread) > 0
 }
 
+// reading is the work that the entry at hand has done for a run of one vhost's dead letters.
+type reading struct {
+	vhost *vhost
+	steps int
+}
+
 // applyLetterRead takes note of what the record of a dead letter says. One that could not be read is tried again after a while.
 func (m *Machine) applyLetterRead(x *entry.LetterRead) {
-	at, ok := slices.BinarySearchFunc(m.vhosts, x.Vhost, func(v *vhost, n uint32) int { return compare(v.Vhost, n) })
+	at, ok := searchVhost(m.vhosts, x.Vhost)
 	if !ok {
 		return
 	}
@@ -136,12 +147,21 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	if !ok || !v.delayed.list[i].isUnread() {
 		return
 	}
+	if m.reading.vhost != v {
+		m.reading = reading{vhost: v}
+	}
+	if m.reading.steps >= m.budget.slice && m.header.guarded() { // the reader proposes it again
+		m.fx.Unread = true
+		return
+	}
 	letter := v.delayed.list[i]
 	if said := readLetter(x.Record); said != nil {
 		m.tryLetter(letter, said)
 	} else {
 		m.postpone(letter, aWay)
 	}
+	m.serve()
+	m.reading.steps += m.steps
 	m.fx.Unread = v.tidyUnread() || m.fx.Unread
 }
 

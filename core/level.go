@@ -25,20 +25,35 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	if uint64(x.Level) <= m.header.Level {
 		return
 	}
+	from := m.header.Level
 	m.header.Level = uint64(x.Level)
 	m.touch(&m.header)
 	for _, v := range m.vhosts {
-		if v.Deleted {
-			continue
+		if from < 2 && !v.Deleted {
+			m.reinterpret(v)
 		}
-		m.applyPolicies(v)
-		for _, b := range v.bindings {
-			v.configureBinding(b)
-		}
-		for _, q := range v.queues {
-			if q.set.expires == none {
-				m.use(q) // it may have expired once, and no more
+		v.router.Limit(m.messageSteps())
+		m.recordAllChosen(v)
+	}
+	m.sessions.each(func(s *session) {
+		for _, h := range s.channels {
+			if len(h.Pending)+len(h.Settled) > 0 { // they are hashed in another way
+				h.gathered = gathered{}
+				m.touch(h)
 			}
+		}
+	})
+}
+
+// reinterpret has policies, bindings and queues mean what they do from level 2 on.
+func (m *Machine) reinterpret(v *vhost) {
+	m.matchAnew(v)
+	for _, b := range v.bindings {
+		v.configureBinding(b)
+	}
+	for _, q := range v.queues {
+		if q.set.expires == none {
+			m.use(q) // it may have expired once, and no more
 		}
 	}
 }

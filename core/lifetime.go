@@ -72,6 +72,7 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *marks) {
 			note.Expires = max(m.header.Stamp+ttl, 1)
 		}
 		r.Flags |= flagNoted
+		m.steps += stepsVisit
 		q.notes.Add(&m.queuePool, note)
 		m.fingerprint += noteHash(q, &note)
 	}
@@ -138,7 +139,7 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		if !m.isExpired(q, &r, spare) {
 			return true
 		}
-		if m.dueLeft <= 0 || q.vhost.toRead >= m.bounds.unread {
+		if m.dueLeft <= 0 || m.sliceSpent() || q.vhost.toRead >= m.bounds.unread {
 			return false
 		}
 		m.dueLeft--
@@ -168,7 +169,7 @@ func (q *queue) over() bool {
 // trim drops the oldest messages of the lowest priority until the queue is within its limits. It mostly drops as many as
 // were let in, but a limit may be new.
 func (m *Machine) trim(q *queue) {
-	for old := 0; old < m.bounds.trims && q.over() && q.ready.len() > 0; {
+	for old := 0; old < m.bounds.trims && q.over() && q.ready.len() > 0 && !m.sliceSpent(); {
 		r := m.takeFrom(q, q.ready.bottom())
 		if !m.isFresh(q.vhost, &r) {
 			old++
@@ -242,7 +243,7 @@ func (q *queue) unusedFor() int64 {
 
 // deadline is when the queue has something to do: messages to drop, or to be deleted itself.
 func (q *queue) deadline() int64 {
-	if q.trims && q.over() {
+	if q.Behind || q.trims && q.over() {
 		return 1
 	}
 	at := int64(0)
@@ -265,6 +266,8 @@ func (q *queue) due(m *Machine) {
 	wait := q.unusedFor()
 	switch {
 	case q.gone:
+	case q.Behind:
+		m.catchUp(q)
 	case wait != none && q.Used+wait <= m.header.Stamp:
 		m.deleteQueue(q)
 	default:

@@ -64,7 +64,7 @@ func (m *Machine) SessionVhost(id uint64) string {
 // confirm reads the vhost's policy; an operator's keys come first.
 func (v *vhost) confirm() Confirm {
 	c := Confirm{Vhost: v.Name, MaxLag: defaultMaxLag, Degrade: none}
-	own, operator := v.policyFor(v.Name, 0, "vhost")
+	own, operator := v.ownPolicies()
 	get := func(key string) (any, bool) {
 		if value, ok := operator.table().Get(key); ok {
 			return value, true

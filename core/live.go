@@ -137,6 +137,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 			x.list.Each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
 		v.delayed.each(func(x *delayed) { x.visit(visit) })
+		v.eachBacklogged(func(x *backlogged) { x.visit(visit) })
 		for _, t := range v.contents.list {
 			parts(t.Parts)
 		}

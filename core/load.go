@@ -75,7 +75,7 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		var row exchangeRow
 		row.code(c)
 		if v := m.vhostOf(c, row.Vhost); v != nil {
-			v.addExchange(row).stored = true
+			v.addExchange(row, chosen{}).stored = true
 		}
 	case tableQueue:
 		m.loadQueue(c)
@@ -85,6 +85,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadBinding(c)
 	case tableDelayed:
 		m.loadDelayed(c)
+	case tableBacklog:
+		m.loadBacklogged(c)
 	case tablePolicy:
 		m.loadPolicy(c)
 	case tableVhostParameter:
@@ -135,7 +137,7 @@ func (m *Machine) vhostOf(c *rowCoder, number uint32) *vhost {
 	if c.err != nil {
 		return nil
 	}
-	at, ok := slices.BinarySearchFunc(m.vhosts, number, func(v *vhost, n uint32) int { return compare(v.Vhost, n) })
+	at, ok := searchVhost(m.vhosts, number)
 	if !ok {
 		c.fail("vhost is missing")
 		return nil
@@ -147,7 +149,7 @@ func (m *Machine) loadQueue(c *rowCoder) {
 	var row queueRow
 	row.code(c)
 	if v := m.vhostOf(c, row.Vhost); v != nil {
-		v.addQueue(row).stored = true
+		v.addQueue(row, chosen{}).stored = true
 	}
 }
 
@@ -325,6 +327,10 @@ func (m *Machine) Loaded() error {
 		if err := m.linkRemains(v); err != nil {
 			return err
 		}
+		if err := v.linkPolicies(); err != nil {
+			return err
+		}
+		m.busy = max(m.busy, v.Busy)
 		for _, x := range v.exchanges {
 			v.configureExchange(x)
 		}

@@ -13,6 +13,7 @@ import (
 type Machine struct {
 	group  uint64
 	bounds bounds
+	budget budget
 	reads  uint64    // the feature level
 	sides  []flagged // the side tables
 
@@ -31,6 +32,9 @@ type Machine struct {
 	returns       timers   // of sessions and channels
 	timers        timers   // of all else
 	draining      []*vhost // deleted, or with remains; by number
+	behind        []*vhost // that have a backlog; by number
+	busy          int64    // no vhost's Busy is later
+	work          Work
 	access        access
 	vhostRegistry vhostRegistry
 	parameters    []*parameter // by vhost and name
@@ -44,26 +48,33 @@ type Machine struct {
 	coder       rowCoder
 
 	// The entry at hand.
-	index     uint64
-	data      []byte
-	fx        *Effects
-	fence     *Fence   // of the cluster that made the entry
-	replaying bool     // it is a source's
-	muted     Fence    // for a standby's own entries
-	nowhere   Effects  // of what was replayed, but for
-	replayed  *Effects // what a standby tells of that itself
-	batch     entry.Batch
-	kept      []Kept      // what streams get or lose
-	waiting   []*queue    // to be served at the end of the command
-	owing     []*consumer // that are owed deliveries and have credit, at the end of the command
-	doomed    []*exchange
-	dueLeft   int     // how much that is due may still be carried out
-	clearLeft int     // how much may still be let go of
-	commands  uint64  // of this process: tells the command at hand from others
-	cascade   int     // dead letters of messages that came with the command at hand
-	trouble   Trouble // why deliveries go back that no client has settled
-	multiple  bool    // all up to a tag are settled
-	notBefore int64   // when what the settlement at hand gives back is there again, where its client says so
+	index      uint64
+	data       []byte
+	fx         *Effects
+	fence      *Fence   // of the cluster that made the entry
+	replaying  bool     // it is a source's
+	muted      Fence    // for a standby's own entries
+	nowhere    Effects  // of what was replayed, but for
+	replayed   *Effects // what a standby tells of that itself
+	batch      entry.Batch
+	kept       []Kept      // what streams get or lose
+	waiting    []*queue    // to be served at the end of the command
+	owing      []*consumer // that are owed deliveries and have credit, at the end of the command
+	doomed     []*exchange
+	dueLeft    int         // how much that is due may still be carried out
+	clearLeft  int         // how much may still be let go of
+	commands   uint64      // of this process: tells the command at hand from others
+	cascade    int         // dead letters of messages that came with the command at hand
+	steps      int         // of the command at hand
+	deliveries int         // that it has made
+	payer      *vhost      // that is charged for them; may be nil
+	wary       bool        // some vhost may be over its share, or has a backlog
+	resumed    *backlogged // the command at hand, if it has waited
+	unfinished bool        // it is to be resumed again
+	reading    reading     // dead letters whose records have come with the entry
+	trouble    Trouble     // why deliveries go back that no client has settled
+	multiple   bool        // all up to a tag are settled
+	notBefore  int64       // when what the settlement at hand gives back is there again, where its client says so
 
 	// Scratch, so that nothing is allocated per message.
 	publish   entry.Publish
@@ -86,6 +97,7 @@ func New(group uint64) *Machine {
 	m := &Machine{
 		group:   group,
 		bounds:  ourBounds,
+		budget:  ourBudget,
 		reads:   entry.Level,
 		sides:   sideTables,
 		vhost:   make(map[string]*vhost),
@@ -158,6 +170,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 		m.header.Stamp = r.Stamp
 		m.touch(&m.header)
 	}
+	m.wary, m.reading = len(m.behind) > 0 || m.overShare(m.busy), reading{}
 	for b, ok := r.Next(); ok; b, ok = r.Next() {
 		if err = m.applyBatch(b); err != nil {
 			break
@@ -185,14 +198,18 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 		n.Seq = b.Seq
 		m.touch(n)
 	}
+	m.steps = 0
 	for done, rest := 0, b.Commands; len(rest) > 0; done++ {
 		if done%lookAhead == lookAheadFrom {
 			fetch(rest, (len(b.Commands)-len(rest))/done)
 		}
 		var err error
-		if m.fence.Fenced {
+		switch {
+		case m.fence.Fenced:
 			rest, err = m.applyFenced(rest)
-		} else {
+		case m.wary:
+			rest, err = m.admitNext(rest)
+		default:
 			rest, err = m.applyNext(rest)
 		}
 		if err != nil {
@@ -201,6 +218,7 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 		if len(m.waiting) > 0 || len(m.owing) > 0 {
 			m.serve()
 		}
+		m.endCommand()
 	}
 	return nil
 }
@@ -227,6 +245,7 @@ func fetch(commands []byte, length int) (sum byte) {
 // begin is where a command begins, or something else after which queues are served: nothing has come with it yet.
 func (m *Machine) begin() {
 	m.commands++
+	m.steps += stepsCommand
 	m.cascade, m.multiple = 0, false
 }
 
@@ -237,7 +256,7 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	switch entry.Kind(b[0]) {
 	case entry.KindPublish:
 		if rest, err = entry.DecodePublish(b, &m.publish); err == nil {
-			m.applyPublish(&m.publish, m.offset(rest)-len(m.publish.Record))
+			m.applyPublish(&m.publish, m.locOf(rest, len(m.publish.Record)))
 		}
 		return rest, err
 	case entry.KindSettle:
@@ -256,16 +275,20 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 		return nil, err
 	}
 	if x, ok := cmd.(*entry.Fragment); ok {
-		m.applyFragment(x, m.offset(rest)-len(x.Piece))
+		m.applyFragment(x, m.locOf(rest, len(x.Piece)))
 		return rest, nil
 	}
+	m.steps += stepsDecode + stepsByte*min(len(b)-len(rest), argumentsMax)
 	m.apply(cmd)
 	return rest, nil
 }
 
-// offset is where rest, the batch's remaining commands, begins in the entry.
-func (m *Machine) offset(rest []byte) int {
-	return m.batch.Offset + len(m.batch.Commands) - len(rest)
+// locOf is where the last size bytes of the command at hand lie; rest is what follows the command.
+func (m *Machine) locOf(rest []byte, size int) message.Loc {
+	if m.resumed != nil {
+		return m.resumed.Loc
+	}
+	return message.NewLoc(m.index, m.batch.Offset+len(m.batch.Commands)-len(rest)-size)
 }
 
 func (m *Machine) apply(cmd entry.Command) {
@@ -293,9 +316,9 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.VhostParameter:
 		m.applyVhostParameter(x)
 	case *entry.PolicySet:
-		m.applyPolicySet(x)
+		m.applyPolicyChange(x.Vhost, x)
 	case *entry.PolicyDelete:
-		m.applyPolicyDelete(x)
+		m.applyPolicyChange(x.Vhost, x)
 	case *entry.Attach:
 		m.applyAttach(x)
 	case *entry.Detach:

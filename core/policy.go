@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -12,8 +13,8 @@ import (
 )
 
 // A policy gives arguments to the queues and exchanges whose name its pattern matches. Of a vhost's policies the one with
-// the highest priority counts for each, and beside it one operator policy. Both are looked for anew whenever a policy
-// changes, so what a queue does is a function of its own arguments and the vhost's policies.
+// the highest priority counts for each, and beside it one operator policy (policy_match.go), so what a queue
+// does is a function of its own arguments and the vhost's policies.
 
 // Bounds of a policy, in bytes.
 const (
@@ -35,8 +36,10 @@ type policy struct {
 	meta
 	policyRow
 	pattern    *pattern.Pattern
+	users      *pattern.Pattern // that a session policy is for
 	definition message.Table
-	lack       queueTypes // that have not all that it sets
+	arguments  message.Table // the part of it that stands for arguments
+	lack       queueTypes    // that have not all that it sets
 }
 
 func (p *policy) key(dst []byte) []byte {
@@ -153,7 +156,32 @@ func PolicyLevel(x *entry.PolicySet) uint64 {
 }
 
 func (p *policy) level() uint64 {
-	return max(p.pattern.Level(), patternOf(p.definition, keyUser).Level())
+	return max(p.pattern.Level(), p.users.Level())
+}
+
+// compileSteps is the cost of compiling the patterns of a policy, which may be nil.
+func (p *policy) compileSteps() int {
+	const perInstruction, perByte = 60, 400 // a few bytes may stand for a large class of characters
+	if p == nil {
+		return 0
+	}
+	return (p.pattern.Size()+p.users.Size())*perInstruction + (len(p.Pattern)+len(text(p.definition, keyUser)))*perByte
+}
+
+// sameAs reports whether two policies of one name say the same; either may be nil.
+func (p *policy) sameAs(o *policy) bool {
+	return p != nil && o != nil && p.Pattern == o.Pattern && p.ApplyTo == o.ApplyTo && p.Priority == o.Priority && bytes.Equal(p.Definition, o.Definition)
+}
+
+// checkSize refuses patterns that are too large. Older versions have accepted them.
+func (p *policy) checkSize() error {
+	if err := p.pattern.CheckSize(); err != nil {
+		return fmt.Errorf("pattern of policy '%s': %w", p.Name, err)
+	}
+	if err := p.users.CheckSize(); err != nil {
+		return fmt.Errorf("definition of policy '%s': invalid '%s': %w", p.Name, keyUser, err)
+	}
+	return nil
 }
 
 // newPolicy makes a policy, unless what counts of its definition at a feature level is wrong.
@@ -165,12 +193,17 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 		return nil, fmt.Errorf("pattern of policy '%s' has %d bytes, at most %d are allowed", x.Name, len(x.Pattern), policyPatternMax)
 	case len(x.Definition) > policyDefinitionMax:
 		return nil, fmt.Errorf("definition of policy '%s' has %d bytes, at most %d are allowed", x.Name, len(x.Definition), policyDefinitionMax)
+	case level >= entry.LevelGuards && len(text(tableOf(x.Definition), keyUser)) > policyPatternMax:
+		return nil, fmt.Errorf("definition of policy '%s': '%s' is longer than the limit of %d bytes", x.Name, keyUser, policyPatternMax)
 	case !slices.Contains(policyTargets, x.ApplyTo):
 		return nil, fmt.Errorf("policy '%s' applies to '%s', which is none of %v", x.Name, x.ApplyTo, policyTargets)
 	}
 	p := &policy{policyRow: policyRow{Vhost: vhost, Operator: x.Operator, Name: x.Name, Pattern: x.Pattern, ApplyTo: x.ApplyTo,
 		Priority: x.Priority, Definition: clone(x.Definition)}}
 	if err := p.read(); err != nil {
+		return nil, err
+	}
+	if err := p.checkSize(); err != nil && level >= entry.LevelGuards {
 		return nil, err
 	}
 	if err := checkConfirm(p.definition); err != nil {
@@ -207,12 +240,15 @@ func (p *policy) read() (err error) {
 	if p.definition, err = message.ParseTable(p.Definition); err != nil {
 		return fmt.Errorf("definition of policy '%s': %w", p.Name, err)
 	}
-	p.lack = 0
+	p.users = patternOf(p.definition, keyUser)
 	for i := range policyKeys {
 		if _, ok := p.definition.Get(policyKeys[i].key); ok {
 			p.lack |= policyKeys[i].lack
 		}
 	}
+	p.arguments = slices.DeleteFunc(slices.Clone(p.definition), func(f message.Field) bool {
+		return !slices.ContainsFunc(policyKeys, func(k policyKey) bool { return k.key == f.Key && k.argument != "" })
+	})
 	return nil
 }
 
@@ -228,93 +264,13 @@ func (v *vhost) searchPolicy(name string, operator bool) (int, bool) {
 	})
 }
 
-func (m *Machine) applyPolicySet(x *entry.PolicySet) {
-	v := m.vhost[x.Vhost]
-	if v == nil {
-		return
-	}
-	p, err := newPolicy(v.Vhost, x, m.header.Level)
-	if err != nil || p.level() > m.header.Level {
-		return
-	}
-	at, there := v.searchPolicy(x.Name, x.Operator)
-	if there {
-		old := v.policies[at]
-		m.regate(old, x.Kind())
-		old.policyRow, old.pattern, old.definition, old.lack = p.policyRow, p.pattern, p.definition, p.lack
-		p = old
-	} else {
-		v.policies = slices.Insert(v.policies, at, p)
-	}
-	m.touch(p)
-	m.regate(p, x.Kind())
-	m.applyPolicies(v)
-}
-
-func (m *Machine) applyPolicyDelete(x *entry.PolicyDelete) {
-	v := m.vhost[x.Vhost]
-	if v == nil {
-		return
-	}
-	at, there := v.searchPolicy(x.Name, x.Operator)
-	if !there {
-		return
-	}
-	p := v.policies[at]
-	v.policies = slices.Delete(v.policies, at, at+1)
-	p.gone = true
-	m.touch(p)
-	m.regate(p, x.Kind())
-	m.applyPolicies(v)
-}
-
-// applyPolicies finds the policies of everything in a vhost anew, and has queues do at once what new limits ask for.
-func (m *Machine) applyPolicies(v *vhost) {
-	patience := int64(consumerTimeout)
-	for _, q := range v.queues {
-		if v.configure(q) {
-			if q.Unacked > 0 && q.set.consumerExpiry != none {
-				patience = min(patience, q.set.consumerExpiry)
-			}
-			m.use(q)
-			m.touch(q)
-			m.await(q)
-			if q.stream != nil {
-				m.touch(q.stream)
-			}
-		}
-	}
-	for _, x := range v.exchanges {
-		v.configureExchange(x)
-	}
-	if patience < consumerTimeout {
-		m.lookAgain(v, patience)
-	}
-}
-
-// policyFor answers the policy and the operator policy of a thing, either may be nil. One with a key that a queue of the type
-// lacks is passed over; of is 0 for what is no queue.
-func (v *vhost) policyFor(name string, of queueTypes, targets ...string) (own, operator *policy) {
-	if v.header.Level >= 2 && isReplies(name) {
-		return nil, nil
-	}
-	for _, p := range v.policies {
-		best := &own
-		if p.Operator {
-			best = &operator
-		}
-		if (*best == nil || p.Priority > (*best).Priority) && slices.Contains(targets, p.ApplyTo) && p.pattern.MatchString(name) &&
-			(v.header.Level < 2 || p.lack&of == 0) {
-			*best = p
-		}
-	}
-	return own, operator
-}
-
 // definitionFor is what a policy and an operator policy say together, by the arguments that their keys stand for. of is the type of
 // the queue, 0 for what is none.
 func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Table {
-	merged := mergeDefinitions(own.table(), operator.table(), v.header.Level)
+	if own == nil && operator == nil {
+		return nil
+	}
+	merged := mergeDefinitions(own.argumentTable(), operator.argumentTable(), v.header.Level)
 	var t message.Table
 	for i := range policyKeys {
 		k := &policyKeys[i]
@@ -356,6 +312,13 @@ func (p *policy) table() message.Table {
 	return p.definition
 }
 
+func (p *policy) argumentTable() message.Table {
+	if p == nil {
+		return nil
+	}
+	return p.arguments
+}
+
 // tighter says whether a is the smaller number. A negative delivery limit is none, which is more than any.
 func tighter(key string, a, b any, level uint64) bool {
 	x, xIsInt := message.Integer(a)
@@ -391,7 +354,6 @@ func overrules(key string, own message.Table) bool {
 func (v *vhost) configure(q *queue) bool {
 	args, _ := message.ParseTable(q.Arguments) // they parsed when the queue was declared
 	of := typeOf(args)
-	q.policy, q.operator = v.policyFor(q.Name, of, "all", "queues", of.target())
 	s := settingsOf(v.withPolicy(args, v.definitionFor(q.policy, q.operator, of)))
 	_, s.deadAlways = args.Get(argumentDeadExchange)
 	if s.retryMax == none && v.header.Level >= 2 {
@@ -401,6 +363,7 @@ func (v *vhost) configure(q *queue) bool {
 	if q.configured && s == *q.set {
 		return false
 	}
+	counted := q.configured && q.set.maxBytes != none // q.bodies is up to date
 	if q.configured {
 		v.countQueue(q, -1)
 	}
@@ -413,8 +376,9 @@ func (v *vhost) configure(q *queue) bool {
 	q.trims = limited && s.overflow == dropHead
 	q.counts = s.quorum || s.deliveryLimit != none
 	q.plain = s.ttl == none && s.expires == none && !limited && s.maxPriority == 0
-	q.bodies = 0
-	if s.maxBytes != none {
+	if s.maxBytes == none {
+		q.bodies = 0
+	} else if !counted {
 		q.ready.each(func(r ready.Ref) { q.bodies += q.bodyOf(&r) })
 	}
 	v.countQueue(q, 1)
@@ -423,12 +387,11 @@ func (v *vhost) configure(q *queue) bool {
 
 // configureExchange tells the router what an exchange's arguments and policies say.
 func (v *vhost) configureExchange(x *exchange) {
-	if len(x.Arguments) == 0 && len(v.policies) == 0 && !x.configured {
+	if len(x.Arguments) == 0 && x.chosen == (chosen{}) && !x.configured {
 		return
 	}
 	x.configured = true
 	args, _ := message.ParseTable(x.Arguments) // they parsed when the exchange was declared
-	x.policy, x.operator = v.policyFor(x.Name, 0, "all", "exchanges")
 	t := v.withPolicy(args, v.definitionFor(x.policy, x.operator, 0))
 	v.router.Configure(x.Name, text(t, argumentAlternate), v.hashed(t))
 	if x.Delayed && v.header.Level >= 2 { // before, only one that a message is published to delays it

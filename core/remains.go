@@ -77,7 +77,7 @@ func (m *Machine) setAside(q *queue) {
 
 // drainLater has Ticks take a vhost apart, or what was set aside in it.
 func (m *Machine) drainLater(v *vhost) {
-	at, ok := slices.BinarySearchFunc(m.draining, v.Vhost, func(v *vhost, n uint32) int { return compare(v.Vhost, n) })
+	at, ok := searchVhost(m.draining, v.Vhost)
 	if !ok {
 		m.draining = slices.Insert(m.draining, at, v)
 	}
@@ -108,7 +108,7 @@ func (m *Machine) drainRemains(v *vhost) bool {
 			m.ends(StepDropped, v, &r, x.Queue, "")
 			m.dispose(v, v.queue[x.Queue], &r)
 		}
-		v.remains = slices.Delete(v.remains, 0, 1)
+		v.remains[0], v.remains = nil, v.remains[1:]
 		v.drained = append(v.drained, x)
 	}
 	return true
@@ -116,8 +116,11 @@ func (m *Machine) drainRemains(v *vhost) bool {
 
 // takeApart ends what a deleted vhost holds, and the vhost itself; false if the budget did not suffice.
 func (m *Machine) takeApart(v *vhost) bool {
+	if len(v.backlog) > 0 {
+		return false
+	}
 	for ; len(v.queues) > 0; m.clearLeft-- {
-		if m.clearLeft <= 0 {
+		if m.clearLeft <= 0 || m.sliceSpent() {
 			return false
 		}
 		m.deleteQueue(v.queues[len(v.queues)-1])
@@ -136,14 +139,15 @@ func (m *Machine) takeApart(v *vhost) bool {
 		m.dispose(v, nil, &r)
 	}
 	for ; len(v.exchanges) > 0; m.clearLeft-- {
-		if m.clearLeft <= 0 {
+		if m.clearLeft <= 0 || m.sliceSpent() {
 			return false
 		}
 		m.deleteExchange(v, v.exchanges[len(v.exchanges)-1])
 	}
+	v.ranking, v.operatorRanking = nil, nil
 	v.policies = withdraw(m, v.policies, func(*policy) bool { return true })
 	v.parameters = withdraw(m, v.parameters, func(*vhostParameter) bool { return true })
-	at, _ := slices.BinarySearchFunc(m.vhosts, v.Vhost, func(v *vhost, n uint32) int { return compare(v.Vhost, n) })
+	at, _ := searchVhost(m.vhosts, v.Vhost)
 	m.vhosts = slices.Delete(m.vhosts, at, at+1)
 	v.gone = true
 	return true

@@ -56,6 +56,14 @@ func (t *remarks) in(queue uint32) (b []byte) {
 	return b
 }
 
+// size is about the bytes of the row; t may be nil.
+func (t *remarks) size() (n int) {
+	for i := 0; t != nil && i < len(t.Said); i++ {
+		n += 8 + len(t.Said[i].Remarks)
+	}
+	return n
+}
+
 // say replaces it.
 func (t *remarksRow) say(queue uint32, b []byte) {
 	for i := range t.Said {
@@ -103,7 +111,7 @@ func (remarkTable) load(m *Machine, t table, c *rowCoder) bool {
 
 func (m *Machine) applyModify(x *entry.Modify) {
 	if h, what := m.meant(&x.Settle); h != nil {
-		m.settleRemarked(h, &what, x.Until, x.Remarks)
+		m.settleInSlices(h, &what, x.Until, x.Remarks)
 	}
 }
 
@@ -123,7 +131,8 @@ func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byt
 func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	v, r := h.session.vhost, *h.flight.Get(tag)
 	all := message.AppendTable(nil, joined(tableOf(v.remarks.of[r.Number].in(r.Queue)), tableOf(b)))
-	if len(all) > remarksMax {
+	m.steps += stepsObject + stepsByte*(len(all)+len(b))
+	if len(all) > remarksMax || m.header.guarded() && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow {
 		return
 	}
 	m.layMore(v, &r.Ref, beside{remarked: true})

@@ -182,7 +182,10 @@ func TestE2_ChainOfManyQueuesIsWalkedWithoutRecursion(t *testing.T) {
 			"x-dead-letter-exchange", "", "x-dead-letter-routing-key", fmt.Sprint("c", i+1))})
 	}
 	d.Batch(1, append(cmds, &entry.QueueDeclare{Ref: ref, Name: fmt.Sprint("c", n)})...)
+	catchUp(d)
 	d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", "c0", nil, "x")})
+	catchUp(d)
+	d.Stamp += 1000 // the vhost has its share again
 	got := d.Batch(1, &entry.Get{Ref: ref, Queue: fmt.Sprint("c", n)})
 	if len(got) != 1 || got[0].Kind != core.EffectGot || len(got[0].Extra.Deaths) != n {
 		t.Errorf("the end of the chain has %v", got)

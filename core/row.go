@@ -56,6 +56,7 @@ type object interface {
 // meta is what the machine notes beside each object. None of it is replicated.
 type meta struct {
 	hash    uint64 // what the fingerprint counts for the row now
+	weight  uint16 // steps that hashing it takes, beyond stepsRow
 	touched bool   // on Machine.touched: changed in this entry
 	dirty   bool   // on Machine.dirty: changed since the last checkpoint
 	stored  bool   // the row is in the last checkpoint
@@ -77,7 +78,8 @@ func keyOf(dst []byte, t table, ids ...uint64) []byte {
 type rowCoder struct {
 	buf      []byte // encoding: what is written so far; decoding: what is left
 	encoding bool
-	hashing  bool // encode for the fingerprint: without Locs, which are local knowledge
+	hashing  bool      // encode for the fingerprint: without Locs, which are local knowledge
+	gathered *gathered // stands for the open transaction of the channel that is hashed
 	err      error
 }
 
@@ -87,6 +89,9 @@ func (c *rowCoder) fail(what string) {
 	}
 	c.buf = nil
 }
+
+// tail reports whether optional fields at the end of a row are coded: when encoding, if they are set.
+func (c *rowCoder) tail(set bool) bool { return c.encoding && set || !c.encoding && len(c.buf) > 0 }
 
 func (c *rowCoder) u64(v *uint64) {
 	if c.encoding {

@@ -247,6 +247,10 @@ func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 		var row delayedRow
 		row.code(&c)
 		row.visit(visit)
+	case tableBacklog:
+		var row backlogRow
+		row.code(&c)
+		row.visit(visit)
 	default:
 		return nil
 	}

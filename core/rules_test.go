@@ -236,6 +236,7 @@ func TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother(t *testing.T) {
 		d.Batch(1, cmds...)
 	}
 	d.Control(&entry.NodeDown{Node: 1, Incarnation: 1})
+	catchUp(d)
 	dead, ok := d.Machine.Queue("many", "dead")
 	if !ok || dead.Ready != many {
 		t.Errorf("%d dead letters, want %d", dead.Ready, many)

@@ -51,6 +51,7 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	}
 	from := c.channel
 	c.consumerRow = row
+	h.tag(c)
 	if row.Exclusive {
 		c.queue.exclusive = c
 	}
@@ -63,6 +64,7 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 
 // move takes a consumer to another channel. Its deliveries get new tags there, under which they are owed.
 func (m *Machine) move(c *consumer, from, to *channel) {
+	m.steps += from.flight.Len()*stepsVisit + len(from.Runs)
 	from.consumers = without(from.consumers, c)
 	at, _ := slices.BinarySearchFunc(to.consumers, c.Number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
 	to.consumers = slices.Insert(to.consumers, at, c)
@@ -78,6 +80,7 @@ func (m *Machine) move(c *consumer, from, to *channel) {
 }
 
 func (m *Machine) moveOne(c *consumer, from, to *channel, tag uint64) {
+	m.steps += 2 * stepsDelivery
 	r, _ := from.flight.Take(&m.tagPool, tag)
 	m.fingerprint -= flightHash(from, tag, &r)
 	from.InFlight--
@@ -105,6 +108,7 @@ func (m *Machine) adopt(c *consumer) {
 	if !h.Resumed || h.session.Adopt == 0 {
 		return
 	}
+	m.steps += h.flight.Len() * stepsVisit
 	if c.NoAck {
 		for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
 			if h.flight.Get(tag).Consumer == c.Number {
@@ -155,8 +159,13 @@ func (m *Machine) resendAll() {
 func (m *Machine) resend(c *consumer) {
 	h := c.channel
 	for c.Owed > 0 && c.credit() {
+		if m.commandSpent() {
+			m.leaveBehind(c.queue)
+			return
+		}
 		tag := h.flight.Next(c.Cursor + 1)
 		for tag != 0 && !owedTo(c, h.flight.Get(tag)) {
+			m.steps += stepsVisit
 			tag = h.flight.Next(tag + 1)
 		}
 		if tag == 0 {
@@ -180,6 +189,9 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 		c.Unwritten++
 		c.UnwrittenBytes += uint64(r.Size)
 		h.Resent = append(h.Resent, resent{Tag: tag, After: h.LastTag})
+		if h.resentTimes != nil {
+			h.resentTimes[tag]++
+		}
 	}
 	m.tries(c.queue, r.Number)
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
@@ -192,7 +204,7 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 func (m *Machine) giveBackOwed(c *consumer) {
 	h := c.channel
 	for tag := h.flight.Before(h.LastTag); tag != 0 && c.Owed > 0; tag = h.flight.Before(tag - 1) {
-		if owedTo(c, h.flight.Get(tag)) {
+		if m.steps += stepsVisit; owedTo(c, h.flight.Get(tag)) {
 			m.giveBack(h, tag, entry.Released)
 		}
 	}
@@ -203,6 +215,8 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 	m.mark(h, tag, flagRedelivered, flagOwed)
 	r := h.flight.Get(tag)
 	m.owedOne(h, r)
+	m.countDelivery()
+	m.steps += (len(h.Runs) - h.runOf(tag)) / pointersMoved
 	h.setRun(tag, run{Stamp: m.header.Stamp, Epoch: h.session.Epoch})
 	m.allow(h, timeoutOf(h.session.vhost.queueByID(r.Queue), m.holder(h, r)))
 	m.counts.Redelivered++
@@ -213,6 +227,7 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 func (m *Machine) askAgain(h *channel) {
 	h.Resumed = true
 	m.touch(h)
+	m.steps += h.flight.Len() * stepsVisit
 	for _, c := range h.consumers {
 		c.queue.leave(c)
 		c.Cursor = 0

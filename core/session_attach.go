@@ -27,6 +27,7 @@ func (m *Machine) applyAttach(x *entry.Attach) {
 		m.refuseAttach(x, CodeNotAllowed, "vhost "+x.Vhost+" not found")
 		return
 	}
+	m.payer = v
 	var s *session
 	if x.Key != "" {
 		s = v.byKey[sessionKey{x.User, x.Key}]
@@ -136,6 +137,7 @@ func (m *Machine) sessionOf(r *entry.Ref) *session {
 	if s.Epoch != r.Epoch || s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 {
 		return nil
 	}
+	m.payer = s.vhost
 	return s
 }
 
@@ -194,9 +196,12 @@ func (m *Machine) end(s *session, how ending) {
 	if s.attached() {
 		s.counters().SessionsClosed++
 	}
-	for len(s.exclusive) > 0 {
-		m.deleteQueue(s.exclusive[len(s.exclusive)-1])
+	exclusive := s.exclusive
+	s.exclusive = nil
+	for _, q := range slices.Backward(exclusive) {
+		m.dissolveQueue(q)
 	}
+	m.unlistQueues(s.vhost, exclusive)
 	for len(s.generated) > 0 {
 		m.unnamed(s.generated[len(s.generated)-1])
 	}

@@ -32,7 +32,7 @@ func (m *Machine) claimName(h *channel, q *queue) {
 		return
 	case q.Maker == 0:
 		q.Maker, q.MadeOn = s.ID, h.Number
-		at, _ := slices.BinarySearchFunc(s.generated, q.ID, func(q *queue, id uint32) int { return compare(q.ID, id) })
+		at, _ := searchQueue(s.generated, q.ID)
 		s.generated = slices.Insert(s.generated, at, q)
 	}
 	q.Claimed = s.Epoch
@@ -42,7 +42,7 @@ func (m *Machine) claimName(h *channel, q *queue) {
 // unnamed forgets who had a queue named.
 func (m *Machine) unnamed(q *queue) {
 	if s := m.session[q.Maker]; s != nil {
-		at := slices.Index(s.generated, q)
+		at, _ := searchQueue(s.generated, q.ID)
 		s.generated = slices.Delete(s.generated, at, at+1)
 	}
 	q.naming = naming{}
@@ -52,14 +52,16 @@ func (m *Machine) unnamed(q *queue) {
 // declaredBefore finds the queue that a client means by declaring one without a name: of its session's the one with the
 // same x-session-name, or else the only one that it has not declared on this attachment and that is the same in all. Nil if
 // there is none.
-func (h *channel) declaredBefore(x *entry.QueueDeclare) *queue {
+func (m *Machine) declaredBefore(h *channel, x *entry.QueueDeclare) *queue {
 	if h.session.vhost.queueByName[x.Name] != nil {
 		return nil
 	}
 	name, _ := tableOf(x.Arguments).Get(argumentSessionName)
 	var found *queue
 	for _, q := range h.session.generated {
+		m.steps += stepsVisit + len(q.Arguments)/rowBytes
 		if name != nil {
+			m.steps += len(q.Arguments) + len(x.Arguments)/rowBytes
 			if has, _ := tableOf(q.Arguments).Get(argumentSessionName); has != nil && sameValue(has, name) {
 				return q
 			}

@@ -99,7 +99,7 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 // forUser says whether a policy counts for a user. The pattern was checked when the policy was set.
 func (p *policy) forUser(user string) bool {
 	_, ok := p.definition.Get(keyUser)
-	return !ok || patternOf(p.definition, keyUser).MatchString(user)
+	return !ok || p.users.MatchString(user)
 }
 
 // patternOf is the pattern that a checked definition has for a key; where there is none, one that matches everything.

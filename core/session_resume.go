@@ -77,6 +77,8 @@ func (m *Machine) park(h *channel) {
 		c.Claim = true
 		m.touch(c)
 	}
+	m.steps += h.flight.Len() * stepsVisit
+	h.byTag, h.resentTimes = nil, nil
 	h.Tx, h.Confirm, h.Dead, h.Parked, h.Resumed, h.Resent, h.grant = false, false, true, true, true, nil, grant{}
 	m.touch(h)
 }
@@ -190,12 +192,21 @@ func (m *Machine) settleAgain(h *channel, r *ledger.Record, tag uint64) {
 	if r.Flags&flagOwed != 0 {
 		m.owedOne(h, r)
 	}
-	for _, x := range h.Resent {
-		if x.Tag == tag {
-			m.unwritten(h, r)
-		}
+	for range h.timesResent(tag) {
+		m.unwritten(h, r)
 	}
 	r.Flags &^= flagOwed | flagAgain
+}
+
+// timesResent returns how often a tag is in Resent.
+func (h *channel) timesResent(tag uint64) int {
+	if h.resentTimes == nil && len(h.Resent) > 0 {
+		h.resentTimes = make(map[uint64]int, len(h.Resent))
+		for _, x := range h.Resent {
+			h.resentTimes[x.Tag]++
+		}
+	}
+	return h.resentTimes[tag]
 }
 
 // unwritten gives back window for a delivery that was sent again.
@@ -210,6 +221,8 @@ func (m *Machine) unwritten(h *channel, r *ledger.Record) {
 // writtenAgain renews windows for what was sent again and has reached the socket with delivery tag. It answers the highest
 // of the new tags that have.
 func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
+	m.steps += len(h.Resent) * 2 * stepsVisit
+	h.resentTimes = nil
 	n, last := 0, tag
 	for i := range h.Resent {
 		if h.Resent[i].Tag == tag {
@@ -242,21 +255,21 @@ func (m *Machine) giveUp(s *session) {
 	m.trouble = TroubleConnection
 	for _, h := range s.channels {
 		var left []*queue
-		for _, c := range slices.Clone(h.consumers) {
+		var claims []*consumer
+		for _, c := range h.consumers {
 			if c.Claim && c.queue.stream == nil { // a reader's keeps nothing from others
-				m.removeConsumer(c)
-				left = append(left, c.queue)
+				claims, left = append(claims, c), append(left, c.queue)
 			}
 		}
+		m.removeConsumers(claims, slices.All(claims))
+		m.steps += h.flight.Len() * stepsVisit
 		for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
 			r := h.flight.Get(tag)
 			if h.Parked || r.Flags&flagOwed != 0 && r.Flags&flagGathered == 0 && m.holder(h, r) == nil {
 				m.giveBack(h, tag, entry.Released)
 			}
 		}
-		for _, q := range left {
-			m.autoDelete(q)
-		}
+		m.autoDelete(left...)
 	}
 	m.trouble = ""
 }

@@ -58,6 +58,7 @@ func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 	if s == nil || s.Failed || x.Channel != 0 && m.channelOf(&x.Ref) == nil {
 		return
 	}
+	m.steps += (len(s.channels) + s.inFlight()) * stepsVisit
 	if e := m.emit(s, EffectStatus, x.Channel); e != nil {
 		e.Command, e.Status = entry.KindSessionStatus, s.status()
 	}

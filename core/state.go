@@ -91,54 +91,60 @@ type vhostRow struct {
 	QueueType                 string // of queues that do not name theirs, "" for classic
 	MaxQueues, MaxConnections int64  // none for no limit
 	Remains                   []remainsRow
+	Busy                      int64 // Unix microseconds until which it has used its share of the group's time
+	rollout
 }
 
 type vhost struct {
 	meta
 	vhostRow
-	header        *header // of the machine, which says the feature level
-	delayed       series[*delayed]
-	remains       []*remains        // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
-	drained       []*remains        // remains without messages, whose rows the next checkpoint deletes
-	unread        []*delayed        // dead letters that wait for a reader, and some that did:
-	toRead        int               // how many do
-	delaying      int               // number of exchanges that delay
-	policies      []*policy         // operator policies behind the others, each by name
-	parameters    []*vhostParameter // by component and name
-	router        *route.Router
-	exchanges     []*exchange // by name
-	exchange      map[string]*exchange
-	queues        []*queue // by id
-	queue         map[uint32]*queue
-	queueByName   map[string]*queue
-	consumer      map[uint32]*consumer
-	bindings      []*binding // in no order
-	binding       map[string]*binding
-	contents      sideRows[*content]
-	annotations   sideRows[*annotations]
-	remarks       sideRows[*remarks]
-	traced        map[uint64]*traced // by message
-	sieve         *sieve
-	sharing       sharing   // of particulars
-	settings      *settings // of the queue configured last
-	rejecting     int       // queues that refuse messages when they are full
-	deadLettering int       // queues that dead-letter
-	replies       int       // queues of direct reply-to
-	byHeaders     int       // bindings of headers exchanges
-	lastQueue     *queue
-	lastConsumer  *consumer
-	lastExchange  *exchange
-	counted       []*Counters // by node, in no order
-	buried        [len(reasonNames)]uint64
-	arrived       uint64                  // dead letters that came to a queue
-	fresh         uint64                  // number of the newest message from before the command that freshIn tells
-	freshIn       uint64                  // Machine.commands when fresh was set
-	ready         uint64                  // messages in the queues
-	unacked       uint64                  // deliveries in flight that await a settlement
-	sessions      int                     // of any kind
-	detached      int                     // of the named ones
-	byKey         map[sessionKey]*session // the named ones
-	namedOf       map[string]uint32       // named sessions per user
+	header                   *header // of the machine, which says the feature level
+	delayed                  series[*delayed]
+	remains                  []*remains // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
+	drained                  []*remains // remains without messages, whose rows the next checkpoint deletes
+	unread                   []*delayed // dead letters that wait for a reader, and some that did:
+	toRead                   int        // how many do
+	delaying                 int        // number of exchanges that delay
+	policies                 []*policy  // operator policies behind the others, each by name
+	ranking, operatorRanking ranking
+	change                   *policyChange     // that is under way
+	backlog                  []line            // by session
+	parameters               []*vhostParameter // by component and name
+	router                   *route.Router
+	exchanges                []*exchange // by name
+	exchange                 map[string]*exchange
+	queues                   []*queue // by id
+	queue                    map[uint32]*queue
+	queueByName              map[string]*queue
+	consumer                 map[uint32]*consumer
+	bindings                 []*binding // in no order
+	binding                  map[string]*binding
+	contents                 sideRows[*content]
+	annotations              sideRows[*annotations]
+	remarks                  sideRows[*remarks]
+	traced                   map[uint64]*traced // by message
+	sieve                    *sieve
+	sharing                  sharing   // of particulars
+	settings                 *settings // of the queue configured last
+	rejecting                int       // queues that refuse messages when they are full
+	deadLettering            int       // queues that dead-letter
+	argumentBytes            int       // of the queues that have large arguments
+	replies                  int       // queues of direct reply-to
+	byHeaders                int       // bindings of headers exchanges
+	lastQueue                *queue
+	lastConsumer             *consumer
+	lastExchange             *exchange
+	counted                  []*Counters // by node, in no order
+	buried                   [len(reasonNames)]uint64
+	arrived                  uint64                  // dead letters that came to a queue
+	fresh                    uint64                  // number of the newest message from before the command that freshIn tells
+	freshIn                  uint64                  // Machine.commands when fresh was set
+	ready                    uint64                  // messages in the queues
+	unacked                  uint64                  // deliveries in flight that await a settlement
+	sessions                 int                     // of any kind
+	detached                 int                     // of the named ones
+	byKey                    map[sessionKey]*session // the named ones
+	namedOf                  map[string]uint32       // named sessions per user
 }
 
 func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }
@@ -164,6 +170,10 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
+	if c.tail(v.Busy != 0 || v.rollout != rollout{}) {
+		c.i64(&v.Busy)
+		v.rollout.code(c)
+	}
 }
 
 type exchangeRow struct {
@@ -175,16 +185,17 @@ type exchangeRow struct {
 	Internal   bool
 	Delayed    bool // x-delayed-message, of type Type
 	Arguments  []byte
+	chosenRow
 }
 
 type exchange struct {
 	meta
 	exchangeRow
-	configured       bool
-	policy, operator *policy // that count for it
-	counters         ExchangeCounters
-	from             []*binding // it is the source; in no order
-	to               []*binding // it is the destination; in no order
+	configured bool
+	chosen
+	counters ExchangeCounters
+	from     []*binding // it is the source; in no order
+	to       []*binding // it is the destination; in no order
 }
 
 func (x *exchange) key(dst []byte) []byte {
@@ -200,6 +211,9 @@ func (x *exchangeRow) code(c *rowCoder) {
 	c.boolean(&x.Internal)
 	c.boolean(&x.Delayed)
 	c.bytes(&x.Arguments)
+	if c.tail(x.chosenRow != chosenRow{}) {
+		x.chosenRow.code(c)
+	}
 }
 
 type bindingRow struct {
@@ -248,34 +262,36 @@ type queueRow struct {
 	Arguments  []byte
 	naming
 	Paused bool // it hands out nothing
+	Behind bool // it has deliveries to make that a command's budget did not suffice for
+	chosenRow
 }
 
 type queue struct {
 	meta
 	queueRow
-	delayed          []*delayed // that return to it; in no order
-	configured       bool
-	policy, operator *policy // that count for it
-	vhost            *vhost
-	stream           *streamState // nil of a queue that is none
-	set              *settings    // never changed: queues that are alike have the same
-	plain            bool         // messages need no note
-	trims            bool         // it drops messages when it is too full
-	counts           bool         // clients see how many deliveries failed
-	timer            timer
-	ready            lanes
-	notes            ready.Notes
-	bytes            uint64      // of the ready messages, as sizeOf has them
-	flying           uint64      // of those in flight that Unacked counts
-	bodies           uint64      // of their bodies, where the queue has a limit of bytes
-	unread           int         // dead letters that wait for a reader
-	consumers        []*consumer // by number
-	first            *consumer   // the service ring: who gets the next message
-	last             *consumer
-	exclusive        *consumer // the one that asked to be alone
-	bindings         []*binding
-	waiting          bool // on Machine.waiting
-	counters         QueueCounters
+	delayed    []*delayed // that return to it; in no order
+	configured bool
+	chosen
+	vhost     *vhost
+	stream    *streamState // nil of a queue that is none
+	set       *settings    // never changed: queues that are alike have the same
+	plain     bool         // messages need no note
+	trims     bool         // it drops messages when it is too full
+	counts    bool         // clients see how many deliveries failed
+	timer     timer
+	ready     lanes
+	notes     ready.Notes
+	bytes     uint64      // of the ready messages, as sizeOf has them
+	flying    uint64      // of those in flight that Unacked counts
+	bodies    uint64      // of their bodies, where the queue has a limit of bytes
+	unread    int         // dead letters that wait for a reader
+	consumers []*consumer // by number
+	first     *consumer   // the service ring: who gets the next message
+	last      *consumer
+	exclusive *consumer // the one that asked to be alone
+	bindings  []*binding
+	waiting   bool // on Machine.waiting
+	counters  QueueCounters
 }
 
 func (q *queue) timing() *timer { return &q.timer }
@@ -305,10 +321,13 @@ func (q *queueRow) code(c *rowCoder) {
 	c.i64(&q.Used)
 	c.bytes(&q.Arguments)
 	q.naming.code(c)
-	if c.encoding && !q.Paused || !c.encoding && len(c.buf) == 0 {
+	named := q.chosenRow != chosenRow{}
+	if !c.tail(q.Paused || q.Behind || named) {
 		return // as versions of feature level 1 have it
 	}
-	c.boolean(&q.Paused)
+	if c.booleans(&q.Paused, &q.Behind, &named); named {
+		q.chosenRow.code(c)
+	}
 }
 
 type consumerRow struct {
@@ -440,11 +459,14 @@ type channelRow struct {
 type channel struct {
 	meta
 	channelRow
-	timer     timer
-	publishes bool // it has published
-	session   *session
-	flight    ledger.Ledger
-	consumers []*consumer // by number
+	timer       timer
+	publishes   bool // it has published
+	session     *session
+	flight      ledger.Ledger
+	consumers   []*consumer          // by number
+	byTag       map[string]*consumer // those that are no claims
+	resentTimes map[uint64]int       // counts Resent by tag; made when needed
+	gathered    gathered
 }
 
 func newChannel(s *session, row channelRow) *channel {

@@ -2,7 +2,6 @@ package core
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
@@ -249,6 +248,7 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	size := q.vhost.sizeOf(r)
 	s.Next, s.Until, s.Bytes, s.bytes = s.Next+1, stamp, s.Bytes+size, s.bytes+size
 	s.count++
+	m.steps += stepsCopy
 	m.dropContent(q.vhost, r)
 	m.touch(s)
 	m.retain(s)
@@ -298,7 +298,7 @@ func (m *Machine) retain(s *streamState) {
 			s.count -= x.Next - x.First
 			x.gone = true
 			m.touch(x)
-			s.closed = slices.Delete(s.closed, 0, 1)
+			s.closed[0], s.closed = nil, s.closed[1:]
 		} else {
 			s.count = 0
 			s.segment = segment{First: s.Next}

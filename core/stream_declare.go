@@ -15,6 +15,9 @@ const (
 	argumentInitial = "x-stream-initial-offset" // of the first message: a stream that moves keeps its offsets
 )
 
+// initialOffsetMax bounds argumentInitial. Clients read offsets as signed 64-bit numbers.
+const initialOffsetMax = 1 << 62
+
 // streamArguments is queueArguments for streams.
 var streamArguments = []string{argumentQueueType, "x-max-length-bytes", argumentMaxAge, argumentSegment}
 
@@ -98,6 +101,9 @@ func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 	}
 	if n, ok := argumentInteger(x.Arguments, argumentSegment); ok && n > segmentBytesMax {
 		return CodePreconditionFailed, "Exceeded max value for " + argumentSegment
+	}
+	if n, ok := argumentInteger(x.Arguments, argumentInitial); ok && n > initialOffsetMax && v.header.guarded() {
+		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %d is above the limit of %d, which leaves room for later offsets", argumentInitial, what, n, int64(initialOffsetMax))
 	}
 	if n, ok := argumentInteger(x.Arguments, argumentFilter); ok && (n < 16 || n > 255) {
 		return CodePreconditionFailed, "Invalid value for  " + argumentFilter // with two spaces, as RabbitMQ says it

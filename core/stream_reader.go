@@ -164,7 +164,7 @@ func (m *Machine) applyProgress(x *entry.Progress) {
 	if h == nil {
 		return
 	}
-	if c := h.tagged(x.Tag); c != nil && c.Reads && x.Offset > c.Offset {
+	if c := h.byTag[x.Tag]; c != nil && c.Reads && x.Offset > c.Offset {
 		c.place = place{Offset: min(x.Offset, c.queue.stream.Next)}
 		m.touch(c)
 	}

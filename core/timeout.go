@@ -62,7 +62,11 @@ func (m *Machine) allow(h *channel, limit int64) {
 
 // lookAgain has all channels judge what they have in flight: it may have less time, and no less than limit, than when it was made.
 func (m *Machine) lookAgain(v *vhost, limit int64) {
+	if limit >= consumerTimeout {
+		return
+	}
 	m.sessions.each(func(s *session) {
+		m.steps += (1 + len(s.channels)) * stepsVisit
 		for _, h := range s.channels {
 			if s.vhost == v && h.flight.Len() > 0 {
 				h.Checked = 0
@@ -126,6 +130,7 @@ func (h *channel) due(m *Machine) {
 		return
 	}
 	v := h.session.vhost
+	m.steps += h.flight.Len() * 2 * stepsVisit
 	next, missed := m.header.Stamp+consumerTimeout, int64(0)
 	h.flight.Each(func(tag uint64, r *ledger.Record) {
 		if r.Flags&(flagNoAck|flagOwed) != 0 || missed != 0 {

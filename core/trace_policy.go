@@ -72,14 +72,24 @@ func (m *Machine) TracePolicy(vhost, exchange, key string) (s Sampling, ok bool)
 		own, operator = q.policy, q.operator
 	}
 	if s, ok = v.samplingBy(own, operator); !ok {
-		s, ok = v.samplingBy(v.policyFor(v.Name, 0, "vhost"))
+		s, ok = v.samplingBy(v.ownPolicies())
 	}
 	return s, ok
 }
 
 func (v *vhost) samplingBy(own, operator *policy) (s Sampling, ok bool) {
-	if value, there := mergeDefinitions(own.table(), operator.table(), v.header.Level).Get(policyTrace); there {
+	if value, there := mergeDefinitions(own.only(policyTrace), operator.only(policyTrace), v.header.Level).Get(policyTrace); there {
 		return samplingOf(value)
 	}
 	return s, false
+}
+
+// only returns the fields of a policy's definition that have a key; p may be nil.
+func (p *policy) only(key string) (t message.Table) {
+	for _, f := range p.table() {
+		if f.Key == key {
+			t = append(t, f)
+		}
+	}
+	return t
 }

@@ -103,6 +103,7 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 	d.Index++
 	d.Data, d.entries[d.Index] = data, data
 	fx := core.Effects{}
+	steps, replicaSteps := d.Machine.Work().Steps, d.replica.Work().Steps
 	if err := d.Machine.Apply(d.Index, data, &fx); err != nil {
 		d.t.Fatal(err)
 	}
@@ -114,6 +115,9 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 	other := core.Effects{Node: d.Index % 3} // as node 1 or 2 gathers them, or nobody
 	if err := d.replica.Apply(d.Index+replicaAhead, data, &other); err != nil {
 		d.t.Fatal(err)
+	}
+	if got, want := d.replica.Work().Steps-replicaSteps, d.Machine.Work().Steps-steps; got != want {
+		d.t.Fatalf("entry %d: %d steps of work, and %d on the replica", d.Index, want, got)
 	}
 	d.check()
 	d.sameKept("replica", d.replica)

@@ -154,3 +154,6 @@ type OnChannel interface {
 	ChannelNumber() uint16
 	SetChannelNumber(uint16)
 }
+
+// Sender returns the attachment and channel that a command speaks for.
+func (r *Ref) Sender() *Ref { return r }

@@ -76,6 +76,7 @@ type stager struct {
 	refs       []ref // what the rows refer to; once contents come: what is still to come, in order
 	contents   uint64
 	pieces     []byte // of a run of a stream's blocks
+	rowPieces  []byte // of a row that is longer than a frame
 }
 
 // clear deletes what was staged before.
@@ -129,8 +130,16 @@ func (s *stager) first(kind byte, b []byte) error {
 
 // next takes any later frame.
 func (s *stager) next(kind byte, b []byte) error {
+	if len(s.rowPieces) > 0 && kind != frameRow && kind != frameRowPiece {
+		return fmt.Errorf("%w: a row in pieces has no end", ErrSnapshot)
+	}
 	switch kind {
+	case frameRowPiece:
+		return s.rowPiece(b)
 	case frameRow:
+		if len(s.rowPieces) > 0 {
+			b, s.rowPieces = append(s.rowPieces, b...), nil
+		}
 		return s.row(b)
 	case frameContent:
 		return s.content(b)
@@ -181,6 +190,17 @@ func (s *stager) row(b []byte) error {
 		return fmt.Errorf("%w: row %x: %w", ErrSnapshot, key, err)
 	}
 	return s.out.set(append(rowPrefix(s.g.id, s.generation), key...), value)
+}
+
+// rowBytesMax bounds a row that comes in pieces: an open transaction of an older version may be large.
+const rowBytesMax = 2<<30 - 2*frameBytesMax
+
+func (s *stager) rowPiece(b []byte) error {
+	if len(s.rowPieces)+len(b) > rowBytesMax {
+		return fmt.Errorf("%w: a row of more than %d bytes", ErrSnapshot, rowBytesMax)
+	}
+	s.rowPieces = append(s.rowPieces, b...)
+	return nil
 }
 
 // startContents puts what the rows refer to in the order in which it comes.

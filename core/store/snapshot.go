@@ -140,7 +140,7 @@ func (s *snapshot) writeRows(out *streamWriter) (rows uint64, refs []ref, err er
 			return 0, nil, fmt.Errorf("group %d: the row %x cannot be read: %w", s.g.id, key, err)
 		}
 		head = append(binary.BigEndian.AppendUint32(head[:0], uint32(len(key))), key...)
-		if err := out.frame(frameRow, head, value); err != nil {
+		if err := out.row(head, value); err != nil {
 			return 0, nil, err
 		}
 		rows++

@@ -16,6 +16,7 @@ import (
 //
 //	h  group, index, term (8 each), 1 if there is a membership, the membership
 //	r  length of the key (4), the key, the value: every row, keys ascending
+//	q  a piece of what the next r frame ends. Only for a row beyond frameBytesMax, which versions that lack it cannot write
 //	c  Loc (8), the bytes: every content that the rows refer to, each once, Locs ascending
 //	b  number of a stream (8), 1 if a file begins with them, messages as they lie in files: those of every stream, in order. Only where the
 //	   snapshot is for another cluster or a backup: members of a cluster fetch them from each other
@@ -27,15 +28,16 @@ const streamMagic = streamName + "1\n"
 const streamName = "understudy snapshot "
 
 const (
-	frameHeader  = 'h'
-	frameRow     = 'r'
-	frameContent = 'c'
-	frameBlocks  = 'b'
-	framePiece   = 'p'
-	frameEnd     = 'e'
+	frameHeader   = 'h'
+	frameRow      = 'r'
+	frameRowPiece = 'q'
+	frameContent  = 'c'
+	frameBlocks   = 'b'
+	framePiece    = 'p'
+	frameEnd      = 'e'
 )
 
-// frameBytesMax bounds a frame's payload: contents are no longer than an entry (16 MiB), and rows are kept far smaller.
+// frameBytesMax bounds a frame's payload: contents are no longer than an entry (16 MiB), and longer rows go in pieces.
 const frameBytesMax = 32 << 20
 
 const streamBufferBytes = 256 << 10
@@ -83,6 +85,16 @@ func (s *streamWriter) frame(kind byte, head, body []byte) error {
 
 // pieceBytes is the most of a run of blocks that goes into one frame.
 const pieceBytes = 16 << 20
+
+// row writes a row, whose payload is head and value.
+func (s *streamWriter) row(head, value []byte) error {
+	for ; len(head)+len(value) > frameBytesMax; head, value = nil, value[pieceBytes:] {
+		if err := s.frame(frameRowPiece, head, value[:pieceBytes]); err != nil {
+			return err
+		}
+	}
+	return s.frame(frameRow, head, value)
+}
 
 // blocks writes messages of a stream.
 func (s *streamWriter) blocks(stream uint64, b []byte, begins bool) error {

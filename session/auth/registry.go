@@ -20,7 +20,11 @@ func CheckPattern(text string) error {
 	if len(text) > PatternBytesMax {
 		return fmt.Errorf("pattern of %d bytes, at most %d are allowed", len(text), PatternBytesMax)
 	}
-	if _, err := pattern.Compile(text); err != nil {
+	p, err := pattern.Compile(text)
+	if err == nil {
+		err = p.CheckSize()
+	}
+	if err != nil {
 		return fmt.Errorf("pattern %.100q: %w", text, err)
 	}
 	return nil

@@ -210,6 +210,14 @@ func (l *Ledger) Next(tag uint64) uint64 {
 	return 0
 }
 
+// After returns the tag of the delivery that follows the first n from tag on, 0 if there is none.
+func (l *Ledger) After(tag uint64, n int) uint64 {
+	for tag = l.Next(tag); tag != 0 && n > 0; n-- {
+		tag = l.Next(tag + 1)
+	}
+	return tag
+}
+
 // Before answers the last tag in flight that is at most tag, 0 if there is none.
 func (l *Ledger) Before(tag uint64) uint64 {
 	for at := l.find(tag); at >= 0; at-- {

@@ -7,6 +7,7 @@ import "github.com/understudy-mq/understudy/core/message"
 const (
 	stepsExchange = 6 // to visit an exchange
 	stepsLookup   = 3 // to look up a key, a word or a header
+	stepsNode     = 6 // to move on from a node of the topic trie
 	stepsBinding  = 8 // to follow a binding and sort its queue into the result
 	stepsField    = 8 // to decode or compare one value of a table
 	bytesPerStep  = 64

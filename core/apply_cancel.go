@@ -1,0 +1,86 @@
+package core
+
+import (
+	"iter"
+	"slices"
+)
+
+// removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with their
+// channels. Lists are compacted, and a single active consumer is replaced, once at the end: one by
+// one that would be quadratic. Older feature levels did so, and it shows in the queue's turns.
+func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consumer]) {
+	var queues []*queue
+	seen, channels := map[*queue]bool{}, map[*channel]bool{}
+	for _, c := range order {
+		m.removeConsumer(c)
+		if len(list) == 1 || c.queue.set.singleActive && !m.header.guarded() {
+			m.unlistConsumer(c)
+			continue
+		}
+		if channels[c.channel] = true; !seen[c.queue] {
+			seen[c.queue], queues = true, append(queues, c.queue)
+		}
+	}
+	gone := func(c *consumer) bool { return c.gone }
+	for h := range channels {
+		m.steps += len(h.consumers)
+		h.consumers = slices.DeleteFunc(h.consumers, gone)
+	}
+	for _, q := range queues {
+		m.steps += len(q.consumers)
+		q.consumers = slices.DeleteFunc(q.consumers, gone)
+		m.replaceActive(q)
+	}
+}
+
+// removeConsumer ends a consumer but for unlistConsumer.
+func (m *Machine) removeConsumer(c *consumer) {
+	q := c.queue
+	m.steps += stepsObject
+	q.leave(c)
+	if q.exclusive == c {
+		q.exclusive = nil
+	}
+	delete(q.vhost.consumer, c.Number)
+	q.vhost.lastConsumer = nil
+	m.use(q)
+	if !c.Claim { // the tag of a claim may be another consumer's
+		delete(c.channel.byTag, c.Tag)
+		if q.stream != nil {
+			m.endReading(c)
+		}
+	}
+	c.gone = true
+	m.touch(c)
+	m.touch(q)
+}
+
+// unlistConsumer takes a consumer that has ended out of its queue's and its channel's lists.
+func (m *Machine) unlistConsumer(c *consumer) {
+	q, h := c.queue, c.channel
+	m.steps += (len(q.consumers) + len(h.consumers)) / pointersMoved
+	q.consumers = without(q.consumers, c)
+	h.consumers = without(h.consumers, c)
+	m.replaceActive(q)
+}
+
+func (m *Machine) replaceActive(q *queue) {
+	if q.Active != 0 && q.vhost.consumer[q.Active] == nil {
+		m.promote(q)
+	}
+}
+
+func without(list []*consumer, c *consumer) []*consumer {
+	at, _ := slices.BinarySearchFunc(list, c.Number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
+	return slices.Delete(list, at, at+1)
+}
+
+// tellCancelled tells a consumer that its queue is deleted.
+func (m *Machine) tellCancelled(c *consumer) {
+	if c.Claim {
+		return
+	}
+	if e := m.emit(c.channel.session, EffectConsumerCancelled, c.Channel); e != nil {
+		e.Name = c.Tag
+	}
+}

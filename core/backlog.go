@@ -1,0 +1,296 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Commands that are each within budget must not add up to a stall. Once a vhost has used its share
+// of the group's time, its commands wait in a backlog, and each Tick applies one slice of them. The
+// effect is that of the commands having come later in the log: they have not been answered, each
+// session's stay in order, and those of an attachment that has ended meanwhile do nothing.
+
+const tableBacklog table = 41
+
+// policyLine is the line of a vhost's changes of policies. No session has the id.
+const policyLine = 0
+
+type backlogRow struct {
+	Vhost       uint32
+	Session     uint64 // whose line it is in
+	Place       uint64 // in that line
+	Node        uint64 // that has sent it,
+	Incarnation uint64 // and under which registration
+	Command     []byte
+	Loc         message.Loc // of a publish's record or a fragment's piece, which ends Command
+	Size        uint32      // of that; 0 for other commands
+	Rest        bool        // Command is a Modify for the rest of a settlement that has begun
+	Epoch       uint64      // of that settlement
+}
+
+// backlogged is a command that waits.
+type backlogged struct {
+	meta
+	backlogRow
+	vhost *vhost
+}
+
+func (x *backlogged) key(dst []byte) []byte {
+	return keyOf(dst, tableBacklog, uint64(x.Vhost), x.Session, x.Place)
+}
+
+func (x *backlogRow) code(c *rowCoder) {
+	c.u32(&x.Vhost)
+	c.u64(&x.Session)
+	c.u64(&x.Place)
+	c.u64(&x.Node)
+	c.u64(&x.Incarnation)
+	c.bytes(&x.Command)
+	if !c.hashing {
+		c.u64((*uint64)(&x.Loc))
+	}
+	c.u32(&x.Size)
+	c.boolean(&x.Rest)
+	c.u64(&x.Epoch)
+}
+
+func (x *backlogRow) visit(visit func(message.Loc, uint32)) {
+	if x.Size > 0 {
+		visit(x.Loc, x.Size)
+	}
+}
+
+// line is the waiting commands of one session, oldest first. It is never empty.
+type line []*backlogged
+
+func (v *vhost) searchLine(session uint64) (at int, ok bool) {
+	return slices.BinarySearchFunc(v.backlog, session, func(l line, id uint64) int { return compare(l[0].Session, id) })
+}
+
+func (v *vhost) eachBacklogged(visit func(*backlogged)) {
+	for _, l := range v.backlog {
+		for _, x := range l {
+			visit(x)
+		}
+	}
+}
+
+// addBacklogged appends a command to its line.
+func (m *Machine) addBacklogged(x *backlogged) {
+	v := x.vhost
+	if len(v.backlog) == 0 {
+		at, _ := searchVhost(m.behind, v.Vhost)
+		m.behind = slices.Insert(m.behind, at, v)
+	}
+	m.wary = true
+	at, ok := v.searchLine(x.Session)
+	if ok {
+		v.backlog[at] = append(v.backlog[at], x)
+	} else {
+		v.backlog = slices.Insert(v.backlog, at, line{x})
+	}
+}
+
+func searchVhost(list []*vhost, number uint32) (at int, ok bool) {
+	return slices.BinarySearchFunc(list, number, func(v *vhost, n uint32) int { return compare(v.Vhost, n) })
+}
+
+func (m *Machine) loadBacklogged(c *rowCoder) {
+	x := &backlogged{meta: meta{stored: true}}
+	x.code(c)
+	if x.vhost = m.vhostOf(c, x.Vhost); x.vhost == nil {
+		return
+	}
+	cmd, rest, err := entry.Next(x.Command)
+	if _, isModify := cmd.(*entry.Modify); err != nil || len(rest) > 0 || x.Rest && !isModify {
+		c.fail("a waiting command is malformed")
+		return
+	}
+	m.addBacklogged(x)
+}
+
+// enterBacklog has a command of the batch at hand wait.
+func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
+	row.Vhost, row.Node, row.Incarnation = v.Vhost, m.batch.Node, m.batch.Incarnation
+	if at, ok := v.searchLine(row.Session); ok {
+		l := v.backlog[at]
+		row.Place = l[len(l)-1].Place + 1
+	}
+	x := &backlogged{backlogRow: row, vhost: v}
+	m.addBacklogged(x)
+	if x.Size > 0 {
+		m.live.add(uint64(x.Loc), x.Size)
+	}
+	m.work.Deferred++
+	m.steps += stepsDecode + len(row.Command)/rowBytes
+	m.touch(x)
+}
+
+// admitNext is applyNext while some vhost is over its share: that vhost's commands wait.
+func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
+	var cmd entry.Command
+	switch entry.Kind(b[0]) {
+	case entry.KindPublish:
+		cmd = &m.publish
+		rest, err = entry.DecodePublish(b, &m.publish)
+	case entry.KindSettle:
+		cmd = &m.settle
+		rest, err = entry.DecodeSettle(b, &m.settle)
+	default:
+		cmd, rest, err = entry.Next(b)
+	}
+	if err != nil {
+		return nil, err
+	}
+	v, session := m.lineOf(cmd)
+	if v == nil || len(v.backlog) == 0 && !m.overShare(v.Busy) {
+		return m.applyNext(b)
+	}
+	row := backlogRow{Session: session, Command: clone(b[:len(b)-len(rest)])}
+	switch x := cmd.(type) {
+	case *entry.Publish:
+		row.Size = uint32(len(x.Record))
+	case *entry.Fragment:
+		row.Size = uint32(len(x.Piece))
+	}
+	if row.Size > 0 {
+		row.Loc = m.locOf(rest, int(row.Size))
+	}
+	m.payer = nil
+	m.enterBacklog(v, row)
+	return rest, nil
+}
+
+// lineOf returns the line in which a command would wait; a nil vhost for a command that never does.
+func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
+	var s *session
+	switch x := cmd.(type) {
+	case *entry.PolicySet:
+		return m.vhost[x.Vhost], policyLine
+	case *entry.PolicyDelete:
+		return m.vhost[x.Vhost], policyLine
+	case *entry.Attach: // it must not overtake the End or the settlements of the attachment before it
+		if v := m.vhost[x.Vhost]; v != nil && x.Key != "" && m.batch.Incarnation != 0 {
+			s = v.byKey[sessionKey{x.User, x.Key}]
+		}
+	case interface{ Sender() *entry.Ref }:
+		s = m.sessionOf(x.Sender())
+	}
+	if s == nil {
+		return nil, 0
+	}
+	return s.vhost, s.ID
+}
+
+// workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns. Which
+// is first changes with the stamp, so that none starves.
+func (m *Machine) workOff() {
+	if len(m.behind) == 0 {
+		return
+	}
+	m.endCommand() // the Tick's own work
+	batch, vhosts := m.batch, slices.Clone(m.behind)
+	turn := int(mix(uint64(m.header.Stamp), mixC) >> 33)
+	for i, total := 0, 0; i < len(vhosts) && total < m.budget.slice; i++ {
+		v, own := vhosts[(turn+i)%len(vhosts)], 0
+		for at := turn / len(vhosts); len(v.backlog) > 0 && own <= m.budget.slice/len(vhosts); at++ {
+			own += m.resumeFirst(v.backlog[at%len(v.backlog)][0])
+		}
+		total += own
+	}
+	m.batch = batch
+}
+
+// resumeFirst applies the first command of a line, or the next part of it, and returns the steps.
+func (m *Machine) resumeFirst(x *backlogged) (steps int) {
+	m.batch = entry.Batch{Node: x.Node, Incarnation: x.Incarnation}
+	m.resumed, m.unfinished = x, false
+	switch n := m.node(x.Node); {
+	case x.Session != policyLine && (n == nil || !n.Up || n.Incarnation != x.Incarnation):
+	case x.Rest:
+		m.resumeSettlement(x)
+	default:
+		_, _ = m.applyNext(x.Command) // it has been decoded before
+	}
+	m.serve()
+	if m.resumed = nil; !m.unfinished {
+		m.leaveBacklog(x)
+	}
+	steps = m.steps
+	m.endCommand()
+	return steps
+}
+
+func (m *Machine) leaveBacklog(x *backlogged) {
+	v := x.vhost
+	at, _ := v.searchLine(x.Session)
+	v.backlog[at][0] = nil
+	if v.backlog[at] = v.backlog[at][1:]; len(v.backlog[at]) == 0 {
+		v.backlog = slices.Delete(v.backlog, at, at+1)
+	}
+	if len(v.backlog) == 0 {
+		at, _ := searchVhost(m.behind, v.Vhost)
+		m.behind = slices.Delete(m.behind, at, at+1)
+	}
+	if x.Size > 0 {
+		m.live.remove(uint64(x.Loc), x.Size)
+	}
+	x.gone, x.Command = true, nil
+	m.steps += stepsDecode
+	m.touch(x)
+}
+
+// Deliveries that one part of a long settlement is about.
+const (
+	settleTags   = 2048
+	remarkedTags = 4
+)
+
+// settleInSlices settles a range that may be long, oldest first, and leaves to the backlog what the
+// budget does not suffice for.
+func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks []byte) {
+	most := settleTags
+	if len(remarks) > 0 {
+		most = remarkedTags
+	}
+	if x.First == x.Last || h.flight.Len() <= most || !m.header.guarded() {
+		m.settleRemarked(h, x, until, remarks)
+		return
+	}
+	for rest := *x; ; {
+		part := rest
+		if beyond := h.flight.After(rest.First, most); beyond != 0 && beyond <= rest.Last {
+			part.Last, rest.First = beyond-1, beyond
+		}
+		if m.settleRemarked(h, &part, until, remarks); part.Last == rest.Last {
+			return
+		}
+		if m.sliceSpent() {
+			m.settleRestLater(h, &rest, until, remarks)
+			return
+		}
+	}
+}
+
+func (m *Machine) settleRestLater(h *channel, x *settlement, until int64, remarks []byte) {
+	s := h.session
+	command := entry.Append(nil, &entry.Modify{Until: until, Remarks: remarks, Settle: entry.Settle{
+		Ref: entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: h.Number}, Outcome: entry.Outcome(x.Outcome), First: x.First, Last: x.Last}})
+	if m.resumed == nil {
+		m.enterBacklog(s.vhost, backlogRow{Session: s.ID, Command: command, Rest: true, Epoch: x.Epoch})
+		return
+	}
+	m.resumed.Command, m.resumed.Rest, m.resumed.Epoch, m.unfinished = command, true, x.Epoch, true
+	m.touch(m.resumed)
+}
+
+func (m *Machine) resumeSettlement(waiting *backlogged) {
+	m.begin()
+	var x entry.Modify
+	_, _ = entry.Decode(waiting.Command, &x) // settleRestLater has encoded it
+	if h := m.channelOf(&x.Ref); h != nil {
+		m.settleInSlices(h, &settlement{settled{uint8(x.Outcome), x.First, x.Last}, waiting.Epoch}, x.Until, x.Remarks)
+	}
+}

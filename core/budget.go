@@ -1,0 +1,191 @@
+package core
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// The machine counts its work in steps of about 10 ns (BenchmarkStep). The count depends on the
+// entries and the replicated state alone, so every replica makes the same decisions with it. From
+// entry.LevelGuards on, work over budget is refused before it begins, or continues in later Ticks.
+// The costs and limits are therefore part of that level: changing one needs a new level.
+
+// The cost of each kind of work, in steps. Routing, selectors and patterns count their own.
+const (
+	stepsCommand  = 5   // a publish, a settlement or a Written, before it has any effect
+	stepsDecode   = 50  // any other command, and
+	stepsByte     = 4   // each of its bytes: arguments are parsed several times
+	stepsRow      = 40  // to hash and schedule a changed row, once per entry, and
+	rowBytes      = 32  // one step more for so many of its bytes
+	stepsObject   = 150 // to make or delete a queue, exchange, binding, consumer or delayed message
+	stepsCopy     = 8   // a message enters or leaves a queue
+	stepsDelivery = 12  // a delivery begins, changes or ends
+	stepsLetter   = 60  // a dead letter, before it is routed
+	stepsVisit    = 2   // to look at one item of a list
+	pointersMoved = 16  // in a slice, per step
+)
+
+// Sizes of argument tables, in bytes.
+const (
+	largeArguments = 1024      // make a row costly
+	argumentsMax   = 128 << 10 // fit into one frame
+)
+
+// budget is how many steps each kind of work may take.
+type budget struct {
+	message int // routing a message and entering it into its queues, a commit, or matching a name against policies
+	slice   int // a command that has taken so many leaves expiry, overflow, dead letters and policies to later entries
+	command int // and from here on deliveries, too
+	free    int // of each command are not charged to its vhost
+	burst   int // that a vhost may be ahead of its share before its commands wait in the backlog
+	spread  int // copies that one message may become by being dead-lettered repeatedly, without a client's doing
+	txBytes int // of the row of an open transaction
+	sideRow int // bytes of a message's history of deaths, and of what consumers have said of it
+}
+
+var ourBudget = budget{message: 2_500_000, slice: 1_000_000, command: 4_000_000, free: 100, burst: 2_000_000,
+	spread: 4096, txBytes: 16 << 20, sideRow: 4 << 20}
+
+// deliveriesMax bounds the deliveries of one command: each is an effect that takes memory.
+const deliveriesMax = 1 << 15
+
+// stepsPerMicro is a vhost's share. Ordinary traffic stays below it at any rate that a node reaches.
+const stepsPerMicro = 100
+
+// Work is what the machine has done since it was made or loaded. It is not replicated state.
+type Work struct {
+	Steps    uint64 // of all commands; a step is about 10 ns
+	Peak     uint64 // steps of the most expensive command
+	Refused  uint64 // commands that were over budget
+	Deferred uint64 // commands that have waited in a backlog
+	Held     Overrun
+	Dropped  Overrun
+}
+
+// Overrun counts dead letters and delayed messages that were over budget: those that are Held wait
+// for another try, and Dropped ones were copies that would have multiplied.
+type Overrun struct {
+	Count uint64
+	Stamp int64  // of the last one, Unix ms
+	Text  string // says where the last one was, which limit it met, and the remedy
+}
+
+// Work returns the machine's counts of work.
+func (m *Machine) Work() Work { return m.work }
+
+func (m *Machine) noteOverrun(o *Overrun, text string) {
+	o.Count, o.Stamp, o.Text = o.Count+1, m.header.Stamp, text
+}
+
+// guarded reports whether budgets are enforced.
+func (h *header) guarded() bool { return h.Level >= entry.LevelGuards }
+
+// sliceSpent reports whether work that can wait is to be left to a later entry.
+func (m *Machine) sliceSpent() bool { return m.steps >= m.budget.slice && m.header.guarded() }
+
+// commandSpent reports whether deliveries are to be left to a later entry, too.
+func (m *Machine) commandSpent() bool {
+	return (m.steps >= m.budget.command || m.deliveries >= deliveriesMax) && m.header.guarded()
+}
+
+// messageSteps is the limit for one message or name.
+func (m *Machine) messageSteps() int {
+	if m.header.guarded() {
+		return m.budget.message
+	}
+	return math.MaxInt
+}
+
+// endCommand accounts for the command at hand.
+func (m *Machine) endCommand() {
+	m.work.Steps += uint64(m.steps)
+	m.work.Peak = max(m.work.Peak, uint64(m.steps))
+	if m.steps > m.budget.free && m.payer != nil {
+		m.charge(m.payer, m.steps-m.budget.free)
+	}
+	m.steps, m.deliveries, m.payer = 0, 0, nil
+}
+
+// charge moves on the time until which a vhost has used its share. The debt is capped, so that a
+// vhost is soon served at once again.
+func (m *Machine) charge(v *vhost, steps int) {
+	if !m.header.guarded() || v.gone {
+		return
+	}
+	now := m.micros()
+	v.Busy = min(max(v.Busy, now)+int64(steps/stepsPerMicro), now+2*m.burstMicros())
+	m.touch(v)
+	m.busy = max(m.busy, v.Busy)
+	m.wary = m.wary || m.overShare(v.Busy)
+}
+
+func (m *Machine) micros() int64      { return m.header.Stamp * 1000 }
+func (m *Machine) burstMicros() int64 { return int64(m.budget.burst / stepsPerMicro) }
+
+func (m *Machine) overShare(busy int64) bool { return busy > m.micros()+m.burstMicros() }
+
+// countDelivery counts a delivery that begins, or is sent again.
+func (m *Machine) countDelivery() {
+	m.steps += stepsDelivery
+	m.deliveries++
+}
+
+// copySteps is the cost of entering messages into queues so many times, rows included.
+func (v *vhost) copySteps(copies int) int {
+	const rowMax = argumentsMax / rowBytes
+	return copies*stepsCopy + min(copies, len(v.queues))*stepsRow + min(copies*rowMax, v.argumentBytes/rowBytes)
+}
+
+// heldSteps is the cost of having exchanges hold back a message with so many bytes of properties.
+func heldSteps(exchanges, bytes int) int { return exchanges * (stepsObject + stepsRow + bytes) }
+
+// routed counts the router's last search, and reports whether the message is within its budget if
+// it goes to so many queues, and to the exchanges that hold it back.
+func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
+	steps, ok := v.router.Steps()
+	m.steps += steps
+	held := len(v.router.Held())
+	if copies <= 1 && held == 0 {
+		return ok
+	}
+	return ok && steps+v.copySteps(copies)+heldSteps(held, propertyBytes) <= m.messageSteps()
+}
+
+// tooMuchRouting is the reason why a message is over budget.
+func (m *Machine) tooMuchRouting(v *vhost, exchange string) string {
+	return fmt.Sprintf("routing the message from %s exceeds the work limit of %d steps: "+
+		"use fewer bindings or routing keys, or simpler selectors and patterns", v.named("exchange", exchange), m.budget.message)
+}
+
+// holdBack notes that a dead letter or delayed message is over budget.
+func (m *Machine) holdBack(why string) {
+	m.noteOverrun(&m.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
+}
+
+// nextTry is when a message that is over budget is tried again: the later the more messages wait in
+// its vhost, because each try may cost a whole budget.
+func (m *Machine) nextTry(v *vhost) int64 {
+	const each, longest = 250, 3600 * 1000 // milliseconds
+	return m.header.Stamp + min(patienceMost+int64(v.delayed.len())*each, longest)
+}
+
+// leaveBehind has a Tick go on with the deliveries of a queue.
+func (m *Machine) leaveBehind(q *queue) {
+	q.Behind = true
+	m.touch(q)
+}
+
+// catchUp goes on with them.
+func (m *Machine) catchUp(q *queue) {
+	q.Behind = false
+	m.touch(q)
+	m.steps += len(q.consumers) * stepsVisit
+	for _, c := range q.consumers {
+		if c.Owed > 0 {
+			m.awaitResend(c)
+		}
+	}
+	m.await(q)
+}

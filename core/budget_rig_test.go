@@ -1,0 +1,158 @@
+package core_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// catchUp applies Ticks and reads dead letters until no work is left over, and returns the effects.
+func catchUp(d *coretest.Driver) (effects []core.Effect) {
+	for {
+		switch due, letters := d.Machine.NextDeadline(), d.Letters(1000); {
+		case len(letters) > 0:
+			effects = append(effects, d.Control(letters...)...)
+		case due != 0 && due <= d.Stamp:
+			effects = append(effects, d.Control(&entry.Tick{})...)
+		default:
+			return effects
+		}
+	}
+}
+
+// tenant drives one machine without a Driver's checks, which take time in proportion to the state.
+type tenant struct {
+	t           testing.TB
+	m           *core.Machine
+	log         [][]byte
+	stamp       int64
+	refusals    []string
+	effects     map[core.EffectKind]int
+	entryMax    uint64 // steps of the most expensive entry
+	lettersEach int    // by which a load divides its steps, where its output grows with its input
+}
+
+// newTenant has session 1 with channel 1 in vhost "/".
+func newTenant(t testing.TB, level uint8) *tenant {
+	x := &tenant{t: t, m: core.New(1), stamp: 1000, effects: map[core.EffectKind]int{}}
+	x.control(&entry.LevelRaise{Level: level}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
+	x.do(&entry.Attach{Vhost: "/", Key: "k", Expiry: 60}, &entry.ChannelOpen{Ref: ref})
+	return x
+}
+
+func (x *tenant) apply(b entry.Batch, cmds []entry.Command) {
+	for _, cmd := range cmds {
+		b.Commands = entry.Append(b.Commands, cmd)
+	}
+	x.log = append(x.log, coretest.Entry(x.stamp, b))
+	var fx core.Effects
+	before := x.m.Work().Steps
+	if err := x.m.Apply(uint64(len(x.log)), x.log[len(x.log)-1], &fx); err != nil {
+		x.t.Fatal(err)
+	}
+	x.entryMax = max(x.entryMax, x.m.Work().Steps-before)
+	for i := range fx.List {
+		e := &fx.List[i]
+		if x.effects[e.Kind]++; e.Kind == core.EffectRefused {
+			x.refusals = append(x.refusals, e.Text)
+		}
+	}
+}
+
+// send applies commands in batches of the size that a node makes.
+func (x *tenant) send(cmds ...entry.Command) {
+	for part := range slices.Chunk(cmds, 4096) {
+		_, _, seq := x.m.Incarnation(1)
+		x.apply(entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1}, part)
+	}
+}
+
+// do is send, with all the work that follows from it.
+func (x *tenant) do(cmds ...entry.Command) {
+	for part := range slices.Chunk(cmds, 4096) {
+		x.send(part...)
+		x.wait(0)
+	}
+}
+
+func (x *tenant) control(cmds ...entry.Command) {
+	x.apply(entry.Batch{}, cmds)
+	x.wait(0)
+}
+
+// wait lets so many milliseconds pass, and plays the leader until no work is left over.
+func (x *tenant) wait(millis int64) {
+	for x.stamp += millis; ; x.stamp++ {
+		var letters []entry.Command
+		for _, u := range x.m.Unread(1000) {
+			letters = append(letters, u.Read(x.log[u.Loc.Index()-1][u.Loc.Offset():][:u.Size]))
+		}
+		switch due := x.m.NextDeadline(); {
+		case len(letters) > 0:
+			x.apply(entry.Batch{}, letters)
+		case due != 0 && due <= x.stamp:
+			x.apply(entry.Batch{}, []entry.Command{&entry.Tick{}})
+		default:
+			return
+		}
+	}
+}
+
+// each does the commands that make returns for 0 to n-1.
+func (x *tenant) each(n int, make func(i int) entry.Command) {
+	cmds := slices.Grow([]entry.Command(nil), n)
+	for i := range n {
+		cmds = append(cmds, make(i))
+	}
+	x.do(cmds...)
+}
+
+func (x *tenant) queues(n int, arguments []byte) {
+	x.each(n, func(i int) entry.Command { return &entry.QueueDeclare{Ref: ref, Name: nth(i), Arguments: arguments} })
+}
+
+// fanOut binds n new queues to amq.fanout.
+func (x *tenant) fanOut(n int, arguments []byte) {
+	x.queues(n, arguments)
+	x.each(n, func(i int) entry.Command { return bindTo("amq.fanout", nth(i), "", nil) })
+}
+
+func (x *tenant) ready(queue string) int {
+	q, _ := x.m.Queue("/", queue)
+	return q.Ready
+}
+
+// refusedWith checks that exactly one command was refused, with a text that has all the parts.
+func (x *tenant) refusedWith(parts ...string) {
+	x.t.Helper()
+	if len(x.refusals) != 1 || slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(x.refusals[0], p) }) {
+		x.t.Fatalf("refusals %q, want one with %q", x.refusals, parts)
+	}
+	x.refusals = nil
+}
+
+func nth(i int) string { return fmt.Sprint("q", i) }
+
+func bindTo(exchange, queue, key string, arguments []byte) entry.Command {
+	return &entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: exchange, Destination: queue, Key: key, Arguments: arguments}}
+}
+
+func publishTo(exchange, key string, headers []byte) entry.Command {
+	return &entry.Publish{Ref: ref, Record: coretest.Record(exchange, key, headers, "x")}
+}
+
+// copyKeys is the value of a CC header with n keys.
+func copyKeys(n int, prefix string) (keys []any) {
+	for i := range n {
+		keys = append(keys, fmt.Sprint(prefix, i))
+	}
+	return keys
+}
+
+// longSum is a selector of 4,081 bytes that mentions the header a 2,040 times.
+var longSum = strings.Repeat("a+", 2039) + "a=1"

@@ -1,0 +1,86 @@
+package core
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// gathered sums up a channel's open transaction, so that an entry pays only for what it adds.
+type gathered struct {
+	publishes, settlements digestOf
+	summed                 bool // from entry.LevelGuards on: the row's hash is made of sums
+	copies                 int  // that the commit enters into queues
+	steps                  int  // that it takes besides
+}
+
+// digestOf stands for the first items of a list when their row is hashed.
+type digestOf struct {
+	count   uint64
+	bytes   int
+	sum     uint64 // a chain of their hashes, or
+	encoded []byte // the items themselves, at older feature levels
+}
+
+func (d *digestOf) add(item interface{ code(*rowCoder) }, summed bool) {
+	c := rowCoder{buf: d.encoded, encoding: true, hashing: true}
+	item.code(&c)
+	d.count++
+	d.bytes += len(c.buf) - len(d.encoded)
+	if d.encoded = c.buf; summed {
+		d.sum, d.encoded = mix(d.sum^mixC, xxhash.Sum64(c.buf)), c.buf[:0]
+	}
+}
+
+func (g *gathered) code(c *rowCoder) {
+	for _, d := range [...]*digestOf{&g.publishes, &g.settlements} {
+		if c.count(&d.count); g.summed {
+			c.u64(&d.sum)
+		} else {
+			c.buf = append(c.buf, d.encoded...)
+		}
+	}
+}
+
+// digest brings the summary of a channel's transaction up to date.
+func (m *Machine) digest(h *channel) *gathered {
+	g := &h.gathered
+	g.summed = m.header.guarded()
+	for int(g.publishes.count) < len(h.Pending) {
+		p := &h.Pending[g.publishes.count]
+		g.publishes.add(p, g.summed)
+		g.copies += len(p.Routes)
+		g.steps += p.commitSteps()
+	}
+	for int(g.settlements.count) < len(h.Settled) {
+		g.settlements.add(&h.Settled[g.settlements.count], g.summed)
+	}
+	return g
+}
+
+// commitSteps is the cost of committing a publish, besides its copies. The rows of ordinary
+// annotations are left out: a transaction of txMost messages may have them.
+func (p *pending) commitSteps() int {
+	const ordinary = 16
+	steps := p.Annotations.particulars.steps()
+	return stepsCommand + max(steps-ordinary, 0) + strings.Count(p.Exchange, "\n")*(stepsObject+stepsRow+steps)
+}
+
+// checkGathered returns why a transaction is too large with its newest publish, "" if it is not.
+func (m *Machine) checkGathered(h *channel) string {
+	if !m.header.guarded() {
+		return ""
+	}
+	switch g := m.digest(h); {
+	case g.publishes.bytes > m.budget.txBytes:
+		return tooLarge(m.budget.txBytes, "bytes of routes and keys")
+	case g.steps+h.session.vhost.copySteps(g.copies) > m.budget.message:
+		return tooLarge(m.budget.message, fmt.Sprintf("steps of work, with %d copies of messages in queues", g.copies))
+	}
+	return ""
+}
+
+func tooLarge(limit int, unit string) string {
+	return fmt.Sprintf("transaction is too large: it exceeds the limit of %d %s; commit more often", limit, unit)
+}

@@ -1,0 +1,419 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// A name is matched against the policies once, when its queue or exchange is declared. A change of a
+// policy is then compared with what each has, in slices if there are many. From entry.LevelGuards on
+// the rows name their policies, so that a restart matches nothing.
+
+// chosen is the policy and the operator policy that count for a queue or exchange; either may be nil.
+type chosen struct{ policy, operator *policy }
+
+func (c *chosen) of(operator bool) **policy {
+	if operator {
+		return &c.operator
+	}
+	return &c.policy
+}
+
+// chosenRow names them, from entry.LevelGuards on.
+type chosenRow struct{ Policy, OperatorPolicy string }
+
+func (c *chosenRow) code(coder *rowCoder) {
+	coder.str(&c.Policy)
+	coder.str(&c.OperatorPolicy)
+}
+
+// recordChosen writes the names into a row, and reports whether that changed it.
+func (v *vhost) recordChosen(row *chosenRow, c chosen) bool {
+	names := chosenRow{c.policy.nameOf(), c.operator.nameOf()}
+	if !v.header.guarded() || *row == names {
+		return false
+	}
+	*row = names
+	return true
+}
+
+// ranking is the policies, or the operator policies, of a vhost: the one that counts most first.
+type ranking []*policy
+
+func byRank(a, b *policy) int {
+	return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
+}
+
+func (v *vhost) rankingOf(operator bool) *ranking {
+	if operator {
+		return &v.operatorRanking
+	}
+	return &v.ranking
+}
+
+// subject is what policies are matched against.
+type subject struct {
+	name   string
+	target string     // the ApplyTo that names its kind
+	of     queueTypes // 0 for what is no queue
+}
+
+func queueSubject(name string, of queueTypes) subject { return subject{name, of.target(), of} }
+func exchangeSubject(name string) subject             { return subject{name: name, target: "exchanges"} }
+func (v *vhost) subject() subject                     { return subject{name: v.Name, target: "vhost"} }
+
+func (q *queue) subject() subject {
+	switch {
+	case q.set.stream:
+		return queueSubject(q.Name, stream)
+	case q.set.quorum:
+		return queueSubject(q.Name, quorum)
+	}
+	return queueSubject(q.Name, classic)
+}
+
+// applies reports whether a policy is for a subject, whatever its pattern. One with a key that a
+// queue of the type lacks is passed over.
+func (p *policy) applies(s subject, level uint64) bool {
+	if level >= 2 && (p.lack&s.of != 0 || isReplies(s.name)) {
+		return false
+	}
+	return p.ApplyTo == s.target || p.ApplyTo == "all" && s.target != "vhost" || p.ApplyTo == "queues" && s.of != 0
+}
+
+// matches reports whether a policy matches a subject, and counts the steps. It gives up beyond limit.
+func (v *vhost) matches(p *policy, s subject, limit int) (yes bool, steps int) {
+	if !p.applies(s, v.header.Level) {
+		return false, stepsVisit
+	}
+	return p.pattern.Evaluate(s.name, limit)
+}
+
+// choose finds the policies of a subject. The result is incomplete if steps exceeds limit.
+func (v *vhost) choose(s subject, limit int) (c chosen, steps int) {
+	for _, list := range [...]ranking{v.ranking, v.operatorRanking} {
+		steps += c.chooseFrom(v, list, s, limit-steps)
+	}
+	return c, steps
+}
+
+func (c *chosen) chooseFrom(v *vhost, list ranking, s subject, limit int) (steps int) {
+	for i := 0; i < len(list) && steps <= limit; i++ {
+		yes, n := v.matches(list[i], s, limit-steps)
+		if steps += n; yes {
+			*c.of(list[i].Operator) = list[i]
+			break
+		}
+	}
+	return steps
+}
+
+// ownPolicies are those that apply to the vhost itself.
+func (v *vhost) ownPolicies() (own, operator *policy) {
+	c, _ := v.choose(v.subject(), math.MaxInt)
+	return c.policy, c.operator
+}
+
+// chooseForNew finds the policies of a queue or exchange that is being declared, or the refusal.
+// changed says that the change under way, if any, has already passed its place.
+func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, code Code, text string) {
+	limit, steps := m.messageSteps(), 0
+	for _, operator := range [...]bool{false, true} {
+		list := *v.rankingOf(operator)
+		if changed && v.change.operator == operator {
+			list = v.change.ranking
+		}
+		steps += c.chooseFrom(v, list, s, limit-steps)
+	}
+	if m.steps += steps; steps > limit {
+		m.work.Refused++
+		return c, CodePreconditionFailed, fmt.Sprintf("matching the name '%s' against the policies of vhost '%s' exceeds the work limit of %d steps: "+
+			"use a shorter name, or fewer or simpler patterns", s.name, v.Name, limit)
+	}
+	return c, CodeOK, ""
+}
+
+// rollout is how far a change of a policy has come that takes more than one entry. Its command is the
+// first in the vhost's policyLine, and the policy is listed once it is through.
+type rollout struct {
+	Changing     bool
+	NextQueue    uint32 // queues with a lower id have the change
+	NextExchange string // once all queues have it, so have exchanges with a lower name
+	NextRank     uint32 // policies ahead of it do not match the next queue or exchange
+}
+
+const allQueues = math.MaxUint32
+
+func (r *rollout) code(c *rowCoder) {
+	c.boolean(&r.Changing)
+	c.u32(&r.NextQueue)
+	c.str(&r.NextExchange)
+	c.u32(&r.NextRank)
+}
+
+func (r *rollout) passedQueue(id uint32) bool      { return id < r.NextQueue }
+func (r *rollout) passedExchange(name string) bool { return name < r.NextExchange }
+
+// policyChange is a policy that is made, replaced or deleted.
+type policyChange struct {
+	operator  bool
+	old, next *policy // either may be nil
+	ranking   ranking // with the change
+}
+
+// changeOf returns the change that a command asks for; nil if it asks for none, or is invalid.
+func (v *vhost) changeOf(cmd entry.Command) *policyChange {
+	c, name := &policyChange{}, ""
+	switch x := cmd.(type) {
+	case *entry.PolicyDelete:
+		c.operator, name = x.Operator, x.Name
+	case *entry.PolicySet:
+		p, err := newPolicy(v.Vhost, x, v.header.Level)
+		if err != nil || p.level() > v.header.Level {
+			return nil
+		}
+		c.operator, name, c.next = x.Operator, x.Name, p
+	}
+	if c.old = v.policyNamed(name, c.operator); c.old == nil && c.next == nil {
+		return nil
+	}
+	c.ranking = slices.DeleteFunc(slices.Clone(*v.rankingOf(c.operator)), func(p *policy) bool { return p == c.old })
+	if c.next != nil {
+		at, _ := slices.BinarySearchFunc(c.ranking, c.next, byRank)
+		c.ranking = slices.Insert(c.ranking, at, c.next)
+	}
+	return c
+}
+
+func (v *vhost) policyNamed(name string, operator bool) *policy {
+	if at, ok := v.searchPolicy(name, operator); ok {
+		return v.policies[at]
+	}
+	return nil
+}
+
+// applyPolicyChange applies a PolicySet or PolicyDelete, or the next slice of it.
+func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
+	v := m.vhost[vhost]
+	if m.resumed != nil {
+		v = m.resumed.vhost
+	}
+	if v == nil || v.Deleted && !v.Changing {
+		return
+	}
+	if m.payer = v; !v.Changing {
+		if v.change = v.changeOf(cmd); v.change == nil {
+			return
+		}
+		m.steps += stepsObject + len(v.policies) + v.change.next.compileSteps()
+	}
+	if v.change.old.sameAs(v.change.next) { // a proposal that was repeated
+		m.regate(v.change.old, cmd.Kind())
+		m.regate(v.change.next, cmd.Kind())
+		v.change = nil
+		return
+	}
+	if v.Changing = !m.rollOut(v); !v.Changing {
+		m.finishChange(v, cmd.Kind())
+	} else if m.unfinished = true; m.resumed == nil {
+		m.enterBacklog(v, backlogRow{Session: policyLine, Command: entry.Append(nil, cmd)})
+	}
+	m.touch(v)
+}
+
+// finishChange lists the policy as it is now.
+func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
+	c := v.change
+	*v.rankingOf(c.operator), v.change, v.rollout = c.ranking, nil, rollout{}
+	if old := c.old; old != nil {
+		at, _ := v.searchPolicy(old.Name, old.Operator)
+		v.policies = slices.Delete(v.policies, at, at+1)
+		if old.gone = true; c.next != nil { // the row is overwritten
+			c.next.stored, old.stored = old.stored, false
+		}
+		m.touch(old)
+		m.regate(old, kind)
+	}
+	if p := c.next; p != nil {
+		at, _ := v.searchPolicy(p.Name, p.Operator)
+		v.policies = slices.Insert(v.policies, at, p)
+		m.touch(p)
+		m.regate(p, kind)
+	}
+}
+
+// rollOut takes the change to queues and exchanges, and reports whether all have it.
+func (m *Machine) rollOut(v *vhost) bool {
+	timeout, begun := int64(consumerTimeout), m.steps
+	defer func() { m.lookAgain(v, timeout) }()
+	for at, _ := searchQueue(v.queues, v.NextQueue); at < len(v.queues); at++ {
+		q := v.queues[at]
+		if q.ID != v.NextQueue {
+			v.NextQueue, v.NextRank = q.ID, 0
+		}
+		changed, done := m.rematch(v, q.subject(), &q.chosen, begun)
+		if !done {
+			return false
+		}
+		if changed {
+			timeout = min(timeout, m.reconfigure(q))
+		}
+	}
+	if v.NextQueue != allQueues {
+		v.NextQueue, v.NextRank = allQueues, 0
+	}
+	for at, _ := v.searchExchange(v.NextExchange); at < len(v.exchanges); at++ {
+		x := v.exchanges[at]
+		if x.Name != v.NextExchange {
+			v.NextExchange, v.NextRank = x.Name, 0
+		}
+		changed, done := m.rematch(v, exchangeSubject(x.Name), &x.chosen, begun)
+		if !done {
+			return false
+		}
+		if changed {
+			m.reconfigureExchange(v, x)
+		}
+	}
+	return true
+}
+
+// rematch brings the policies of one subject up to the change. It is not done if the slice, which
+// began at so many steps, is spent.
+func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, done bool) {
+	change := v.change
+	spent := func() bool { return m.steps > begun && m.sliceSpent() }
+	matches := func(p *policy) bool {
+		yes, steps := v.matches(p, s, math.MaxInt)
+		m.steps += steps
+		return yes
+	}
+	current := c.of(change.operator)
+	if *current == nil || *current != change.old { // only the new policy can displace it
+		if spent() {
+			return false, false
+		}
+		m.steps += stepsVisit
+		if p := change.next; p != nil && (*current == nil || byRank(p, *current) < 0) && matches(p) {
+			*current, changed = p, true
+		}
+		return changed, true
+	}
+	for ; !spent(); v.NextRank++ {
+		if int(v.NextRank) >= len(change.ranking) {
+			*current = nil
+			return true, true
+		}
+		if p := change.ranking[v.NextRank]; matches(p) {
+			*current = p
+			return true, true
+		}
+	}
+	return false, false
+}
+
+// reconfigure has a queue do at once what its policies now ask for. It returns the shortest time
+// that its deliveries in flight may have.
+func (m *Machine) reconfigure(q *queue) (timeout int64) {
+	v, counted := q.vhost, q.set.maxBytes != none
+	m.steps += stepsObject + len(q.Arguments)
+	if v.recordChosen(&q.chosenRow, q.chosen) {
+		m.touch(q)
+	}
+	if !v.configure(q) {
+		return consumerTimeout
+	}
+	if q.set.maxBytes != none && !counted {
+		m.steps += q.ready.len()
+	}
+	m.use(q)
+	m.touch(q)
+	m.await(q)
+	if q.stream != nil {
+		m.touch(q.stream)
+	}
+	if q.Unacked > 0 && q.set.consumerExpiry != none {
+		return q.set.consumerExpiry
+	}
+	return consumerTimeout
+}
+
+func (m *Machine) reconfigureExchange(v *vhost, x *exchange) {
+	m.steps += stepsObject + len(x.Arguments)
+	if v.recordChosen(&x.chosenRow, x.chosen) {
+		m.touch(x)
+	}
+	v.configureExchange(x)
+}
+
+// matchAnew matches everything in a vhost against its policies, which mean something else at a new
+// feature level.
+func (m *Machine) matchAnew(v *vhost) {
+	timeout := int64(consumerTimeout)
+	for _, q := range v.queues {
+		q.chosen, _ = v.choose(q.subject(), math.MaxInt)
+		timeout = min(timeout, m.reconfigure(q))
+	}
+	for _, x := range v.exchanges {
+		x.chosen, _ = v.choose(exchangeSubject(x.Name), math.MaxInt)
+		m.reconfigureExchange(v, x)
+	}
+	m.lookAgain(v, timeout)
+}
+
+// recordAllChosen has the rows of a vhost name their policies.
+func (m *Machine) recordAllChosen(v *vhost) {
+	for _, q := range v.queues {
+		if v.recordChosen(&q.chosenRow, q.chosen) {
+			m.touch(q)
+		}
+	}
+	for _, x := range v.exchanges {
+		if v.recordChosen(&x.chosenRow, x.chosen) {
+			m.touch(x)
+		}
+	}
+}
+
+// linkPolicies ends the loading of a vhost's policies: each queue and exchange finds its own.
+func (v *vhost) linkPolicies() error {
+	for _, p := range v.policies {
+		list := v.rankingOf(p.Operator)
+		*list = append(*list, p)
+	}
+	slices.SortFunc(v.ranking, byRank)
+	slices.SortFunc(v.operatorRanking, byRank)
+	if at, ok := v.searchLine(policyLine); ok && v.Changing {
+		cmd, _, _ := entry.Next(v.backlog[at][0].Command) // it was decoded when it was loaded
+		v.change = v.changeOf(cmd)
+	}
+	if v.Changing != (v.change != nil) || !v.Changing && v.rollout != (rollout{}) {
+		return fmt.Errorf("%w: the change of a policy that is under way in vhost '%s' is missing", ErrRow, v.Name)
+	}
+	for _, q := range v.queues {
+		q.chosen = v.chosenBefore(q.subject(), q.chosenRow, v.passedQueue(q.ID))
+	}
+	for _, x := range v.exchanges {
+		x.chosen = v.chosenBefore(exchangeSubject(x.Name), x.chosenRow, v.passedExchange(x.Name))
+	}
+	return nil
+}
+
+// chosenBefore returns the policies that a loaded queue or exchange had. changed is as for chooseForNew.
+func (v *vhost) chosenBefore(s subject, row chosenRow, changed bool) (c chosen) {
+	if !v.header.guarded() {
+		c, _ = v.choose(s, math.MaxInt)
+		return c
+	}
+	c = chosen{v.policyNamed(row.Policy, false), v.policyNamed(row.OperatorPolicy, true)}
+	if changed && v.change.next != nil {
+		if p := v.change.next; !p.Operator && p.Name == row.Policy || p.Operator && p.Name == row.OperatorPolicy {
+			*c.of(p.Operator) = p
+		}
+	}
+	return c
+}
