@@ -61,6 +61,30 @@ func (m *Machine) SessionVhost(id uint64) string {
 	return ""
 }
 
+// SessionInFlight returns how many deliveries of a session are not settled.
+func (m *Machine) SessionInFlight(id uint64) (deliveries int) {
+	if s := m.session[id]; s != nil {
+		for _, h := range s.channels {
+			deliveries += h.flight.Len()
+		}
+	}
+	return deliveries
+}
+
+// StreamVhost returns the vhost of a stream (Kept.Stream), or "" if that vhost is gone.
+func (m *Machine) StreamVhost(stream uint64) string {
+	for _, v := range m.vhosts {
+		if uint64(v.Vhost) == stream>>32 {
+			return v.Name
+		}
+	}
+	return ""
+}
+
+// Applying returns the index of the entry that was last passed to Apply, or 0 if there was none
+// since the machine was loaded.
+func (m *Machine) Applying() uint64 { return m.index }
+
 // confirm reads the vhost's policy; an operator's keys come first.
 func (v *vhost) confirm() Confirm {
 	c := Confirm{Vhost: v.Name, MaxLag: defaultMaxLag, Degrade: none}

@@ -92,6 +92,9 @@ type Options struct {
 	// Read makes readers of a group's streams: core.EffectReading says of which, and from where on. Nil where there are none.
 	Read      func(group, stream, offset uint64, since int64) Reader
 	VhostHome func(vhost string) (Home, bool) // where a vhost is; safe from any goroutine
+	// Withheld returns the deliveries to a session, on the channels that on accepts, that wait for a
+	// standby; each is returned once. May be nil. Safe from any goroutine.
+	Withheld func(group, session uint64, on func(channel uint16) bool) []Delivery
 	// Access knows who may do what; nil allows everything to everybody (for tests of what lies beneath).
 	Access *auth.Registry
 	// IsTopic says whether an exchange is a topic exchange, or is not known here; nil is for always. Topic permissions
@@ -146,6 +149,7 @@ type group struct {
 	contents  Contents
 	published func(string, *Event)
 	read      func(stream, offset uint64, since int64) Reader
+	withheld  func(group, session uint64, on func(channel uint16) bool) []Delivery
 
 	mu         sync.Mutex
 	registered bool
@@ -184,7 +188,7 @@ func New(o Options) *Broker {
 	}
 	for id, s := range o.Submit {
 		b.groups[id] = &group{
-			node: o.Node, submitter: s, contents: o.Contents[id], published: o.Published, reason: "node is starting",
+			node: o.Node, submitter: s, contents: o.Contents[id], published: o.Published, withheld: o.Withheld, reason: "node is starting",
 			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{},
 			read: func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
 		}
@@ -361,11 +365,9 @@ func (b *Broker) Attached(id, session uint64) bool {
 func (g *group) takesNothing(s *Session, why error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.sessions[s.id] != s || s.cut {
-		return
+	if g.sessions[s.id] == s {
+		s.disconnect(core.CodeConnectionForced, "node takes nothing for the vhost: "+why.Error())
 	}
-	s.cut = true
-	s.endpoint.Closed(&Error{Code: core.CodeConnectionForced, Text: "node takes nothing for the vhost: " + why.Error()})
 }
 
 const insistEvery = 200 * time.Millisecond

@@ -104,6 +104,9 @@ func (s *Session) Do(cmd entry.Addressed) {
 			return
 		}
 	}
+	if x, closes := cmd.(*entry.ChannelClose); closes {
+		s.releaseWithheld(func(channel uint16) bool { return channel == x.Channel })
+	}
 	cmd.Address(s.id, s.epoch)
 	s.buf = entry.Append(s.buf, cmd)
 	s.encoded()
@@ -309,6 +312,7 @@ func (s *Session) End() { s.leave(&entry.End{}) }
 func (s *Session) Detach() { s.leave(&entry.Detach{}) }
 
 func (s *Session) leave(cmd entry.Addressed) {
+	s.releaseWithheld(func(uint16) bool { return true })
 	registration, ok := s.group.forget(s)
 	if !ok {
 		return

@@ -95,8 +95,9 @@ func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsav
 func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyRange) {
 	r := &g.refs
 	all := keyRange{contentKey(g.id, generation, 0), contentKey(g.id, generation, firstLoc(r.floor))}
+	pinned := g.takePinned()
 	r.reclaim += len(r.dropped)
-	empty := r.moved == 0 && len(r.dropped) > 0
+	empty := r.moved == 0 && len(r.dropped) > 0 && len(pinned) == 0
 	if empty || r.reclaim >= max(compactDropped, r.moved) {
 		gone, r.reclaim = &all, 0
 	}
@@ -108,7 +109,7 @@ func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyR
 			b.Delete(contentKey(g.id, generation, loc), nil)
 		}
 	}
-	r.dropped = nil
+	r.dropped = pinned
 	if r.unswept {
 		b.Set(metaKey(g.id, metaSwept), encodeIndex(r.floor), nil)
 		r.unswept = false

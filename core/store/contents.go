@@ -129,11 +129,7 @@ func (g *Group) Evacuate(_, to uint64, done func(error)) {
 	g.machineMu.Lock()
 	refs := collectRefs(g.m, g.refs.floor, to)
 	g.machineMu.Unlock()
-	for _, x := range g.kept.unsaved(g.durableIndex()) {
-		if i := x.loc.Index(); g.refs.floor <= i && i < to {
-			refs = append(refs, x.ref)
-		}
-	}
+	refs = append(refs, g.extraRefs(g.refs.floor, to)...)
 	sortRefs(refs)
 	refs = distinct(refs)
 	e := &evacuation{to: to, refs: refs, abort: make(chan struct{}), finished: make(chan struct{})}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // GroupOptions say how a group is tied to its node.
@@ -16,6 +17,12 @@ type GroupOptions struct {
 	// OnEffects is called by Round with what was gathered, in the apply goroutine. fx and its Records are its own until it
 	// returns. May be nil.
 	OnEffects func(group uint64, fx *core.Effects)
+	// OnKept is told what entry index means for streams, before readers can see any of it. It is
+	// called in the apply goroutine and may call View. May be nil.
+	OnKept func(group, index uint64, kept []core.Kept)
+	// Pinned visits contents that must stay readable even if the machine no longer refers to them.
+	// It is called in the apply goroutine. May be nil.
+	Pinned func(group uint64, visit func(loc message.Loc, size uint32))
 	// ReadEntry reads size bytes at offset of the data of the log's entry index. Safe from any goroutine.
 	ReadEntry func(index uint64, offset, size int) ([]byte, error)
 	// Checksum is the CRC32C of an entry's data, where the log knows it. May be nil.
@@ -142,6 +149,9 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 		return fmt.Errorf("group %d: entry %d: %w", g.id, index, err)
 	}
 	if kept := g.m.Kept(); len(kept) > 0 {
+		if g.o.OnKept != nil {
+			g.o.OnKept(g.id, index, kept)
+		}
 		if err := g.keep(index, data, kept); err != nil {
 			return err
 		}
@@ -296,13 +306,11 @@ func (g *Group) Live(from, to uint64) (references int, bytes int64) {
 		return 0, 0
 	}
 	g.machineMu.Lock()
-	defer g.machineMu.Unlock()
 	references, bytes = g.m.Live(from, to)
-	for _, x := range g.kept.unsaved(g.durableIndex()) {
-		if i := x.loc.Index(); from <= i && i < to {
-			references++
-			bytes += int64(x.size)
-		}
+	g.machineMu.Unlock()
+	for _, x := range g.extraRefs(from, to) {
+		references++
+		bytes += int64(x.size)
 	}
 	return references, bytes
 }

@@ -151,6 +151,15 @@ func (p *Pair) CutLinks() {
 	}
 }
 
+// DelayLinks delays each direction between the clusters by d.
+func (p *Pair) DelayLinks(d time.Duration) {
+	for _, gates := range []map[pair]*gate{p.asks, p.answers} {
+		for _, g := range gates {
+			g.set(func(g *gate) { g.delay = d })
+		}
+	}
+}
+
 // HealLinks ends all cuts between the clusters.
 func (p *Pair) HealLinks() {
 	for _, gates := range []map[pair]*gate{p.asks, p.answers} {

@@ -36,7 +36,10 @@ func (x *Gate) Decide() {
 func (g *group) decide(now time.Time) {
 	g.mu.Lock()
 	g.sample(now)
-	letGo := g.set(now) && len(g.sync) == 0
+	g.prune()
+	if g.set(now) {
+		g.release()
+	}
 	state, standby, why := g.judge(now)
 	changes := (state != g.link.Confirms || standby != g.link.ConfirmsFor) && g.link.Role != core.RoleStandby
 	d := decision{state, standby, now}
@@ -46,9 +49,6 @@ func (g *group) decide(now time.Time) {
 		g.decided = d
 	}
 	g.mu.Unlock()
-	if letGo {
-		g.release(true)
-	}
 	if changes {
 		_ = g.gate.o.Propose(g.id, &entry.LinkGate{Cluster: g.gate.o.Cluster(), Standby: standby, State: state, Text: why})
 	}
@@ -60,7 +60,7 @@ func (g *group) sample(now time.Time) {
 	if n := len(g.samples); n > 0 && g.samples[n-1].index == index {
 		return
 	}
-	if covered, _ := g.gate.covers(g.link.ConfirmsFor, g.id); covered >= index {
+	if g.covered().index >= index {
 		return
 	}
 	if len(g.samples) >= samplesMost { // the oldest tells the lag, the newest the end

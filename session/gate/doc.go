@@ -1,25 +1,30 @@
-// Package gate holds back what a node tells the clients of some vhosts until a standby has it too: the confirm modes
-// "sync" and "bounded" of the vhosts' policies.
+// Package gate holds back what a node tells the clients of some vhosts until a standby has it too:
+// the confirm modes "sync" and "bounded" of the vhosts' policies.
 //
-// It stands between a group's machine and the session.Broker: each run of effects passes Dispatch, from the apply goroutine.
-// For a vhost in mode sync, replies, confirms and what follows them on the same channel wait for the named standby's
-// position to reach the entries that they come of, and the system group's entries that were applied by then; what is
-// delivered to a channel that waits for nothing goes through, and so do replies to opening and consuming. A vhost in mode bounded waits in the same way while the
-// standby is further behind than its policy has it, until it has come to half of that, so that what was confirmed is never older; Slow
-// names the vhosts whose publishers have to wait for as long.
+// The gate stands between a group's machine and the session.Broker: each run of effects passes
+// Dispatch, from the apply goroutine. For a vhost in mode sync, an effect waits until the named
+// standby has the entry that caused it, and the system group's entries that were applied by then.
+// Only refusals and the replies that configure a channel pass, unless they follow a held effect on
+// their channel. Streams are read without effects, so Kept and Reader stop their readers at the
+// standby's position. Await does the same for any other direct read of messages.
 //
-// Which standby is waited for, and whether at all, is in the group's machine (core.Link). Decide, called regularly, has
-// the group's leader propose each change: the first standby that has caught up after the policy was set holds the gate; one
-// that is absent for longer than the policy allows degrades it, until it has caught up again. Without a standby that ever
-// caught up nothing waits.
+// A vhost in mode bounded waits only while the standby is further behind than its policy allows,
+// until the lag is half of that. Confirms and replies wait then; consumers do not. Slow names the
+// vhosts whose publishers have to wait for as long.
 //
-// Guarantees: the effects of a channel keep their order. While no vhost of a group waits, Dispatch costs one atomic load
-// a run. What is held is let go on every change that ends the waiting.
+// Which standby is waited for, and whether at all, is in the group's machine (core.Link). Decide,
+// called regularly, has the group's leader propose each change: the first standby that has caught up
+// after the policy was set holds the gate; one that is absent for longer than the policy allows
+// degrades it, until it has caught up again. Without a standby that ever caught up nothing waits.
 //
-// Not guaranteed: a bound on memory of its own; clients that publish without waiting for confirms are bounded by merging
-// confirms, and the rest by what their windows allow.
+// Guarantees: the effects of a channel keep their order, and reach only the connection that they
+// were made for. Everything of a vhost is released when that vhost stops waiting. A held delivery
+// keeps no body in memory; Contents tells the store to keep it. The backlog of a client that is gone
+// is dropped, and a client whose backlog exceeds a limit is disconnected. While no vhost of a group
+// has a policy, Dispatch, Kept and each read of a stream cost one atomic load.
 //
-// Concurrency: safe from any goroutine, but Dispatch is called by one at a time for each group.
+// Not guaranteed: a bound on the held results of publishes, other than Slow and merged confirms.
 //
-// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+// Concurrency: safe from any goroutine, but Dispatch and Kept are called by one at a time for each
+// group.
 package gate

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -29,6 +30,10 @@ type Options struct {
 	Now     func() time.Time
 	// Changed hears of each change of a group's gate that was applied here; may be nil.
 	Changed func(group uint64, state entry.GateState, standby, why string)
+	// Connected reports whether a session still has its client on this node; nil means always.
+	Connected func(group, session uint64) bool
+	// Disconnect closes the connection of a session that has too much held; may be nil.
+	Disconnect func(group, session uint64, reason string)
 }
 
 // Gate is a node's. See the package's documentation.
@@ -53,29 +58,34 @@ type group struct {
 	g    Group
 	on   atomic.Bool // a vhost has a policy: something may have to wait, or to be slowed
 
+	// strict is set while a vhost is in mode sync: its streams need marks.
+	strict  atomic.Bool
+	streams horizons
+
 	mu       sync.Mutex
 	link     core.Link
 	confirms []core.Confirm
-	behind   map[string]bool // vhosts whose standby is too far behind at present
-	sync     map[string]bool // vhosts whose replies wait at present
-	waits    map[uint64]bool // sessions, whether of such a vhost; as far as met
-	held     []item
-	gone     uint64             // items let go; the number of held[0]
-	last     map[channel]uint64 // number of the newest item of each channel that waits
-	samples  []sample           // what was applied when, and is not covered
-	fx       core.Effects       // scratch
+	behind   map[string]bool             // vhosts whose standby is too far behind at present
+	modes    map[string]core.ConfirmMode // vhosts that wait at present
+	vhosts   map[uint64]string           // cache of the sessions' vhosts
+	owners   map[uint64]string           // cache of the streams' vhosts
+	held     map[uint64]*backlog         // by session
+	released chan struct{}               // closed by the next release; nil while Await has no caller
+	samples  []sample                    // what was applied when, and is not covered
+	fx       core.Effects                // scratch
 	decided  decision
 }
 
-type channel struct {
-	session uint64
-	number  uint16
-}
+// unknownVhost is the vhost of a session or stream that the machine has already removed. It waits
+// as the strictest vhost of the group does.
+const unknownVhost = ""
 
-// item is an effect that waits for the entries up to index, and the system group's up to system.
-type item struct {
-	index, system uint64
-	effect        core.Effect
+// position is a point in the log of a data group and in the log of the system group.
+type position struct{ index, system uint64 }
+
+// within reports whether p is at or before limit in both logs.
+func (p position) within(limit position) bool {
+	return p.index <= limit.index && p.system <= limit.system
 }
 
 type sample struct {
@@ -91,9 +101,18 @@ func New(o Options) *Gate {
 	if o.Changed == nil {
 		o.Changed = func(uint64, entry.GateState, string, string) {}
 	}
+	if o.Connected == nil {
+		o.Connected = func(uint64, uint64) bool { return true }
+	}
+	if o.Disconnect == nil {
+		o.Disconnect = func(uint64, uint64, string) {}
+	}
 	x := &Gate{o: o, groups: map[uint64]*group{}, standbys: map[string]*standby{}}
 	for id, g := range o.Groups {
-		x.groups[id] = &group{gate: x, id: id, g: g, last: map[channel]uint64{}, waits: map[uint64]bool{}}
+		x.groups[id] = &group{
+			gate: x, id: id, g: g,
+			vhosts: map[uint64]string{}, owners: map[uint64]string{}, held: map[uint64]*backlog{},
+		}
 		x.groups[id].refresh()
 	}
 	return x
@@ -135,7 +154,9 @@ func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	}
 	for group, g := range x.groups {
 		if g.on.Load() && (group == id || id == systemGroup) {
-			g.release(false)
+			g.mu.Lock()
+			g.release()
+			g.mu.Unlock()
 		}
 	}
 	return true
@@ -173,15 +194,23 @@ func (x *Gate) Wants(id uint64) bool {
 	return false
 }
 
-// covers answers how far a standby is in a group and in the system group.
-func (x *Gate) covers(name string, id uint64) (index, system uint64) {
+// applied returns how far this node has applied the group and the system group.
+func (g *group) applied() (p position) {
+	p.index, _ = g.g.Applied()
+	p.system, _ = g.gate.o.System.Applied()
+	return p
+}
+
+// covered returns how far the standby that holds the gate is. g.mu is held.
+func (g *group) covered() position {
+	x := g.gate
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	s := x.standbys[name]
+	s := x.standbys[g.link.ConfirmsFor]
 	if s == nil {
-		return 0, 0
+		return position{}
 	}
-	return s.covered[id], s.covered[systemGroup]
+	return position{s.covered[g.id], s.covered[systemGroup]}
 }
 
 const systemGroup = 0
@@ -199,9 +228,9 @@ func (g *group) refresh() {
 	was := g.link
 	g.g.View(func(m *core.Machine) { g.link, g.confirms = m.Link(), m.Confirms() })
 	g.set(g.gate.o.Now())
-	clear(g.waits)
-	g.on.Store(len(g.confirms) > 0 || len(g.held) > 0)
-	now, nobody := g.link, len(g.sync) == 0
+	g.release()
+	g.on.Store(len(g.confirms) > 0)
+	now := g.link
 	changed := now.Confirms != was.Confirms || now.ConfirmsFor != was.ConfirmsFor
 	if changed {
 		g.decided = decision{} // it was applied, or overtaken
@@ -210,13 +239,12 @@ func (g *group) refresh() {
 	if changed {
 		g.gate.o.Changed(g.id, now.Confirms, now.ConfirmsFor, now.ConfirmsWhy)
 	}
-	g.release(nobody)
 }
 
-// set finds out which vhosts wait: those in mode sync, and those in mode bounded while the standby is too far behind. It
-// says whether that has changed. g.mu is held.
+// set finds out which vhosts wait: those in mode sync, and those in mode bounded while the standby
+// is too far behind. It reports whether that has changed. g.mu is held.
 func (g *group) set(now time.Time) (changed bool) {
-	next, behind := map[string]bool{}, map[string]bool{}
+	modes, behind := map[string]core.ConfirmMode{}, map[string]bool{}
 	for _, c := range g.confirms {
 		if !g.holds(&c) {
 			continue
@@ -225,16 +253,14 @@ func (g *group) set(now time.Time) (changed bool) {
 			behind[c.Vhost] = true
 		}
 		if c.Mode == core.ConfirmSync || behind[c.Vhost] {
-			next[c.Vhost] = true
+			modes[c.Vhost] = c.Mode
+			modes[unknownVhost] = max(modes[unknownVhost], c.Mode)
 		}
 	}
-	g.behind = behind
-	if maps.Equal(next, g.sync) {
-		return false
-	}
-	g.sync = next
-	clear(g.waits)
-	return true
+	changed = !maps.Equal(modes, g.modes)
+	g.modes, g.behind = modes, behind
+	g.strict.Store(modes[unknownVhost] == core.ConfirmSync)
+	return changed
 }
 
 // holds says whether a standby holds the gate of a vhost.
@@ -253,140 +279,73 @@ func (g *group) late(c *core.Confirm, now time.Time) bool {
 	return g.lag(now) > bound
 }
 
-// dispatch passes on what need not wait and keeps the rest.
-func (g *group) dispatch(fx *core.Effects) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	index, _ := g.g.Applied()
-	system, _ := g.gate.o.System.Applied()
-	if len(g.sync) == 0 && len(g.held) == 0 {
-		g.gate.o.Dispatch(g.id, fx)
-		return
+// cachedMax bounds each cache of vhost names.
+const cachedMax = 1 << 16
+
+// vhostOf returns the vhost of a session or a stream from a cache, or else by find. g.mu is held.
+func (g *group) vhostOf(id uint64, cache map[uint64]string, find func(*core.Machine, uint64) string) string {
+	if name, known := cache[id]; known {
+		return name
 	}
-	g.fx.List = g.fx.List[:0]
-	for i := range fx.List {
-		if e := &fx.List[i]; g.mustWait(e) {
-			g.keep(e, index, system)
-		} else {
-			g.fx.List = append(g.fx.List, *e)
-		}
+	var name string
+	g.g.View(func(m *core.Machine) { name = find(m, id) })
+	if len(cache) >= cachedMax {
+		clear(cache)
 	}
-	g.pass()
-	g.let(false) // another node may have been ahead of this one
+	cache[id] = name
+	return name
 }
 
-// pass hands on what is in g.fx. g.mu is held, so that nothing overtakes it.
-func (g *group) pass() {
-	if len(g.fx.List) > 0 {
-		g.gate.o.Dispatch(g.id, &g.fx)
-		clear(g.fx.List)
-	}
-}
-
-// mustWait says whether an effect has to wait: a promise to a client of a vhost that waits, or anything behind one on its
-// channel. The end of a session's attachment does not: nobody hears what would come before it.
-func (g *group) mustWait(e *core.Effect) bool {
-	if e.Session == 0 || e.Kind == core.EffectDetached || e.Kind == core.EffectAttached {
-		return false
-	}
-	if _, behind := g.last[channel{e.Session, e.Channel}]; behind {
-		return true
-	}
-	switch e.Kind {
-	case core.EffectReply:
-		return !reads(e.Command) && g.waiting(e.Session)
-	case core.EffectConfirmed, core.EffectNacked, core.EffectReturned:
-		return g.waiting(e.Session)
-	}
-	return false
-}
-
-// reads says whether a command's reply promises nothing that a standby could lack: reading goes on whatever the standby does.
-func reads(k entry.Kind) bool {
-	switch k {
-	case entry.KindChannelOpen, entry.KindQos, entry.KindConsume, entry.KindCancel, entry.KindCredit, entry.KindConfirmSelect, entry.KindTxSelect:
-		return true
-	}
-	return false
-}
-
-// waiting says whether a session's vhost waits.
-func (g *group) waiting(session uint64) bool {
-	is, known := g.waits[session]
-	if !known {
-		g.g.View(func(m *core.Machine) { is = g.sync[m.SessionVhost(session)] })
-		if len(g.waits) >= sessionsKept {
-			clear(g.waits)
-		}
-		g.waits[session] = is
-	}
-	return is
-}
-
-const (
-	sessionsKept = 1 << 16
-	// heldMost effects wait one by one; beyond, confirms of a channel in a row are made one.
-	heldMost = 4096
-)
-
-// keep has an effect wait. Its record lies in an entry that the effect keeps in memory; a delivery's is read anew later.
-func (g *group) keep(e *core.Effect, index, system uint64) {
-	at := channel{e.Session, e.Channel}
-	if n, ok := g.last[at]; ok && len(g.held) > heldMost && e.Kind == core.EffectConfirmed {
-		if x := &g.held[n-g.gone]; x.effect.Kind == core.EffectConfirmed && x.effect.Epoch == e.Epoch {
-			x.effect.Count += e.Count
-			x.index, x.system = index, system
-			return
-		}
-	}
-	x := item{index, system, *e}
-	if e.Kind == core.EffectDelivered || e.Kind == core.EffectGot {
-		x.effect.Record = nil
-	}
-	g.last[at] = g.gone + uint64(len(g.held))
-	g.held = append(g.held, x)
-}
-
-// release lets go of what the standby has, or of everything.
-func (g *group) release(all bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.let(all)
-}
-
-// let is release with g.mu held.
-func (g *group) let(all bool) {
-	index, system := g.gate.covers(g.link.ConfirmsFor, g.id)
-	if n := slices.IndexFunc(g.samples, func(s sample) bool { return s.index > index }); n < 0 {
+// release passes on everything that the standby has, and everything of vhosts that no longer wait.
+// g.mu is held.
+func (g *group) release() {
+	covered := g.covered()
+	if n := slices.IndexFunc(g.samples, func(s sample) bool { return s.index > covered.index }); n < 0 {
 		g.samples = g.samples[:0]
 	} else {
 		g.samples = slices.Delete(g.samples, 0, n)
 	}
-	n := 0
-	g.fx.List = g.fx.List[:0]
-	for n < len(g.held) && (all || g.held[n].index <= index && g.held[n].system <= system) {
-		e := &g.held[n].effect
-		g.fx.List = append(g.fx.List, *e)
-		if at := (channel{e.Session, e.Channel}); g.last[at] == g.gone+uint64(n) {
-			delete(g.last, at)
-		}
-		n++
-	}
-	g.pass()
-	g.gone += uint64(n)
-	g.held = slices.Delete(g.held, 0, n)
-	if len(g.held) == 0 && len(g.confirms) == 0 {
-		g.on.Store(false)
+	g.streams.release(covered, g.modes) // first: a client that has a confirm can read the message
+	g.releaseEffects(covered)
+	if g.released != nil {
+		close(g.released)
+		g.released = nil
 	}
 }
 
-// Held is how many effects of a group wait.
-func (x *Gate) Held(id uint64) int {
+// Await returns once the standby has all that this node has applied of a group by now, if the vhost
+// is in mode sync, and otherwise at once. Code that reads messages from the machine without an
+// effect calls it between reading and answering. The error is that of ctx.
+func (x *Gate) Await(ctx context.Context, id uint64, vhost string) error {
 	g := x.groups[id]
-	if g == nil {
-		return 0
+	if g == nil || !g.strict.Load() {
+		return nil
 	}
+	at := g.applied()
+	g.g.View(func(m *core.Machine) { at.index = max(at.index, m.Applying()) })
+	for {
+		released := g.nextRelease(vhost, at)
+		if released == nil {
+			return nil
+		}
+		select {
+		case <-released:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// nextRelease returns a channel that the next release closes, or nil if a read of the vhost at that
+// position need not wait.
+func (g *group) nextRelease(vhost string, at position) <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return len(g.held)
+	if g.modes[vhost] != core.ConfirmSync || at.within(g.covered()) {
+		return nil
+	}
+	if g.released == nil {
+		g.released = make(chan struct{})
+	}
+	return g.released
 }

@@ -36,6 +36,7 @@ type rig struct {
 	told   []core.Effect // what clients heard
 	now    time.Time
 	leads  bool
+	gone   bool              // the client has no connection any more
 	states []entry.GateState // that the gate was told to have
 }
 
@@ -49,9 +50,11 @@ func newRig(t *testing.T, policy ...any) *rig {
 			r.apply(r.data.Control(cmd))
 			return nil
 		},
-		Cluster: func() string { return "" },
-		Now:     func() time.Time { return r.now },
-		Changed: func(_ uint64, s entry.GateState, _, _ string) { r.states = append(r.states, s) },
+		Connected:  func(_, _ uint64) bool { return !r.gone },
+		Disconnect: func(_, _ uint64, _ string) { r.gone = true },
+		Cluster:    func() string { return "" },
+		Now:        func() time.Time { return r.now },
+		Changed:    func(_ uint64, s entry.GateState, _, _ string) { r.states = append(r.states, s) },
 	})
 	r.apply(r.data.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"}))
 	r.do(&entry.Attach{Vhost: "/"})
@@ -198,7 +201,7 @@ func TestEveryPromiseWaitsAndTheOrderOfAChannelStays(t *testing.T) {
 	r.wantHeard("the standby has all", core.EffectReply, core.EffectReply, core.EffectConfirmed, core.EffectDelivered)
 	r.do(&entry.ChannelOpen{Ref: other})
 	r.do(&entry.Publish{Ref: other, Record: coretest.Record("", "q", nil, "body")})
-	r.wantHeard("a channel that waits for nothing", core.EffectReply, core.EffectDelivered)
+	r.wantHeard("a channel that waits for nothing", core.EffectReply)
 }
 
 func TestAVhostThatDoesNotWaitIsNotHeldUp(t *testing.T) {
@@ -310,19 +313,17 @@ func TestPublishersAreNotStoppedAndLetGoAtEveryLookAboutTheBound(t *testing.T) {
 	}
 }
 
-func TestReadingWaitsForNoStandby(t *testing.T) {
-	for _, mode := range []string{"sync", "bounded"} {
-		r := newRig(t, "link-confirm", mode)
-		r.up()
-		r.publish()
-		r.pass(time.Minute)
-		r.hear()
-		other := entry.Ref{Session: 1, Epoch: 1, Channel: 2}
-		r.do(&entry.ChannelOpen{Ref: other}, &entry.Consume{Ref: other, Queue: "q", Tag: "t"})
-		r.wantHeard(mode, core.EffectReply, core.EffectReply, core.EffectDelivered)
-		r.do(&entry.QueueDeclare{Ref: other, Name: "another"}, &entry.Qos{Ref: other})
-		r.wantHeard(mode + ": a declaration, and what follows it")
-	}
+func TestConsumersOfABoundedVhostDoNotWait(t *testing.T) {
+	r := newRig(t, "link-confirm", "bounded")
+	r.up()
+	r.publish()
+	r.pass(time.Minute)
+	r.hear()
+	other := entry.Ref{Session: 1, Epoch: 1, Channel: 2}
+	r.do(&entry.ChannelOpen{Ref: other}, &entry.Consume{Ref: other, Queue: "q", Tag: "t"})
+	r.wantHeard("a consumer", core.EffectReply, core.EffectReply, core.EffectDelivered)
+	r.do(&entry.QueueDeclare{Ref: other, Name: "another"}, &entry.Qos{Ref: other})
+	r.wantHeard("a declaration, and what follows it")
 }
 
 func TestThePolicysEndLetsGoOfWhatWaits(t *testing.T) {

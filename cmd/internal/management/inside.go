@@ -2,6 +2,7 @@ package management
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,12 +37,28 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 	if _, err := c.reader(user, vhost, queue); err != nil {
 		return api.Peeked{}, err
 	}
-	home, ok := c.o.VhostHome(vhost)
+	home, _ := c.o.VhostHome(vhost)
+	out, err := c.peekQueue(home.Group, vhost, queue, p)
+	if err != nil || len(out.Messages) == 0 || c.o.AwaitStandby == nil {
+		return out, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
+	defer cancel()
+	if c.o.AwaitStandby(ctx, home.Group, vhost) != nil {
+		return api.Peeked{}, admin.Unavailable{Err: fmt.Errorf(
+			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy link status", vhost, controlTimeout)}
+	}
+	return out, nil
+}
+
+// peekQueue reads the messages for PeekMessages.
+func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.Peeked, error) {
+	var ok bool
 	var list []core.MessageInfo
 	out := api.Peeked{Messages: []api.PeekedMessage{}}
 	var about core.QueueInfo
 	var stream, offset uint64
-	c.states[home.Group].View(func(m *core.Machine) {
+	c.states[group].View(func(m *core.Machine) {
 		about, _ = m.Queue(vhost, queue)
 		stream, offset = m.StreamPlace(vhost, queue, p.From)
 		list, out.Total, ok = m.Messages(vhost, queue, p.From, p.Count)
@@ -50,11 +67,11 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 	case !ok:
 		return api.Peeked{}, admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case about.Stream != nil:
-		return peekStream(c.o.States[home.Group].Read(stream, offset, 0), p, about.Ready)
+		return peekStream(c.o.States[group].Read(stream, offset, 0), p, about.Ready)
 	}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]
-		row, read, err := c.peek(home.Group, x, min(p.Truncate, peekBytesMax-bytes))
+		row, read, err := c.peek(group, x, min(p.Truncate, peekBytesMax-bytes))
 		if err != nil {
 			continue // it is gone
 		}

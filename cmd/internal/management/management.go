@@ -44,6 +44,9 @@ type Options struct {
 	Ready     func() error                            // nil: clients are served
 	Frozen    func() error                            // why the admin API changes nothing here, nil if it may
 	Listeners func() []api.Listener
+	// AwaitStandby returns once the standby has the group's present state, if the vhost's policy
+	// asks for that. May be nil.
+	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
 	// Of this node:
 	Attempts   func() []api.LoginAttempts
 	Alarms     func() alarm.Alarms

@@ -6,6 +6,8 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // gateInterval is the time between looks at how far the standby is behind.
@@ -76,4 +78,16 @@ func (n *Node) covered(name string, group, index uint64) {
 	if n.gate.Covered(name, group, index) && n.gate.Wants(group) {
 		n.raft.Covered(name, group, index)
 	}
+}
+
+// The store and the broker are made before the gate, so they reach it through these methods.
+
+func (n *Node) streamsGrew(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) }
+
+func (n *Node) heldContents(group uint64, visit func(message.Loc, uint32)) {
+	n.gate.Contents(group, visit)
+}
+
+func (n *Node) withheld(group, id uint64, on func(channel uint16) bool) []session.Delivery {
+	return n.gate.Withheld(group, id, on)
 }

@@ -55,7 +55,7 @@ func (n *Node) openGate() {
 		Propose: func(group uint64, cmd entry.Command) error {
 			return n.raft.Group(group).ControlLocal(entry.Append(nil, cmd))
 		},
-		Cluster: n.ClusterID, Changed: n.gateChanged,
+		Cluster: n.ClusterID, Changed: n.gateChanged, Connected: n.broker.Connected, Disconnect: n.broker.Disconnect,
 	})
 }
 

@@ -340,7 +340,10 @@ func (n *Node) openStore() error {
 	contents := make(map[uint64]session.Contents)
 	for _, id := range n.groups {
 		n.handle[id] = &handle{}
-		options := store.GroupOptions{Node: n.cfg.NodeID, ReadEntry: n.handle[id].readEntry, Checksum: n.handle[id].checksum, OnEffects: n.dispatch}
+		options := store.GroupOptions{
+			Node: n.cfg.NodeID, ReadEntry: n.handle[id].readEntry, Checksum: n.handle[id].checksum,
+			OnEffects: n.dispatch, OnKept: n.streamsGrew, Pinned: n.heldContents,
+		}
 		if n.states[id], err = db.Group(id, options); err != nil {
 			return err
 		}
@@ -362,9 +365,10 @@ func (n *Node) openStore() error {
 		Trace: trace, Published: published,
 		Level: func(group uint64) (uint64, string) { return n.levelOf(group), n.levelHeld() },
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
-			return n.states[group].Read(stream, offset, since)
+			return n.gate.Reader(group, stream, n.states[group].Read(stream, offset, since))
 		},
-		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
+		Withheld: n.withheld,
+		Node:     n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.isTopic, Admit: n.admit,

@@ -1,0 +1,41 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// extraRefs returns the contents in entries from <= index < to that are needed whether or not the
+// machine refers to them: those that a replay writes into streams, and the pinned ones.
+func (g *Group) extraRefs(from, to uint64) (refs []ref) {
+	add := func(loc message.Loc, size uint32) {
+		if i := loc.Index(); from <= i && i < to {
+			refs = append(refs, ref{loc, size})
+		}
+	}
+	for _, x := range g.kept.unsaved(g.durableIndex()) {
+		add(x.loc, x.size)
+	}
+	if g.o.Pinned != nil {
+		g.o.Pinned(g.id, add)
+	}
+	return refs
+}
+
+// takePinned removes the pinned contents from those that are due for deletion, and returns them.
+func (g *Group) takePinned() (pinned []message.Loc) {
+	r := &g.refs
+	if g.o.Pinned == nil || len(r.dropped) == 0 {
+		return nil
+	}
+	is := map[message.Loc]bool{}
+	g.o.Pinned(g.id, func(loc message.Loc, _ uint32) { is[loc] = true })
+	r.dropped = slices.DeleteFunc(r.dropped, func(loc message.Loc) bool {
+		if is[loc] {
+			pinned = append(pinned, loc)
+		}
+		return is[loc]
+	})
+	return pinned
+}

@@ -1,0 +1,268 @@
+package gate
+
+import (
+	"fmt"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+const (
+	// mergeAbove is the length of a backlog above which consecutive confirms of a channel are merged.
+	mergeAbove = 1024
+	// surplusMax is how many effects of a session may be held beyond its deliveries in flight and the
+	// results of its publishes. Prefetch bounds the former, and link-max-lag the latter.
+	surplusMax = 1 << 16
+)
+
+// backlog is the held effects of one session's present connection, in order.
+type backlog struct {
+	vhost    string
+	items    []item
+	channels map[uint16]int // number of items, by channel
+	results  int            // items that are results of publishes
+}
+
+// item is an effect that waits until the standby has reached a position.
+type item struct {
+	at       position
+	requeued bool // Withheld has returned it
+	effect   core.Effect
+}
+
+// dispatch passes on the effects that need not wait and holds the others.
+func (g *group) dispatch(fx *core.Effects) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(g.modes) == 0 {
+		g.gate.o.Dispatch(g.id, fx)
+		return
+	}
+	at := g.applied()
+	if at.within(g.covered()) { // the standby has read from a node that is ahead of this one
+		g.release()
+		g.gate.o.Dispatch(g.id, fx)
+		return
+	}
+	var (
+		current uint64 // the session that vhost and mode belong to: effects come in runs
+		vhost   string
+		mode    core.ConfirmMode
+		from    int // the first effect that is neither held nor copied to g.fx
+	)
+	for i := range fx.List {
+		e := &fx.List[i]
+		if e.Session == 0 {
+			continue
+		}
+		if e.Session != current {
+			current, vhost = e.Session, g.vhostOf(e.Session, g.vhosts, (*core.Machine).SessionVhost)
+			mode = g.modes[vhost]
+		}
+		switch {
+		case e.Kind == core.EffectAttached || e.Kind == core.EffectDetached:
+			delete(g.held, e.Session) // the session's next connection must not get the effects of its last
+		case mode != core.ConfirmAsync && (waits(e, mode) || g.held[e.Session].has(e.Channel)):
+			g.fx.List, from = append(g.fx.List, fx.List[from:i]...), i+1
+			g.hold(e, vhost, at)
+		}
+	}
+	if from == 0 {
+		g.gate.o.Dispatch(g.id, fx)
+		return
+	}
+	g.fx.List = append(g.fx.List, fx.List[from:]...)
+	g.pass()
+}
+
+// pass hands on g.fx and empties it. g.mu is held, so that nothing overtakes it.
+func (g *group) pass() {
+	if len(g.fx.List) > 0 {
+		g.gate.o.Dispatch(g.id, &g.fx)
+		clear(g.fx.List)
+		g.fx.List = g.fx.List[:0]
+	}
+}
+
+// waits reports whether an effect waits for the standby even on a channel that has nothing held. In
+// mode sync every kind does that is not listed here.
+func waits(e *core.Effect, mode core.ConfirmMode) bool {
+	switch e.Kind {
+	case core.EffectRefused, core.EffectPublished:
+		return false
+	case core.EffectConfirmed, core.EffectNacked, core.EffectReturned:
+		return true
+	case core.EffectReply:
+		return replyWaits(e.Command, mode)
+	}
+	return mode == core.ConfirmSync
+}
+
+// replyWaits reports whether the reply to a command promises something that a standby could lack.
+func replyWaits(command entry.Kind, mode core.ConfirmMode) bool {
+	switch command {
+	case entry.KindChannelOpen, entry.KindQos, entry.KindCancel, entry.KindCredit, entry.KindConfirmSelect, entry.KindTxSelect:
+		return false
+	case entry.KindConsume:
+		return mode == core.ConfirmSync
+	}
+	return true
+}
+
+func isDelivery(e *core.Effect) bool {
+	return e.Kind == core.EffectDelivered || e.Kind == core.EffectGot
+}
+
+// count records that an effect joins the backlog (n is 1) or leaves it (n is -1).
+func (b *backlog) count(e *core.Effect, n int) {
+	b.channels[e.Channel] += n
+	switch e.Kind {
+	case core.EffectConfirmed, core.EffectNacked, core.EffectReturned, core.EffectPublished:
+		b.results += n
+	}
+}
+
+// has reports whether an effect of the channel is held. b may be nil.
+func (b *backlog) has(channel uint16) bool { return b != nil && b.channels[channel] > 0 }
+
+// hold appends an effect to its session's backlog. A delivery drops its record, which would keep a
+// whole log entry in memory; the record is read from the store when the delivery is sent.
+func (g *group) hold(e *core.Effect, vhost string, at position) {
+	b := g.held[e.Session]
+	if b == nil {
+		b = &backlog{vhost: vhost, channels: map[uint16]int{}}
+		g.held[e.Session] = b
+	}
+	if b.merge(e, at) {
+		return
+	}
+	x := item{at: at, effect: *e}
+	if isDelivery(e) {
+		x.effect.Record = nil
+	}
+	b.items = append(b.items, x)
+	b.count(e, 1)
+}
+
+// merge adds a confirm to the channel's last item if the backlog is long and that item is a confirm
+// too. Only recent items grow: an old one would delay all that follow it again and again.
+func (b *backlog) merge(e *core.Effect, at position) bool {
+	if e.Kind != core.EffectConfirmed || len(b.items) <= mergeAbove {
+		return false
+	}
+	for i := len(b.items) - 1; i >= len(b.items)-mergeAbove/2; i-- {
+		x := &b.items[i]
+		if x.effect.Channel != e.Channel {
+			continue
+		}
+		if x.effect.Kind != core.EffectConfirmed {
+			return false
+		}
+		x.effect.Count += e.Count
+		x.at = at
+		return true
+	}
+	return false
+}
+
+// releaseEffects passes on the held effects that are covered or whose vhost no longer waits.
+func (g *group) releaseEffects(covered position) {
+	for id, b := range g.held {
+		all := g.modes[b.vhost] == core.ConfirmAsync
+		n := 0
+		for ; n < len(b.items) && (all || b.items[n].at.within(covered)); n++ {
+			e := &b.items[n].effect
+			g.fx.List = append(g.fx.List, *e)
+			b.count(e, -1)
+		}
+		clear(b.items[:n])
+		if b.items = b.items[n:]; len(b.items) == 0 {
+			delete(g.held, id)
+		}
+		if len(g.fx.List) >= passAbove {
+			g.pass()
+		}
+	}
+	g.pass()
+	if cap(g.fx.List) > 4*passAbove {
+		g.fx.List = nil
+	}
+}
+
+// passAbove is how many released effects are gathered before they are passed on.
+const passAbove = 4096
+
+// prune drops the backlogs of clients that are gone, and disconnects a client whose backlog exceeds
+// its limit: one that keeps sending commands without waiting for any answer. g.mu is held.
+func (g *group) prune() {
+	for id, b := range g.held {
+		if g.overfull(id, b) {
+			g.gate.o.Disconnect(g.id, id, fmt.Sprintf(
+				"more than %d replies wait for the standby (link-confirm): wait for replies before sending more commands", surplusMax))
+		}
+		if !g.gate.o.Connected(g.id, id) {
+			delete(g.held, id)
+		}
+	}
+}
+
+func (g *group) overfull(id uint64, b *backlog) bool {
+	surplus := len(b.items) - b.results
+	if surplus > surplusMax {
+		g.g.View(func(m *core.Machine) { surplus -= m.SessionInFlight(id) })
+	}
+	return surplus > surplusMax
+}
+
+// withHeld calls f with the backlogs of a group, locked, unless the group has none for certain.
+func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
+	if g := x.groups[id]; g != nil && g.on.Load() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		f(g.held)
+	}
+}
+
+// Held is how many effects of a group wait.
+func (x *Gate) Held(id uint64) (effects int) {
+	x.withHeld(id, func(held map[uint64]*backlog) {
+		for _, b := range held {
+			effects += len(b.items)
+		}
+	})
+	return effects
+}
+
+// Contents visits the contents that the held effects of a group refer to: the store must keep them.
+func (x *Gate) Contents(id uint64, visit func(loc message.Loc, size uint32)) {
+	x.withHeld(id, func(held map[uint64]*backlog) {
+		for _, b := range held {
+			for i := range b.items {
+				e := &b.items[i].effect
+				if isDelivery(e) {
+					visit(e.Loc, e.Size)
+				}
+				for _, p := range e.Parts {
+					visit(p.Loc, p.Size)
+				}
+			}
+		}
+	})
+}
+
+// Withheld implements session.Options.Withheld. It leaves out deliveries that need no settlement.
+func (x *Gate) Withheld(id, of uint64, on func(channel uint16) bool) (list []session.Delivery) {
+	x.withHeld(id, func(held map[uint64]*backlog) {
+		b := held[of]
+		for i := 0; b != nil && i < len(b.items); i++ {
+			it := &b.items[i]
+			if e := &it.effect; isDelivery(e) && !e.NoAck && !it.requeued && on(e.Channel) {
+				it.requeued = true
+				list = append(list, session.Delivery{Channel: e.Channel, Tag: e.Tag})
+			}
+		}
+	})
+	return list
+}
