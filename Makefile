@@ -134,8 +134,8 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut or sync; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
+failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
+ifeq ($(filter $(ONLY),sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
 	$(GO) test ./interop/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
@@ -156,6 +156,9 @@ ifneq ($(filter $(or $(ONLY),return),return),)
 endif
 ifneq ($(filter $(or $(ONLY),nodes),nodes),)
 	$(GO) test ./interop/sessions -run WhatBecomesOfItsNode -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
+endif
+ifneq ($(filter $(or $(ONLY),sync-consumers),sync-consumers),)
+	$(GO) test ./interop/standby -run WithSyncACrash -count=1 -parallel 3 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter planned crash crash-cut sync upgrade,$(or $(ONLY),planned)),)
 	$(GO) test ./interop/standby -run TakesOver -count=1 -timeout 40m -v -args -long \

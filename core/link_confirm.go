@@ -62,13 +62,11 @@ func (m *Machine) SessionVhost(id uint64) string {
 }
 
 // SessionInFlight returns how many deliveries of a session are not settled.
-func (m *Machine) SessionInFlight(id uint64) (deliveries int) {
+func (m *Machine) SessionInFlight(id uint64) int {
 	if s := m.session[id]; s != nil {
-		for _, h := range s.channels {
-			deliveries += h.flight.Len()
-		}
+		return s.inFlight()
 	}
-	return deliveries
+	return 0
 }
 
 // StreamVhost returns the vhost of a stream (Kept.Stream), or "" if that vhost is gone.

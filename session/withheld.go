@@ -1,14 +1,17 @@
 package session
 
 import (
+	"slices"
+
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // Delivery identifies a delivery within its session.
 type Delivery struct {
-	Channel uint16
-	Tag     uint64
+	Channel  uint16
+	Tag      uint64
+	Consumer string // "" for a get
 }
 
 // releaseWithheld requeues the deliveries that still wait for a standby on channels that are about
@@ -19,7 +22,15 @@ func (s *Session) releaseWithheld(on func(channel uint16) bool) {
 	if s.group.withheld == nil || s.grant.Named {
 		return
 	}
-	for _, d := range s.group.withheld(s.home.Group, s.id, on) {
+	list := s.group.withheld(s.home.Group, s.id, on)
+	cancelled := map[Delivery]bool{}
+	for _, d := range list { // first, or the consumers would get the messages again
+		if d.Tag = 0; d.Consumer != "" && !cancelled[d] {
+			cancelled[d] = true
+			s.Do(&entry.Cancel{Ref: entry.Ref{Channel: d.Channel}, Tag: d.Consumer, NoWait: true})
+		}
+	}
+	for _, d := range slices.Backward(list) {
 		s.Settle(d.Channel, entry.Released, false, d.Tag, d.Tag)
 	}
 }

@@ -248,7 +248,7 @@ func TestWithSyncADeliveryThatWasNeverSentCountsTowardNoLimit(t *testing.T) {
 		until(t, fmt.Sprint(want, " deliveries are in flight"), func(ctx context.Context) error {
 			var list []struct{}
 			if err := n.Get(ctx, "/api/queues/%2F/q/unacked", &list); err != nil || len(list) != want {
-				return fmt.Errorf("%d are: %w", len(list), err)
+				return errors.Join(err, fmt.Errorf("%d are", len(list)))
 			}
 			return nil
 		})

@@ -260,7 +260,7 @@ func (x *Gate) Withheld(id, of uint64, on func(channel uint16) bool) (list []ses
 			it := &b.items[i]
 			if e := &it.effect; isDelivery(e) && !e.NoAck && !it.requeued && on(e.Channel) {
 				it.requeued = true
-				list = append(list, session.Delivery{Channel: e.Channel, Tag: e.Tag})
+				list = append(list, session.Delivery{Channel: e.Channel, Tag: e.Tag, Consumer: e.Name})
 			}
 		}
 	})

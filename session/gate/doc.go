@@ -27,4 +27,6 @@
 //
 // Concurrency: safe from any goroutine, but Dispatch and Kept are called by one at a time for each
 // group.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package gate
