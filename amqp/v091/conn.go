@@ -14,6 +14,15 @@ const (
 	heartbeatInterval = time.Minute
 )
 
+// proposal holds the values of connection.tune.
+type proposal struct {
+	channelMax uint16
+	frameMax   uint32
+	heartbeat  time.Duration
+}
+
+var defaultProposal = proposal{channelMax, frameMax, heartbeatInterval}
+
 // New makes what a connection speaks whose protocol header, Header or HeaderOld, has been read.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	sh := newShared(c.Status())

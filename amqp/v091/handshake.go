@@ -98,7 +98,7 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	}
 	r.phase = awaitTuneOk
 	r.out.Notify(&wire.ConnectionTune{
-		ChannelMax: channelMax, FrameMax: frameMax, Heartbeat: uint16(heartbeatInterval.Seconds()),
+		ChannelMax: r.proposal.channelMax, FrameMax: r.proposal.frameMax, Heartbeat: uint16(r.proposal.heartbeat.Seconds()),
 	})
 	return nil
 }
@@ -163,6 +163,7 @@ func shown(properties message.Table) []byte {
 // tuneOk settles the limits. 0 is no limit of the client's own: ours holds.
 func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	const lower, higher = "negotiated %s = %d is lower than the minimum allowed value (%d)", "negotiated %s = %d is higher than the maximum allowed value (%d)"
+	frameMax, channelMax := r.proposal.frameMax, r.proposal.channelMax
 	m.FrameMax, m.ChannelMax = cmp.Or(m.FrameMax, frameMax), cmp.Or(m.ChannelMax, channelMax)
 	switch {
 	case m.FrameMax < wire.FrameMaxMin:

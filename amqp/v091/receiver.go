@@ -112,6 +112,7 @@ type receiver struct {
 	client     clientInfo
 	session    *endpoint.Commands
 	grant      session.Grant
+	proposal   *proposal
 	frameMax   uint32
 	channelMax uint16
 
@@ -131,7 +132,7 @@ type incoming struct {
 func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoint.Outbox, sh *shared) *receiver {
 	return &receiver{
 		opts: opts, log: log, world: w, out: out, shared: sh,
-		frameMax: earlyFrameMax, channelMax: channelMax, random: endpoint.RandomName,
+		proposal: &defaultProposal, frameMax: earlyFrameMax, channelMax: channelMax, random: endpoint.RandomName,
 	}
 }
 

@@ -1,0 +1,6 @@
+package transport
+
+// Lent is the former name of Retained.
+//
+// Deprecated: Use [Retained].
+const Lent = Retained
