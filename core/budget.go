@@ -46,7 +46,7 @@ type budget struct {
 }
 
 var ourBudget = budget{message: 2_500_000, slice: 1_000_000, command: 4_000_000, free: 100, burst: 2_000_000,
-	spread: 4096, txBytes: 16 << 20, sideRow: 4 << 20}
+	spread: 4096, txBytes: 8 << 20, sideRow: 4 << 20}
 
 // deliveriesMax bounds the deliveries of one command: each is an effect that takes memory.
 const deliveriesMax = 1 << 15

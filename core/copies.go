@@ -16,7 +16,7 @@ func mayHaveCopies(properties []byte) bool {
 
 // routeCopies finds the routes of the publish at hand by all its keys.
 func (m *Machine) routeCopies(v *vhost) (Code, string) {
-	m.steps += len(m.record.Properties) // they are parsed
+	m.steps += len(m.record.Properties) / 8 // they are parsed
 	keys, code, text := m.allKeys()
 	if code == CodeOK {
 		m.routes = v.router.RouteAll(m.record.Exchange, keys, m.fieldsFor(v), m.routes[:0])
