@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Options configure a Server. Zero values stand for the defaults named.
@@ -112,6 +113,7 @@ func (s *Server) serve(nc net.Conn, t *tls.Config) {
 	release := sync.OnceFunc(func() { <-s.handshakes })
 	defer s.leave(nc)
 	defer release()
+	defer panics.Recover(s.opts.Logger, panics.Connection, func() { _ = nc.Close() })
 	if c := s.greet(nc, t); c != nil {
 		defer s.remove(c)
 		c.Serve(release)

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -98,9 +99,9 @@ func NewConductor(c Cluster, l *Link, logger *slog.Logger) *Conductor {
 func (c *Conductor) Run(ctx context.Context) {
 	var wait sync.WaitGroup
 	for _, a := range c.link.o.Addresses {
-		wait.Go(func() { c.deliver(ctx, a) })
+		wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, func(ctx context.Context) { c.deliver(ctx, a) }) })
 	}
-	wait.Go(func() { c.takeBack(ctx) })
+	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.takeBack) })
 	for ctx.Err() == nil {
 		c.duties()
 		sleep(ctx, dutyInterval)

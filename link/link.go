@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -103,10 +104,10 @@ func New(o Options) *Link {
 // Run follows and beats until ctx ends.
 func (l *Link) Run(ctx context.Context) {
 	for _, f := range l.followers {
-		l.wait.Go(func() { f.run(ctx) })
+		l.wait.Go(func() { panics.Restart(ctx, f.logger, panics.Link, f.run) })
 	}
 	for i := range l.o.Addresses {
-		l.wait.Go(func() { l.beats(ctx, i) })
+		l.wait.Go(func() { panics.Restart(ctx, l.o.Logger, panics.Link, func(ctx context.Context) { l.beats(ctx, i) }) })
 	}
 	l.wait.Wait()
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -64,6 +65,7 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 		return nil
 	}
 	n.wait.Go(func() {
+		defer panics.Recover(n.logger, panics.Peer, nil)
 		defer func() { <-n.answering }()
 		answer := n.opts.Answer(from, q.text)
 		if len(answer) > answerBytesMost {

@@ -165,7 +165,7 @@ func (n *Node) membersChanged(group uint64, m membership) {
 		if n.letGoAtOnce {
 			n.net.RemovePeer(id)
 		} else {
-			n.wait.Go(func() { n.letGo(id) })
+			n.spawn(func(context.Context) { n.letGo(id) })
 		}
 	}
 	for _, id := range m.ids() {

@@ -6,6 +6,8 @@ import (
 	"io"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Export is a snapshot of a group for a standby that begins with it, and where in the group's log it stands: entry Index
@@ -44,6 +46,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 		return e, nil
 	case <-ctx.Done():
 		go func() { // it is cut all the same
+			defer panics.Recover(g.logger, panics.Link, nil)
 			if <-done == nil {
 				_ = e.Close()
 			} else {

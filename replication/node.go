@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/log"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
@@ -152,6 +154,7 @@ func (n *Node) env() *env {
 func (n *Node) spawn(f func(context.Context)) (stop func()) {
 	ctx, stop := context.WithCancel(n.ctx)
 	n.wait.Go(func() {
+		defer panics.Recover(n.logger, panics.Peer, nil)
 		defer stop()
 		f(ctx)
 	})
@@ -172,7 +175,7 @@ func (n *Node) run() {
 func (n *Node) guard(g *Group, run func(<-chan struct{})) {
 	defer func() {
 		if p := recover(); p != nil {
-			n.fatal(fmt.Errorf("group %d: a broken invariant: %v", g.id, p))
+			n.fatal(fmt.Errorf("group %d: a broken invariant: %v\n%s", g.id, p, debug.Stack()))
 		}
 	}()
 	run(n.ctx.Done())

@@ -10,6 +10,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // cut is a snapshot of the machine on its way to a follower.
@@ -121,7 +123,9 @@ func (g *Group) stream(m *pb.Message) {
 	kept := g.retain(to, index)
 	g.logger.Info("sending a snapshot", "to", to, "index", index)
 	kept.stop = g.env.spawn(func(ctx context.Context) {
-		err := g.env.network.Stream(ctx, to, g.id, header, counted{c.snap, &kept.sent})
+		err := panics.Try(g.logger, panics.Peer, func() error {
+			return g.env.network.Stream(ctx, to, g.id, header, counted{c.snap, &kept.sent})
+		})
 		c.close()
 		g.in.put(event{kind: eventCall, call: func(g *Group) { g.streamed(to, kept, err) }})
 	})

@@ -145,23 +145,29 @@ func addressOf(a net.Addr) string {
 func (c *Conn) Serve(opened func()) {
 	c.opened = opened
 	defer c.nc.Close() //nolint:errcheck // nothing is left to lose
+	c.leave(c.read())
+}
+
+// leave releases all that the connection holds; err ended the reading. Each step runs even if an
+// earlier one panics.
+func (c *Conn) leave(err error) {
 	in := c.protocol.Receiver
-	in.Start()
-	err := c.read()
 	c.noteLoss(err)
 	c.unwatch()
-	in.Leave()
+	c.contained(in.Leave)
 	if in.Finished() {
-		c.part()
+		c.contained(c.part)
 	}
 	c.end()
 	<-c.written
 	if s := c.Session(); s != nil {
-		c.readers.Report(true, s)
-		s.Detach() // does nothing to a session that has ended
+		c.contained(func() { c.readers.Report(true, s) })
+		c.contained(s.Detach) // does nothing to a session that has ended
 	}
 	c.waits.Wait()
-	c.makeCalls()
+	for _, f := range c.takeCalls() {
+		c.contained(f)
+	}
 	c.log.Debug("connection over", "error", err)
 }
 
@@ -169,14 +175,14 @@ func (c *Conn) Serve(opened func()) {
 func (c *Conn) end() {
 	c.ending.Do(func() {
 		close(c.over)
+		defer c.out.close()
 		_ = c.nc.Close()
-		c.out.close()
 	})
 }
 
 // expire ends the connection soon: a close is under way, and the client may be too slow for it or gone.
 func (c *Conn) expire() {
-	c.expiring.Do(func() { time.AfterFunc(c.opts.CloseTimeout, c.end) })
+	c.expiring.Do(func() { time.AfterFunc(c.opts.CloseTimeout, func() { c.contained(c.end) }) })
 }
 
 // part lets the last frames out, and the client read them: to close a socket with unread input would reset it.
@@ -195,6 +201,7 @@ func (c *Conn) part() {
 
 // Events takes what the machine told. It never blocks.
 func (c *Conn) Events(events []session.Event) {
+	defer c.contain() // the caller is the group's apply goroutine
 	if n := c.tempo.heed(events); n > 0 {
 		c.status.linger.answered.Add(n)
 	}
@@ -203,6 +210,7 @@ func (c *Conn) Events(events []session.Event) {
 
 // Closed closes the connection for a reason of the broker's. It never blocks.
 func (c *Conn) Closed(e *session.Error) {
+	defer c.contain()
 	c.status.Closing.Store(true)
 	c.out.Notify(c.protocol.Close(e))
 	c.expire()

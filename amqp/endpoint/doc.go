@@ -13,6 +13,7 @@
 // client that does not take its answers is not read any more. A client that does not attach in time, is silent for
 // two of its heartbeats, or does not answer a close is cut; time for which the broker itself did not read it does not
 // count. When Serve comes back the socket is closed, the session left, and no goroutine of the connection's runs.
+// A panic in any of those goroutines ends that connection alone.
 //
 // Not guaranteed: that a client is read while the broker has too much under way (Receiver.Flush) or keeps too much
 // back (Receiver.Full). A Receiver that waits for anything else keeps its client's heartbeats and closes from being

@@ -83,18 +83,24 @@ func (o *Outbox) hint() {
 
 // Push takes over what the machine told. It never blocks.
 func (o *Outbox) Push(events []session.Event) {
+	if o.add(events) {
+		o.signal()
+	}
+}
+
+// add reports whether the outbox is open and has taken the events.
+func (o *Outbox) add(events []session.Event) bool {
 	o.mu.Lock()
+	defer o.mu.Unlock()
 	if o.closed {
-		o.mu.Unlock()
-		return
+		return false
 	}
 	start := len(o.events)
 	o.events = append(o.events, events...)
 	for i := start; i < len(o.events); i++ {
 		o.account(&o.events[i])
 	}
-	o.mu.Unlock()
-	o.signal()
+	return true
 }
 
 func (o *Outbox) account(e *session.Event) {

@@ -8,7 +8,9 @@ import (
 
 // read takes frames until the connection is over.
 func (c *Conn) read() error {
+	defer c.contain()
 	receiver, in, mark, linger := c.protocol.Receiver, &c.in, &c.mark, &c.status.linger
+	receiver.Start()
 	in.open(c.nc)
 	*mark = lowWaterOf(c.nc)
 	defer in.change(nil)
@@ -113,13 +115,17 @@ func (c *Conn) answerCalls() {
 
 // makeCalls calls what Call was given.
 func (c *Conn) makeCalls() {
-	c.mu.Lock()
-	calls := c.toCall
-	c.toCall = nil
-	c.mu.Unlock()
-	for _, f := range calls {
+	for _, f := range c.takeCalls() {
 		f()
 	}
+}
+
+func (c *Conn) takeCalls() []func() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	calls := c.toCall
+	c.toCall = nil
+	return calls
 }
 
 // expectOctets sets until when the client must be heard of: any octet counts. The time that the broker itself kept

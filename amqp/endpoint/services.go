@@ -83,6 +83,7 @@ func (c *Conn) Call(f func()) {
 func (c *Conn) Await(most time.Duration, wait func(context.Context), then func()) (stop func()) {
 	ctx, stop := context.WithTimeout(context.Background(), most)
 	c.waits.Go(func() {
+		defer c.contain()
 		defer stop()
 		wait(ctx)
 		c.Call(then)

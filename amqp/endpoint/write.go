@@ -18,6 +18,21 @@ const (
 // write sends what the outbox holds, heartbeats, and reports. It ends when the connection is over, or when there is nothing to do for a
 // while: whoever has something for it then begins it anew (Outbox.signal), the clock included. An idle connection has no writer.
 func (c *Conn) write() {
+	if c.writeTurns() {
+		return
+	}
+	defer close(c.written)
+	defer c.contain()
+	if c.clock.timer != nil {
+		c.clock.timer.Stop()
+	}
+	c.status.Closing.Store(true)
+	c.readers.close()
+}
+
+// writeTurns reports whether the writer rests. Otherwise nothing is to be written any more.
+func (c *Conn) writeTurns() (rests bool) {
+	defer c.contain()
 	var events []session.Event
 	var notices []Notice
 	for last := false; !last; {
@@ -36,15 +51,10 @@ func (c *Conn) write() {
 			break
 		}
 		if !last && c.rest() {
-			return
+			return true
 		}
 	}
-	if c.clock.timer != nil {
-		c.clock.timer.Stop()
-	}
-	c.status.Closing.Store(true)
-	c.readers.close()
-	close(c.written)
+	return false
 }
 
 func (c *Conn) isOver() bool {

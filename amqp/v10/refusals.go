@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Some clients attach a link that is refused again at once, and for ever. So only so many in a row are told at once; the rest hear it late, while all other
@@ -38,7 +39,10 @@ func (s *sender) detach(l *outLink, end *wire.Detach) {
 		n.send(s)
 		return
 	}
-	time.AfterFunc(refusalDelay, func() { s.call(func(r *receiver) { r.out.Notify(n) }) })
+	time.AfterFunc(refusalDelay, func() {
+		defer panics.Recover(s.log, panics.Connection, nil)
+		s.call(func(r *receiver) { r.out.Notify(n) })
+	})
 }
 
 // withoutTerminus makes an answer one that says that a link is refused: a detach follows.

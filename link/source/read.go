@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -194,6 +195,7 @@ func (s *Server) prove(ctx context.Context, q wire.Beat) map[uint64]uint64 {
 			continue
 		}
 		wait.Go(func() {
+			defer panics.Recover(s.o.Logger, panics.Link, nil)
 			if index, ok := committed(ctx, log, q.Positions[i]); ok {
 				mu.Lock()
 				proven[g] = index

@@ -20,6 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -116,6 +117,7 @@ func (s *Seeds) drop(reader string) {
 // make writes every group's snapshot to a file.
 func (s *Seeds) make(p *spool) {
 	defer close(p.ready)
+	defer panics.Recover(s.logger, panics.Link, func() { p.err = errors.New("making the seed ended in a panic: see the node's log") })
 	if s.Room != nil {
 		if p.err = s.Room(); p.err != nil {
 			s.logger.Warn("a seed for a standby is not made", "error", p.err)

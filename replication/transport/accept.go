@@ -7,6 +7,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // errCrowded is told where more connect than the node has room for.
@@ -38,6 +40,7 @@ func (t *Transport) accept() {
 			continue
 		}
 		t.wait.Go(func() {
+			defer panics.Recover(t.opts.Logger, panics.Peer, nil)
 			defer func() { <-t.slots }()
 			t.incoming(conn)
 		})

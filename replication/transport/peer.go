@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 const (
@@ -150,18 +152,19 @@ func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error 
 func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader) error {
 	failed := make(chan error, 1)
 	go func() {
-		err := readPongs(conn, fr)
-		failed <- err
+		failed <- panics.Try(p.t.opts.Logger, panics.Peer, func() error { return readPongs(conn, fr) })
 	}()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	p.set(true)
 	if p.trouble.connected() {
 		p.t.opts.Logger.Info("connected to a peer again", "peer", p.to)
 	}
-	if p.role == roleBulk {
-		p.t.opts.Connected(p.to)
-	}
-	err := p.send(conn, failed)
+	err := panics.Try(p.t.opts.Logger, panics.Peer, func() error {
+		if p.role == roleBulk {
+			p.t.opts.Connected(p.to)
+		}
+		return p.send(conn, failed)
+	})
 	p.set(false)
 	stop()
 	_ = conn.Close()

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Options configure a Transport. Functions are called from its goroutines and must not be nil but where it says so.
@@ -86,7 +88,7 @@ func Start(o Options) (*Transport, error) {
 	if o.TLS != nil {
 		t.listener = tls.NewListener(l, o.TLS)
 	}
-	t.wait.Go(t.accept)
+	t.wait.Go(func() { panics.Restart(t.ctx, t.opts.Logger, panics.Peer, func(context.Context) { t.accept() }) })
 	return t, nil
 }
 
@@ -122,8 +124,8 @@ func (t *Transport) SetPeer(id uint64, address string) {
 	}
 	p := newPeer(t, id, address)
 	t.peers[id] = p
-	t.wait.Go(func() { p.bulk.run(p.ctx) })
-	t.wait.Go(func() { p.urgent.run(p.ctx) })
+	t.wait.Go(func() { panics.Restart(p.ctx, t.opts.Logger, panics.Peer, p.bulk.run) })
+	t.wait.Go(func() { panics.Restart(p.ctx, t.opts.Logger, panics.Peer, p.urgent.run) })
 }
 
 // RemovePeer closes the connections to a peer and forgets it.

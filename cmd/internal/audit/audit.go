@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -200,7 +201,7 @@ func (l *Log) flush() {
 	b := l.next
 	l.next = newBatch()
 	l.mu.Unlock()
-	l.settle(b, l.write(b.lines))
+	l.settle(b, panics.Try(l.o.Logger, panics.Exporter, func() error { return l.write(b.lines) }))
 }
 
 // settle ends a batch: it was written, or there is a reason why not.

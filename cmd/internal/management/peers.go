@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // What a vhost holds every node knows from its own replica. What only one node knows, the others ask it for.
@@ -111,6 +112,7 @@ func askAll[T any](ctx context.Context, c *Cluster, q question) map[uint64]T {
 	answers := map[uint64]T{}
 	for _, id := range c.running() {
 		wait.Go(func() {
+			defer panics.Recover(c.log, panics.Request, nil)
 			answer, err := askNode[T](ctx, c, id, q)
 			if err != nil {
 				level := slog.LevelWarn

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -52,12 +53,14 @@ type view struct {
 	peerTLS      bool              // and whether with TLS
 	bridges      []bridge.Status   // that this node runs
 	lost         map[string]uint64 // messages that no node has, by the name of their stream
-	guest        bool              // the user guest has its first password, and is not alone on this machine
+	panics       map[panics.Scope]panics.Summary
+	guest        bool // the user guest has its first password, and is not alone on this machine
 }
 
 // judgements find problems, each of its kind.
 var judgements = []func(v *view) []api.Problem{
 	shortages, groupsInTrouble, damagedStreams, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
+	recentPanics,
 }
 
 func shortages(v *view) (list []api.Problem) {
@@ -371,7 +374,7 @@ func (c *Cluster) view(now time.Time) *view {
 	v := &view{
 		now: now, node: c.Name(), cluster: c.Cluster(), groups: c.Groups(), alarms: c.o.Gauges(), process: telemetry.ReadProcess(c.cfg.Data), link: c.o.Link(),
 		holdSeconds: c.cfg.LinkHold().Seconds(), certificates: c.Certificates(), peerTLS: c.cfg.PeerTLSCert != "", bridges: c.o.Bridges.Status(), guest: c.hasGuest(),
-		lost: c.lost(),
+		lost: c.lost(), panics: panics.Recorded(c.log),
 	}
 	for _, l := range c.Listeners() {
 		if l.Protocol == ProtocolClustering {

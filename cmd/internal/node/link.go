@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -67,9 +68,9 @@ func (n *Node) startLink(work context.Context) error {
 	})
 	n.linkage.conductor = link.NewConductor(standbyCluster{n}, n.linkage.follow, n.log)
 	n.recallReport()
-	n.background.Go(func() { n.linkage.follow.Run(work) })
-	n.background.Go(func() { n.linkage.conductor.Run(work) })
-	n.background.Go(func() { n.watchPromotion(work) })
+	n.spawn(work, panics.Link, n.linkage.follow.Run)
+	n.spawn(work, panics.Link, n.linkage.conductor.Run)
+	n.spawn(work, panics.Link, n.watchPromotion)
 	return nil
 }
 

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 )
 
@@ -29,7 +31,7 @@ type takeover struct {
 }
 
 // begin has run go on, unless another one does.
-func (t *takeover) begin(run func(context.Context) error) error {
+func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stop != nil {
@@ -39,7 +41,7 @@ func (t *takeover) begin(run func(context.Context) error) error {
 	t.stop, t.err = stop, nil
 	go func() {
 		defer stop()
-		err := run(ctx)
+		err := panics.Try(log, panics.Link, func() error { return run(ctx) })
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		t.stop, t.err = nil, err
@@ -67,7 +69,7 @@ func (n *Node) Begin(planned *api.Switchover) error {
 	if n.linkage.conductor == nil || !n.standsBy() {
 		return admin.Conflict{Err: link.ErrNoStandby}
 	}
-	return n.linkage.takeover.begin(func(ctx context.Context) (err error) {
+	return n.linkage.takeover.begin(n.log, func(ctx context.Context) (err error) {
 		if planned == nil {
 			_, err = n.Promote(ctx)
 		} else {

@@ -29,6 +29,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -213,6 +214,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 }
 
 func newNode(o Options, folder *Folder) *Node {
+	o.Logger = panics.Recording(o.Logger)
 	n := &Node{
 		o: o, cfg: o.Config, log: o.Logger, folder: folder, metrics: telemetry.NewMetrics(o.Logger),
 		states: map[uint64]*store.Group{}, handle: map[uint64]*handle{}, logged: map[uint64]uint64{}, met: make(chan struct{}), ready: make(chan struct{}),
@@ -277,20 +279,20 @@ func (n *Node) start(ctx context.Context) error {
 		stop()
 		return errors.Join(err, n.raft.Stop(ctx))
 	}
-	n.background.Go(func() { n.accounts.Watch(work) })
-	n.background.Go(func() { n.management.Run(work) })
-	n.background.Go(func() { n.watchGate(work) })
-	n.background.Go(func() { n.watchAlarms(work) })
-	n.background.Go(func() { n.form(work) })
-	n.background.Go(func() { n.becomeVoter(work) })
-	n.background.Go(func() { n.tellAddress(work) })
-	n.background.Go(func() { n.speak(work) })
-	n.background.Go(func() { n.reconcile(work) })
-	n.background.Go(func() { n.raiseLevels(work) })
-	n.background.Go(func() { n.readLetters(work) })
-	n.background.Go(func() { n.watchTraces(work) })
-	n.background.Go(func() { n.fetchStreams(work) })
-	n.background.Go(func() { n.bridges.Run(work) })
+	n.spawn(work, panics.Task, n.accounts.Watch)
+	n.spawn(work, panics.Task, n.management.Run)
+	n.spawn(work, panics.Task, n.watchGate)
+	n.spawn(work, panics.Task, n.watchAlarms)
+	n.spawn(work, panics.Task, n.form)
+	n.spawn(work, panics.Task, n.becomeVoter)
+	n.spawn(work, panics.Task, n.tellAddress)
+	n.spawn(work, panics.Task, n.speak)
+	n.spawn(work, panics.Task, n.reconcile)
+	n.spawn(work, panics.Task, n.raiseLevels)
+	n.spawn(work, panics.Task, n.readLetters)
+	n.spawn(work, panics.Task, n.watchTraces)
+	n.spawn(work, panics.Task, n.fetchStreams)
+	n.spawn(work, panics.Bridge, n.bridges.Run)
 	return nil
 }
 
@@ -357,7 +359,8 @@ func (n *Node) openStore() error {
 		Changed: func() { n.broker.Reauthorize() }, Audit: func(e audit.Event) { n.audit.Keep(e) },
 	})
 	n.logins = auth.New(auth.Options{Users: n.accounts.Registry()})
-	n.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) ([]bool, error) {
+	n.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
+		defer panics.Recover(n.log, panics.Peer, nil)
 		return n.management.Attached(ctx, node, sessions)
 	})
 	trace, published := n.trace()

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // port is an open one.
@@ -77,8 +78,12 @@ const (
 // serveHTTP serves the port of a protocol, with TLS if secure is not nil, to so many connections at once.
 func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, connectionsMax int) *http.Server {
 	var open listener.Count
+	scope := panics.Request
+	if protocol == protocolLink {
+		scope = panics.Link
+	}
 	s := &http.Server{
-		Handler: h, ConnState: open.Note,
+		Handler: n.contained(scope, h), ConnState: open.Note,
 		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
 		ErrorLog: log.New(complaints{n.log}, "", 0),
 	}
@@ -100,7 +105,7 @@ func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, co
 	return s
 }
 
-// complaints take what net/http says of single connections: a handler that panics is a fault, a handshake that fails is the caller's, and
+// complaints take what net/http says of single connections: a handshake that fails is the caller's, and
 // one that is broken off is as a rule somebody's look whether the port is open.
 type complaints struct{ log *slog.Logger }
 

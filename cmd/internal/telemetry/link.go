@@ -101,7 +101,7 @@ func newLinkCollector(read func() Link) *linkCollector {
 
 // WatchLink adds a node's part in the standby link.
 func (m *Metrics) WatchLink(read func() Link) error {
-	return m.registry.Register(newLinkCollector(read))
+	return m.registry.Register(contained{newLinkCollector(read), m.logger})
 }
 
 // Describe implements prometheus.Collector: the metrics are described as they are collected.

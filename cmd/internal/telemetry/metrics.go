@@ -115,6 +115,7 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 	}
 	m.registry.MustRegister(m.fsync, m.leaders, m.checkpoint, m.checkpointBytes, m.evacuated, m.steps, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.countPanics()
 	return m
 }
 
@@ -135,7 +136,7 @@ func (m *Metrics) LeaderChanged() { m.leaders.Inc() }
 
 // Watch adds what is read from the node at each scrape.
 func (m *Metrics) Watch(id Identity, s Sources) error {
-	return m.registry.Register(newCollector(id, s))
+	return m.registry.Register(contained{newCollector(id, s), m.logger})
 }
 
 // Handler serves /metrics. Where messages are traced, who asks for OpenMetrics gets it: its exemplars name traces.

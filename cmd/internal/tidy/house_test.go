@@ -14,7 +14,7 @@ import (
 
 // topFolders and topFiles are all that the root holds, beside dot-folders and what git ignores.
 var (
-	topFolders = []string{"amqp", "cmd", "core", "deploy", "docs", "interop", "link", "replication", "session"}
+	topFolders = []string{"amqp", "cmd", "core", "deploy", "docs", "internal", "interop", "link", "replication", "session"}
 	topFiles   = []string{"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", ".gitignore"}
 )
 

@@ -24,9 +24,13 @@ var layers = []layer{
 	{"amqp", []string{"session", "core"}, "endpoints speak to sessions; commands, effects and field tables are core's"},
 	{"link", []string{"replication", "core/entry"}, "the standby reads committed entries, and nothing of how they are applied"},
 	{"cmd", []string{"core", "session", "amqp", "replication", "link"}, "the binary wires everything"},
+	{"internal", nil, "it is below every layer, and none of it is API"},
 	{"deploy", nil, "releases are made from the outside, by a module of its own"},
 	{"interop", nil, "black-box tests know the built binary and client libraries only"},
 }
+
+// useInternal are the layers that run goroutines, and may import the root's internal packages.
+var useInternal = []string{"replication", "session", "amqp", "link", "cmd"}
 
 // forTests are what tests of any layer may import, and all of interop is tests.
 var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powercut", "cmd/spans"}
@@ -139,7 +143,7 @@ func layerOf(dir string) (layer, bool) {
 }
 
 func mayImport(l layer, path string) bool {
-	if within(path, l.folder) {
+	if within(path, l.folder) || within(path, "internal") && slices.Contains(useInternal, l.folder) {
 		return true
 	}
 	for _, folder := range l.may {

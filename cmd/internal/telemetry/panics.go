@@ -1,0 +1,31 @@
+package telemetry
+
+import (
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// countPanics adds a counter for each scope of the panics that the logger has recorded.
+func (m *Metrics) countPanics() {
+	for _, scope := range panics.Scopes() {
+		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "understudy_panics_total", Help: "Panics that the node has recovered from, by the kind of work that each ended.",
+			ConstLabels: prometheus.Labels{"scope": string(scope)},
+		}, func() float64 { return float64(panics.Recorded(m.logger)[scope].Count) }))
+	}
+}
+
+// contained is a collector whose panic costs a scrape that collector's metrics only.
+type contained struct {
+	prometheus.Collector
+	log *slog.Logger
+}
+
+// Collect implements prometheus.Collector.
+func (c contained) Collect(ch chan<- prometheus.Metric) {
+	defer panics.Recover(c.log, panics.Exporter, nil)
+	c.Collector.Collect(ch)
+}

@@ -1,0 +1,94 @@
+package panics
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"time"
+)
+
+// Scope is the kind of work that a panic ends. It is a label of a metric.
+type Scope string
+
+// The scopes.
+const (
+	Connection Scope = "connection" // an AMQP connection
+	Request    Scope = "request"    // a request to the admin or metrics port
+	Peer       Scope = "peer"       // a connection or request of another node
+	Link       Scope = "link"       // a request or task of the standby link
+	Bridge     Scope = "bridge"     // a shovel or federation link
+	Exporter   Scope = "exporter"   // the export of traces, metrics or audit records
+	Task       Scope = "task"       // a background task of the node
+	Apply      Scope = "apply"      // the state machine of a group
+)
+
+// Scopes lists every scope.
+func Scopes() []Scope { return []Scope{Connection, Request, Peer, Link, Bridge, Exporter, Task, Apply} }
+
+// Error is a recovered panic.
+type Error struct {
+	Scope Scope
+	Value string // the argument of panic, cut to valueRunesMax
+}
+
+const (
+	message       = "recovered from a panic"
+	valueRunesMax = 500
+)
+
+// Error implements error.
+func (e *Error) Error() string { return "panic: " + e.Value }
+
+// Report logs the result of recover with the stack of the panic. Call it from the deferred function.
+func Report(log *slog.Logger, scope Scope, value any) *Error {
+	e := &Error{Scope: scope, Value: fmt.Sprintf("%.*s", valueRunesMax, fmt.Sprint(value))}
+	if log != nil {
+		log.Error(message, "scope", string(scope), "error", e, "stack", string(debug.Stack()))
+	}
+	return e
+}
+
+// Recover stops a panic, logs it and calls cleanup, which may be nil. It must be deferred directly.
+func Recover(log *slog.Logger, scope Scope, cleanup func()) {
+	if value := recover(); value != nil {
+		_ = Report(log, scope, value)
+		if cleanup != nil {
+			_ = Try(log, scope, func() error { cleanup(); return nil })
+		}
+	}
+}
+
+// Try returns the result of f, or logs its panic and returns that as an *Error.
+func Try(log *slog.Logger, scope Scope, f func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = Report(log, scope, value)
+		}
+	}()
+	return f()
+}
+
+// The pause before a restart doubles, so that a task that always panics does not fill the log.
+const (
+	pauseMin = time.Second
+	pauseMax = time.Minute
+)
+
+// Restart runs task until it returns or ctx is done. After a panic it pauses and runs task again,
+// with a new context: goroutines that the failed run started end with the old one.
+func Restart(ctx context.Context, log *slog.Logger, scope Scope, task func(context.Context)) {
+	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+		run, cancel := context.WithCancel(ctx)
+		err := Try(log, scope, func() error { task(run); return nil })
+		cancel()
+		if err == nil {
+			return
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,58 @@
+package panics
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestAPanicIsLoggedWithItsStackAndCountedOnce(t *testing.T) {
+	var out strings.Builder
+	log := Recording(slog.New(slog.NewTextHandler(&out, nil))).With("connection", "a -> b")
+	err := Try(log, Connection, func() error { panic(strings.Repeat("x", 5000)) })
+	if e := (*Error)(nil); !errors.As(err, &e) || len(e.Value) != valueRunesMax {
+		t.Fatalf("Try returned %v", err)
+	}
+	log.Error("the caller logs the same error", "error", err)
+	if got := Recorded(log); len(got) != 1 || got[Connection].Count != 1 {
+		t.Errorf("recorded %+v", got)
+	}
+	for _, want := range []string{"a -> b", "scope=connection", "panics_test.go"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the log lacks %q: %s", want, &out)
+		}
+	}
+}
+
+func TestAPanicInTheCleanupIsRecoveredToo(t *testing.T) {
+	log := Recording(slog.New(slog.DiscardHandler))
+	func() {
+		defer Recover(log, Peer, func() { panic("second") })
+		panic("first")
+	}()
+	if got := Recorded(log)[Peer]; got.Count != 2 || got.Value != "second" {
+		t.Errorf("recorded %+v", got)
+	}
+}
+
+func TestATaskIsRestartedWithGrowingPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs []context.Context
+		start := time.Now()
+		Restart(t.Context(), nil, Task, func(ctx context.Context) {
+			if len(runs) > 0 && runs[len(runs)-1].Err() == nil {
+				t.Error("the context of the failed run is still alive")
+			}
+			if runs = append(runs, ctx); len(runs) < 4 {
+				panic("again")
+			}
+		})
+		if len(runs) != 4 || time.Since(start) != 7*time.Second {
+			t.Errorf("%d runs in %v", len(runs), time.Since(start))
+		}
+	})
+}
