@@ -81,6 +81,9 @@ type Options struct {
 	Logger *slog.Logger
 	// Fatal ends the process; it is called once for a failed fsync and the like.
 	Fatal func(error)
+	// Offline is for tools that rewrite a data directory: cluster time does not step to this
+	// machine's clock.
+	Offline bool
 	// Wall is the wall clock; time.Now if nil.
 	Wall func() time.Time
 }

@@ -3,73 +3,99 @@ package replication
 import "time"
 
 const (
-	// slewDivisor is how gently a leader's stamps approach its wall clock: by at most 1 % of the time that passes.
+	// slewDivisor limits how fast a clock is slewed: by at most 1 % of the time that passes.
 	slewDivisor = 100
-	// jumpMillis is the difference between stamps and the wall clock that raises an alarm.
-	jumpMillis = 10_000
-	// stepMillis is how far a leader's clock may be behind its wall clock and still only be slewed, where it could step. It steps no nearer either: what
-	// was stamped when the clock was that far behind does not expire early, neither of a cluster that comes back at once nor, when that has
-	// happened, the next time that it is down.
-	stepMillis = 1000
+	// clockWaitElections is how many election timeouts the first leader after a start waits for a
+	// majority's clocks. A node of an older release reveals its clock only after five seconds.
+	clockWaitElections = 5
 )
 
-// stampClock makes a leader's stamps: the last stamp plus the time that has passed on the node's own monotonic clock
-// since, slewed towards its wall clock. A wall clock that jumps therefore expires nothing at once, and one that was
-// ahead does not freeze the timers. A value, with both clocks handed in.
+// stampClock makes a group's stamps from the node's monotonic clock. All offsets in this file are
+// Unix microseconds minus the monotonic clock's microseconds.
 type stampClock struct {
-	micros int64         // the stamp at mono, Unix µs
-	mono   time.Duration // when micros was true
-	known  bool          // some stamp was observed: a new cluster has none, nor a node whose log is not read yet
-	live   bool          // the stamp was seen to be made while this process ran
-	apart  bool          // the alarm was raised for the present difference
+	offset int64
+	at     time.Duration // monotonic time of the last slew
+	known  bool          // a stamp was observed: a new cluster has none
+	live   bool          // this process has seen a leader, so the group was not just down
+	agreed agreement     // refreshed every tick
 }
 
-// observe takes over the stamp (Unix ms) of an entry that another leader made, or that was read from disk.
+// observe makes sure that no stamp below stampMillis will be made.
 func (c *stampClock) observe(stampMillis int64, mono time.Duration) {
-	if m := stampMillis * 1000; m >= c.micros || c.live {
-		c.micros, c.mono = m, mono
+	if stampMillis > 0 { // stamps are rounded up, so this is the earliest time that gives stampMillis
+		c.offset, c.known = max(c.offset, stampMillis*1000-999-mono.Microseconds()), true
 	}
-	c.known = c.known || stampMillis > 0
 }
 
-// raise makes sure that no stamp below stampMillis will be made.
-func (c *stampClock) raise(stampMillis int64) { c.micros = max(c.micros, stampMillis*1000) }
-
-// lead readies the clock for a new leader. Where the last stamp is known only from disk (the whole cluster was down) or from a
-// source, it steps forward to stepMillis behind the wall clock, if that is farther; the answer is the step in milliseconds, 0 where there was no
-// stamp to step from: then it begins with the wall clock.
-func (c *stampClock) lead(mono time.Duration, wallMillis int64) (stepped int64) {
-	c.advance(mono, wallMillis)
-	switch d := wallMillis - c.micros/1000 - stepMillis; {
-	case c.live || d <= 0:
-	case c.known:
-		stepped = d
-		c.micros += d * 1000
-	default:
-		c.micros = wallMillis * 1000
+// slew takes over an agreement, and slows the clock down if it is ahead of a majority's clocks.
+func (c *stampClock) slew(a agreement, mono time.Duration) {
+	if a.known && c.offset > a.latest {
+		c.offset = max(a.latest, c.offset-(mono-c.at).Microseconds()/slewDivisor)
 	}
-	c.live = true
-	return stepped
+	c.agreed, c.at = a, mono
 }
 
-// now is the stamp for an entry made now. jumped is non-zero, once, when stamps and wall clock have come apart by more
-// than jumpMillis: wall minus stamp in milliseconds.
-func (c *stampClock) now(mono time.Duration, wallMillis int64) (stampMillis, jumped int64) {
-	c.advance(mono, wallMillis)
-	stampMillis = c.micros / 1000
-	apart := wallMillis - stampMillis
-	far := apart > jumpMillis || apart < -jumpMillis
-	if far && !c.apart {
-		jumped = apart
+// target returns the offset after a step to the time that a majority's clocks have reached.
+func (c *stampClock) target() int64 {
+	if c.agreed.known {
+		return max(c.offset, c.agreed.earliest)
 	}
-	c.apart = far
-	return stampMillis, jumped
+	if !c.known {
+		return c.agreed.own
+	}
+	return c.offset
 }
 
-func (c *stampClock) advance(mono time.Duration, wallMillis int64) {
-	passed := max(0, (mono - c.mono).Microseconds())
-	most := passed / slewDivisor
-	off := wallMillis*1000 - (c.micros + passed)
-	c.micros += passed + min(max(off, -most), most)
-	c.mono = max(c.mono, mono)
+// stamp returns the stamp (Unix ms) for an entry made now, and the step that it took to get there
+// from an earlier stamp. It rounds up, so that no entry is dated before its commands were sent.
+func (c *stampClock) stamp(mono time.Duration) (stampMillis int64, step time.Duration) {
+	to := c.target()
+	if c.known {
+		step = micros(to - c.offset)
+	}
+	c.offset, c.known = to, true
+	return (to + mono.Microseconds() + 999) / 1000, step
+}
+
+func micros(n int64) time.Duration { return time.Duration(n) * time.Microsecond }
+
+// tickClock brings the group's clock up to date with the voters' clocks.
+func (g *Group) tickClock() {
+	a := g.env.clocks.agree(g.members.raft.GetVoters())
+	a.known = a.known && !g.env.opts.Offline
+	g.clock.slew(a, g.env.mono())
+	g.clockOffset.Store(g.clock.target())
+}
+
+// awaitsClocks reports whether the leader must not stamp yet. After the whole group was down, an
+// entry that is stamped before the step would be dated too early, and its messages would expire
+// early.
+func (g *Group) awaitsClocks() bool {
+	if g.clock.live || g.standby || g.env.opts.Offline {
+		return false
+	}
+	g.tickClock()
+	if !g.clock.agreed.known {
+		if g.env.mono()-g.lead.since < clockWaitElections*g.env.electionTime() {
+			return true
+		}
+		g.logger.Warn("a majority's clocks are unknown: cluster time continues from its last entry")
+	}
+	g.clock.live = true
+	return false
+}
+
+// stampNow returns the leader's stamp.
+func (g *Group) stampNow() int64 {
+	stamp, step := g.clock.stamp(g.env.mono())
+	if step > SkewMax {
+		g.logger.Info("cluster time steps forward to a majority's clocks", "step", step.Round(time.Millisecond).String())
+	}
+	return max(stamp, g.last.stamp)
+}
+
+// Now returns the group's time: the stamp that an entry would get if this node were the leader. Use
+// it instead of the wall clock for decisions that concern the cluster. Safe from any goroutine.
+func (g *Group) Now() time.Time {
+	return time.UnixMicro(g.clockOffset.Load() + g.env.mono().Microseconds())
 }

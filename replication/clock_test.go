@@ -5,116 +5,111 @@ import (
 	"time"
 )
 
-func TestStampClock(t *testing.T) {
-	const s = time.Second
-	for _, c := range []struct {
-		name string
-		run  func(c *stampClock) int64
-		want int64
+// testClocks are node 1's clocks, moved by hand. The true time is epoch plus mono.
+type testClocks struct {
+	*clocks
+	now, wrong time.Duration
+}
+
+var epoch = time.UnixMilli(1_700_000_000_000)
+
+func newTestClocks(wrong time.Duration) *testClocks {
+	c := &testClocks{wrong: wrong}
+	c.clocks = newClocks(1, func() time.Time { return epoch.Add(c.now + c.wrong) }, func() time.Duration { return c.now })
+	return c
+}
+
+func (c *testClocks) hear(peer uint64, wrong time.Duration) {
+	at := epoch.Add(c.now + wrong).UnixMicro()
+	c.record(peer, at, at, false)
+}
+
+// ahead returns by how much a stamp made now is ahead of the true time.
+func (c *testClocks) ahead(s *stampClock, voters ...uint64) time.Duration {
+	s.slew(c.agree(voters), c.now)
+	stamp, _ := s.stamp(c.now)
+	return time.UnixMilli(stamp).Sub(epoch.Add(c.now))
+}
+
+func TestTimeStepsOnlyAsFarAsAMajoritysClocksHaveCome(t *testing.T) {
+	const day, down = 24 * time.Hour, time.Hour
+	for name, x := range map[string]struct {
+		voters int
+		wrong  []time.Duration // of the clocks that are known, this node's first
+		want   time.Duration
 	}{
-		{"follows its own time", func(c *stampClock) int64 {
-			c.observe(1000, 0)
-			c.live = true
-			c.lead(10*s, 11_000)
-			v, _ := c.now(20*s, 21_000)
-			return v
-		}, 21_000},
-		{"approaches a wall clock ahead by one per cent", func(c *stampClock) int64 {
-			c.observe(1000, 0)
-			c.live = true
-			v, _ := c.now(100*s, 500_000)
-			return v
-		}, 102_000},
-		{"and one behind", func(c *stampClock) int64 {
-			c.observe(1_000_000, 0)
-			c.live = true
-			v, _ := c.now(100*s, 0)
-			return v
-		}, 1_099_000},
-		{"steps forward when the whole cluster was down", func(c *stampClock) int64 {
-			c.observe(1000, 0)
-			c.lead(1*s, 9_000_000)
-			v, _ := c.now(1*s, 9_000_000)
-			return v
-		}, 8_999_000},
-		{"slews when that was short", func(c *stampClock) int64 {
-			c.observe(1000, 0)
-			c.lead(1*s, 3000)
-			v, _ := c.now(1*s, 3000)
-			return v
-		}, 2010},
-		{"and again when that happens twice", func(c *stampClock) int64 {
-			c.observe(1000, 0)
-			c.lead(0, 1900)
-			stamp, _ := c.now(0, 1900)
-			c = &stampClock{} // the next process
-			c.observe(stamp, 0)
-			c.lead(0, 2800)
-			v, _ := c.now(0, 2800)
-			return v
-		}, 1800},
-		{"and never back", func(c *stampClock) int64 {
-			c.observe(1_000_000, 0)
-			c.lead(0, 5000)
-			v, _ := c.now(0, 5000)
-			return v
-		}, 1_000_000},
-		{"stands still when its monotonic clock does", func(c *stampClock) int64 {
-			c.observe(1000, 5*s)
-			c.live = true
-			v, _ := c.now(4*s, 9000)
-			return v
-		}, 1000},
-		{"is raised by what was applied", func(c *stampClock) int64 {
-			c.observe(1000, 0)
-			c.live = true
-			c.raise(7000)
-			v, _ := c.now(0, 1000)
-			return v
-		}, 7000},
+		"all right":                  {3, []time.Duration{0, 0, 0}, 0},
+		"the leader ahead":           {3, []time.Duration{day, 0, 0}, 0},
+		"the leader behind":          {3, []time.Duration{-day, 0, 0}, 0},
+		"a follower ahead":           {3, []time.Duration{0, day, 0}, 0},
+		"one ahead and one behind":   {3, []time.Duration{day, -day, 0}, 0},
+		"two up, the leader ahead":   {3, []time.Duration{day, 0}, 0},
+		"two up, the follower ahead": {3, []time.Duration{0, day}, 0},
+		"two up, one behind":         {3, []time.Duration{0, -day}, -down},
+		"no other clock known":       {3, []time.Duration{day}, -down},
+		"two of five ahead":          {5, []time.Duration{day, day, 0, 0, 0}, 0},
+		"two of four ahead":          {4, []time.Duration{day, day, 0, 0}, 0},
+		"readings that are late":     {3, []time.Duration{0, -40 * time.Millisecond, -90 * time.Millisecond}, 0},
+		"a single node":              {1, []time.Duration{0}, 0},
+		"a learner ahead":            {1, []time.Duration{0, day, day}, 0},
+		"never back":                 {1, []time.Duration{-day}, -down},
 	} {
-		var clock stampClock
-		if got := c.run(&clock); got != c.want {
-			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		c := newTestClocks(x.wrong[0])
+		for i, wrong := range x.wrong[1:] {
+			c.hear(uint64(i+2), wrong)
+		}
+		var s stampClock
+		s.observe(epoch.Add(-down).UnixMilli(), 0)
+		if got := c.ahead(&s, []uint64{1, 2, 3, 4, 5}[:x.voters]...); got != x.want {
+			t.Errorf("%s: the stamp is %v ahead, want %v", name, got, x.want)
 		}
 	}
 }
 
-func TestAStepFromNoStampIsNotToldOf(t *testing.T) {
-	var fresh, old stampClock
-	fresh.observe(0, 0)
-	old.observe(1000, 0)
-	if told := fresh.lead(0, 9000); told != 0 {
-		t.Errorf("a new cluster's clock is said to step by %d ms", told)
-	}
-	if told := old.lead(0, 9000); told != 7000 {
-		t.Errorf("after a rest the clock is said to step by %d ms, want 7000", told)
-	}
-	for c, want := range map[*stampClock]int64{&fresh: 9000, &old: 8000} {
-		if stamp, _ := c.now(0, 9000); stamp != want {
-			t.Errorf("stamp %d, want %d", stamp, want)
+func TestAWallClockThatJumpsIsFollowedByOnePercent(t *testing.T) {
+	for _, jump := range []time.Duration{time.Hour, -time.Hour} {
+		c := newTestClocks(0)
+		var s stampClock
+		c.ahead(&s, 1)
+		c.wrong, c.now = jump, 100*time.Second
+		if got, want := c.ahead(&s, 1), jump/3600; got != want {
+			t.Errorf("100 s after a jump by %v the stamp is %v ahead, want %v", jump, got, want)
 		}
 	}
 }
 
-func TestClockThatJumpsRaisesOneAlarmAndExpiresNothing(t *testing.T) {
-	var c stampClock
-	c.observe(1_000_000, 0)
-	c.lead(0, 1_000_000)
-	alarms := 0
-	var last int64
-	for i := range 100 {
-		at := time.Duration(i) * 100 * time.Millisecond
-		stamp, jumped := c.now(at, 1_000_000+at.Milliseconds()+3_600_000)
-		if jumped != 0 {
-			alarms++
-		}
-		if stamp < last || stamp > 1_000_000+at.Milliseconds()+at.Milliseconds()/slewDivisor+1 {
-			t.Fatalf("stamp %d after %v", stamp, at)
-		}
-		last = stamp
+func TestCorrectingOneOfTwoClocksCorrectsTheTime(t *testing.T) {
+	c := newTestClocks(-time.Hour)
+	c.hear(2, 0)
+	var s stampClock
+	if got := c.ahead(&s, 1, 2, 3); got != -time.Hour {
+		t.Fatalf("the stamp is %v ahead, want the earlier clock", got)
 	}
-	if alarms != 1 {
-		t.Errorf("%d alarms", alarms)
+	c.wrong = 0
+	if got := c.ahead(&s, 1, 2, 3); got != 0 {
+		t.Errorf("the stamp is %v ahead", got)
+	}
+}
+
+func TestStampsAreRoundedUpWithoutRunningAhead(t *testing.T) {
+	c := newTestClocks(0)
+	var s stampClock
+	for range 10_000 {
+		c.now += 130 * time.Microsecond
+		ahead := c.ahead(&s, 1)
+		if ahead < 0 || ahead >= time.Millisecond {
+			t.Fatalf("after %v the stamp is %v ahead", c.now, ahead)
+		}
+		s.observe(epoch.Add(c.now+ahead).UnixMilli(), c.now)
+	}
+}
+
+func TestABeaconMayGrow(t *testing.T) {
+	want := beacon{wall: -5, vote: epoch.UnixMicro(), fault: FaultDiverged}
+	if got, err := decodeBeacon(append(want.encode(), 1, 2, 3)); err != nil || got != want {
+		t.Errorf("%+v, %v; want %+v", got, err, want)
+	}
+	if _, err := decodeBeacon(want.encode()[:4]); err == nil {
+		t.Error("a truncated beacon is accepted")
 	}
 }

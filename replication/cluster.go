@@ -34,6 +34,12 @@ func (n *Node) RemoveMember(ctx context.Context, id uint64) error {
 	return n.changeAll(ctx, request{verb: verbRemove, node: id})
 }
 
+// Readdress records a new peer address for this node in every group. It fails unless the node is
+// the only voter: elsewhere a clone of a node could take the original's place.
+func (n *Node) Readdress(ctx context.Context, address string) error {
+	return n.changeAll(ctx, request{verb: verbReaddress, node: n.opts.NodeID, address: address})
+}
+
 // TransferLeader makes a voter lead a group.
 func (n *Node) TransferLeader(ctx context.Context, group, id uint64) error {
 	g := n.groups[group]
@@ -233,7 +239,7 @@ func (n *Node) admit(h transport.Hello) error {
 		return fmt.Errorf("node %d is not a member of this cluster", h.From)
 	}
 	if h.Fresh && voter && (n.wasRegistered(h.From) || n.opts.Known != nil && n.opts.Known(h.From)) {
-		return fmt.Errorf("node %d is a voter but has lost its data: remove it, and add it under a new id", h.From)
+		return fmt.Errorf("node %d %s: remove it, and add it under a new id", h.From, lostData)
 	}
 	return nil
 }
@@ -259,7 +265,7 @@ func (n *Node) HandOver(ctx context.Context) {
 	wait, cancel := context.WithTimeout(ctx, 2*time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval)
 	defer cancel()
 	for _, g := range n.groups {
-		for s := g.Status(); (s.Leader == n.opts.NodeID || s.Leader == 0) && len(s.Voters) > 1; s = g.Status() {
+		for s := g.Status(); (s.Leader == n.opts.NodeID || s.Leader == 0) && len(s.Voters) > 1 && s.Error == ""; s = g.Status() {
 			select {
 			case <-time.After(n.opts.TickInterval / 4):
 				g.in.put(ask)

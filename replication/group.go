@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -37,6 +37,8 @@ type Group struct {
 	events  []event
 	members membership
 	clock   stampClock
+	// clockOffset is the clock's offset for Now; safe from any goroutine.
+	clockOffset atomic.Int64
 
 	// What raft's last Ready said.
 	term   uint64
@@ -124,6 +126,7 @@ func (g *Group) recover() error {
 	g.clock.observe(g.machine.Stamp(), g.env.mono())
 	g.last.index = applied
 	g.setMembers(members)
+	g.tickClock()
 	g.apply.survey(&g.last)
 	g.standby = g.standsBy(&g.last)
 	g.log.SetConfState(members.raft)
@@ -313,9 +316,15 @@ func (g *Group) handle(e *event) {
 func (g *Group) step(from uint64, m *pb.Message) {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
-		if m.GetTerm() >= g.term {
-			g.contact, g.clock.live = 0, true
+		if m.GetTerm() < g.term {
+			break
 		}
+		if f, found := g.contradiction(m); found {
+			g.env.exclude(f)
+			g.withdraw(f)
+			return
+		}
+		g.contact, g.clock.live = 0, true
 	case pb.MsgReadIndex:
 		if !g.knowsCommitted() {
 			return // it is asked again
@@ -339,6 +348,7 @@ func (g *Group) tick() {
 		g.contact = 0
 	}
 	g.raw.Tick()
+	g.tickClock()
 	g.tickElection()
 	g.tickDisk()
 	g.tickRegistration()
@@ -463,7 +473,7 @@ func (g *Group) reported(r *report) {
 	if r.installed != nil {
 		g.installed(r)
 	}
-	if (g.lead == nil || g.standby) && r.stamp != g.last.stamp {
+	if r.stamp != g.last.stamp {
 		g.clock.observe(r.stamp, g.env.mono())
 	}
 	g.last = *r
@@ -481,8 +491,12 @@ func (g *Group) reported(r *report) {
 
 // fail stops the group for good: an entry that this version cannot apply is never skipped.
 func (g *Group) fail(err error) {
-	g.err = err
 	g.logger.Error("the group has stopped", "error", err)
+	g.stop(err)
+}
+
+func (g *Group) stop(err error) {
+	g.err = err
 	g.stopLeading()
 	g.unregister("the group has stopped: "+err.Error(), fmt.Errorf("group %d has stopped: %w", g.id, err))
 	g.publish()
@@ -504,14 +518,4 @@ func (g *Group) watching() []uint64 {
 	g.watched.Lock()
 	defer g.watched.Unlock()
 	return g.watch
-}
-
-// stampNow is the leader's stamp.
-func (g *Group) stampNow() int64 {
-	stamp, jumped := g.clock.now(g.env.mono(), g.env.wallMillis())
-	if jumped != 0 {
-		g.logger.Error("the wall clock is far from the cluster's time: check it; timers follow it by 1 % only",
-			"ahead", time.Duration(jumped)*time.Millisecond)
-	}
-	return stamp
 }

@@ -59,9 +59,9 @@ type env struct {
 	written func() int64 // bytes of log since the start, of all groups
 	pressed func() bool  // the volume is too full for anything to be kept that is not needed here
 	pulse   *pulse       // of the log's disk
+	clocks  *clocks
+	exclude func(Fault) // stops all groups of the node
 }
-
-func (e *env) wallMillis() int64 { return e.opts.Wall().UnixMilli() }
 
 // silence is how long ago the node last heard from a peer.
 func (e *env) silence(peer uint64) time.Duration { return e.mono() - e.heard(peer) }

@@ -65,10 +65,7 @@ func (g *Group) startLeading() {
 // takeOffice begins what a leader does of itself.
 func (g *Group) takeOffice() {
 	g.lead.control = append(g.lead.control, g.env.opts.Codec.LeaderUp(g.env.self, g.term)...)
-	if step := g.clock.lead(g.env.mono(), g.env.wallMillis()); step > 0 {
-		g.logger.Info("time moves forward, almost to this node's clock", "step", (time.Duration(step) * time.Millisecond).String())
-	}
-	g.clock.raise(g.last.stamp)
+	g.tickClock()
 }
 
 func (g *Group) stopLeading() {
@@ -130,7 +127,6 @@ func (g *Group) tell(node uint64) {
 // leadApplied: own entries have been applied, the leader is ready, nodes have registered or gone.
 func (g *Group) leadApplied(r *report) {
 	l := g.lead
-	g.clock.raise(r.stamp)
 	l.ready = l.ready || g.standby && r.term == l.term // at raft's own first entry
 	if r.leadTerm == l.term {
 		l.ready = true
@@ -216,7 +212,7 @@ func (l *leadership) gathers(alone bool) bool {
 // pack makes entries of all that is pending, unless that gathers.
 func (g *Group) pack() {
 	l := g.lead
-	if l.gathers(g.members.alone()) {
+	if l.gathers(g.members.alone()) || g.awaitsClocks() {
 		return
 	}
 	for g.lead == l {

@@ -23,7 +23,7 @@ func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func
 		return nil, err
 	}
 	n := newNode(o)
-	n.net = network
+	n.net, n.clocks = network, newClocks(o.NodeID, o.Wall, mono)
 	e := n.env()
 	e.mono = mono
 	e.after = func(time.Duration, func()) func() bool { return func() bool { return false } }
@@ -52,6 +52,7 @@ func (m *Manual) Group(id uint64) *Group { return m.node.groups[id] }
 // Tick lets one tick pass in every group.
 func (m *Manual) Tick() {
 	m.node.beat()
+	m.node.tickBeacons()
 	for _, id := range m.node.opts.Groups {
 		m.node.groups[id].in.tick()
 	}
@@ -65,8 +66,7 @@ func (m *Manual) Apply(group uint64) bool { return m.node.groups[group].apply.st
 
 // Receive takes a frame as if it had come over the network.
 func (m *Manual) Receive(from uint64, f transport.Frame) error {
-	m.node.heardFrom(from).Store(int64(m.now()))
-	return m.node.take(from, f)
+	return m.node.receiveAt(from, f, m.now())
 }
 
 // Connected says that a connection to a peer has come up.

@@ -17,6 +17,7 @@ const (
 	verbPromote
 	verbRemove
 	verbTransfer
+	verbReaddress
 )
 
 var (
@@ -60,7 +61,7 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 func (g *Group) satisfied(q request) bool {
 	m := g.members
 	switch q.verb {
-	case verbAdd:
+	case verbAdd, verbReaddress:
 		return m.member(q.node) && m.addresses[q.node] == q.address
 	case verbPromote:
 		return m.voter(q.node)
@@ -102,6 +103,10 @@ func (g *Group) admissible(q request) error {
 		if silent := g.env.silence(q.node); silent > g.env.electionTime() {
 			return fmt.Errorf("node %d cannot lead: nothing has come from it for %v", q.node, silent.Round(time.Millisecond))
 		}
+	case verbReaddress:
+		if !slices.Equal(m.raft.GetVoters(), []uint64{q.node}) {
+			return fmt.Errorf("node %d is not the only voter: its address cannot be changed", q.node)
+		}
 	default:
 		return fmt.Errorf("unknown change %d: asked by a newer understudy", q.verb)
 	}
@@ -126,6 +131,7 @@ func (g *Group) proposeChange(w *waiter) {
 	}
 	kind := map[uint64]pb.ConfChangeType{
 		verbAdd: pb.ConfChangeAddLearnerNode, verbPromote: pb.ConfChangeAddNode, verbRemove: pb.ConfChangeRemoveNode,
+		verbReaddress: pb.ConfChangeAddNode, // of a voter: it changes only the address
 	}[w.verb]
 	c := &pb.ConfChangeV2{
 		Changes: []*pb.ConfChangeSingle{{Type: kind.Enum(), NodeId: new(w.node)}},

@@ -40,6 +40,9 @@ type Node struct {
 	failed sync.Once
 	full   atomic.Pointer[string] // why nothing may be written
 	pulse  pulse                  // of the log's disk
+	clocks *clocks
+	faults faults
+	ticks  uint64 // belongs to the goroutine that ticks
 
 	opened      chan struct{} // closed once the groups, and with them the members, are known
 	letGoAtOnce bool          // removed members are disconnected without delay
@@ -99,6 +102,7 @@ func newNode(o Options) *Node {
 		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMost),
 	}
 	n.opened = make(chan struct{})
+	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -117,6 +121,9 @@ func (n *Node) open() error {
 	n.net, n.wires = t, t
 	if err := n.openGroups(n.env(), func(id uint64) GroupLog { return n.log.Group(id) }); err != nil {
 		return err
+	}
+	if err := n.loadFault(); err != nil {
+		return fmt.Errorf("read %s: %w", n.faultPath(), err)
 	}
 	close(n.opened)
 	return nil
@@ -147,6 +154,8 @@ func (n *Node) env() *env {
 		written:  func() int64 { return int64(n.log.Stats().Bytes) },
 		pressed:  n.holds.pressed,
 		pulse:    &n.pulse,
+		clocks:   n.clocks,
+		exclude:  n.exclude,
 	}
 }
 
@@ -188,6 +197,7 @@ func (n *Node) tick() {
 		select {
 		case <-t.C:
 			n.beat()
+			n.tickBeacons()
 			for _, g := range n.groups {
 				g.in.tick()
 			}
@@ -215,7 +225,9 @@ func (n *Node) Stats() log.Stats { return n.log.Stats() }
 // Stop moves leadership away, makes a checkpoint and stops. ctx bounds the first two; stopping itself is always done.
 func (n *Node) Stop(ctx context.Context) error {
 	n.HandOver(ctx)
-	n.checkpoint(ctx)
+	if n.faults.own().Kind == 0 {
+		n.checkpoint(ctx)
+	}
 	for _, g := range n.groups {
 		g.submits.close(ErrUnregistered)
 	}
@@ -296,7 +308,14 @@ func (n *Node) pinned(group, last uint64) bool {
 
 // receive takes a peer's frame; an error closes its connection.
 func (n *Node) receive(from uint64, f transport.Frame) error {
-	n.heardFrom(from).Store(int64(n.mono()))
+	return n.receiveAt(from, f, n.mono())
+}
+
+func (n *Node) receiveAt(from uint64, f transport.Frame, now time.Duration) error {
+	if f.Group == beaconGroup { // no sign that the peer's groups are alive
+		return n.takeBeacon(from, f.Payload)
+	}
+	n.heardFrom(from).Store(int64(now))
 	return n.take(from, f)
 }
 
@@ -368,9 +387,16 @@ func (n *Node) group(id uint64) *Group {
 	return n.groups[id]
 }
 
-func (n *Node) connected(peer uint64) { n.tell(event{kind: eventPeer, from: peer}) }
+func (n *Node) connected(peer uint64) {
+	n.sendBeacon(peer, false)
+	n.tell(event{kind: eventPeer, from: peer})
+}
 
-func (n *Node) hungUp(peer uint64) { n.tell(event{kind: eventGone, from: peer}) }
+func (n *Node) hungUp(peer uint64) {
+	n.clocks.forget(peer)
+	n.faults.notePeer(peer, 0)
+	n.tell(event{kind: eventGone, from: peer})
+}
 
 // tell puts an event into every group's inbox.
 func (n *Node) tell(e event) {

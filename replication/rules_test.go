@@ -68,7 +68,8 @@ func bare(self uint64) (*Group, *sink) {
 		mono: func() time.Duration { return 0 }, heard: func(uint64) time.Duration { return 0 },
 		peers: func(uint64, membership) {}, readOnly: func() error { return nil }, pressed: func() bool { return false }, pulse: new(pulse),
 	}
-	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox()}
+	e.clocks = newClocks(self, o.Wall, e.mono)
+	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox(), clock: stampClock{live: true}}
 	e.written = func() int64 { return g.appended.bytes }
 	g.submits = newSubmitter(func() {})
 	g.setMembers(firstMembership(map[uint64]string{1: "a", 2: "b", 3: "c"}))

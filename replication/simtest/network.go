@@ -77,7 +77,10 @@ func (w wire) Send(to uint64, f transport.Frame) bool {
 	if !l.up {
 		return false
 	}
-	due := w.step + w.rng.IntN(w.slow+1)
+	due := w.step
+	if f.Group == 0 { // else a beacon, which waits only for the frames before it
+		due += w.rng.IntN(w.slow + 1)
+	}
 	if n := len(l.queue); n > 0 {
 		due = max(due, l.queue[n-1].due)
 	}

@@ -39,6 +39,9 @@ type Sim struct {
 	ticks   int
 	source  *source // of a standby; nil for a cluster of its own
 
+	wrongClock uint64 // the node whose wall clock is wrong, 0 for none
+	wrongBy    time.Duration
+
 	prints map[uint64]print // by index: what every machine must be there
 	known  uint64           // the newest entry that any node has ever known to be committed
 	debug  *slog.Logger
@@ -131,7 +134,7 @@ func (n *simNode) start() {
 		FollowerLagBytes: 2048, TickInterval: tickTime,
 		Logger: s.debug.With("node", n.id),
 		Fatal:  func(err error) { s.fail("node %d: %v", n.id, err) },
-		Wall:   func() time.Time { return time.UnixMilli(1_700_000_000_000).Add(s.now) },
+		Wall:   n.wall,
 		Observer: replication.Observer{
 			Registered: func(uint64, uint64) {
 				n.open = &registration{node: n.id}
@@ -204,6 +207,7 @@ func (n *simNode) move() {
 			n.stale = n.open
 		}
 		n.look()
+		n.checkStamp()
 	}
 }
 
@@ -339,6 +343,12 @@ func (s *Sim) trouble() {
 		n.busy = !n.busy
 	case 27, 28:
 		n.hang(!n.hung)
+	case 29, 30:
+		s.missetClock()
+	case 31:
+		if s.rng.IntN(24) == 0 {
+			s.restartAll(time.Minute)
+		}
 	}
 }
 

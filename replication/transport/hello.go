@@ -41,6 +41,9 @@ type Hello struct {
 // ErrRefused is what a refusal at the hello wraps.
 var ErrRefused = errors.New("refused")
 
+// errPeerRefuses is wrapped by a peer's refusal of this node's hello.
+var errPeerRefuses = errors.New("the peer says")
+
 func (h *Hello) encode() []byte {
 	b := []byte{Version, byte(h.role), 0}
 	if h.Fresh {
@@ -123,7 +126,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 		}
 		return fr, conn.SetDeadline(time.Time{})
 	case kindRefusal:
-		return nil, fmt.Errorf("the peer says: %s", f.Payload)
+		return nil, fmt.Errorf("%w: %s", errPeerRefuses, f.Payload)
 	}
 	return nil, fmt.Errorf("no welcome: %w", errUnexpected)
 }

@@ -63,11 +63,12 @@ type pipe struct {
 
 	trouble *trouble // of both of a peer's
 
-	mu    sync.Mutex
-	up    bool
-	queue []Frame
-	bytes int
-	wake  chan struct{}
+	mu     sync.Mutex
+	up     bool
+	dialed error // the result of the last dial
+	queue  []Frame
+	bytes  int
+	wake   chan struct{}
 }
 
 func newPipe(t *Transport, to uint64, r role, most int, shared *trouble) *pipe {
@@ -110,6 +111,9 @@ func (p *pipe) run(ctx context.Context) {
 	wait := backoffMin
 	for ctx.Err() == nil {
 		conn, fr, err := p.t.dial(ctx, p.to, p.role)
+		p.mu.Lock()
+		p.dialed = err
+		p.mu.Unlock()
 		if err == nil {
 			wait = backoffMin
 			err = p.stand(ctx, conn, fr)

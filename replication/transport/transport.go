@@ -128,6 +128,24 @@ func (t *Transport) SetPeer(id uint64, address string) {
 	t.wait.Go(func() { panics.Restart(p.ctx, t.opts.Logger, panics.Peer, p.urgent.run) })
 }
 
+// Refusal returns why the last attempt to connect to a peer was refused at the hello, or "" if it
+// was not. byPeer reports whether the peer refused this node, rather than the reverse.
+func (t *Transport) Refusal(id uint64) (reason string, byPeer bool) {
+	t.mu.Lock()
+	p := t.peers[id]
+	t.mu.Unlock()
+	if p == nil {
+		return "", false
+	}
+	p.bulk.mu.Lock()
+	err := p.bulk.dialed
+	p.bulk.mu.Unlock()
+	if byPeer = errors.Is(err, errPeerRefuses); byPeer || errors.Is(err, ErrRefused) {
+		reason = err.Error()
+	}
+	return reason, byPeer
+}
+
 // RemovePeer closes the connections to a peer and forgets it.
 func (t *Transport) RemovePeer(id uint64) {
 	t.mu.Lock()

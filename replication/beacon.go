@@ -1,0 +1,61 @@
+package replication
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/understudy-mq/understudy/replication/transport"
+)
+
+const (
+	// beaconGroup marks a frame as a beacon. Older releases close the connection on a frame of an
+	// unknown kind, but ignore a frame for an unknown group.
+	beaconGroup = math.MaxUint64
+	beaconTicks = 10
+)
+
+// beacon is what a node tells every peer about itself, when they connect and every beaconTicks.
+type beacon struct {
+	wall, vote int64 // its clock in Unix µs: see reading
+	fault      FaultKind
+}
+
+func (b beacon) encode() []byte {
+	out := binary.AppendUvarint(nil, uint64(b.wall))
+	out = binary.AppendUvarint(out, uint64(b.vote))
+	return append(out, byte(b.fault))
+}
+
+// decodeBeacon ignores trailing bytes, so that a later release can add fields.
+func decodeBeacon(payload []byte) (beacon, error) {
+	r := reader{b: payload}
+	b := beacon{wall: int64(r.uvarint()), vote: int64(r.uvarint()), fault: FaultKind(r.octet())}
+	r.b = nil
+	return b, r.end()
+}
+
+func (n *Node) sendBeacon(to uint64, urgent bool) {
+	b := beacon{fault: n.faults.own().Kind}
+	b.wall, b.vote = n.clocks.own()
+	n.net.Send(to, transport.Frame{Kind: transport.Retained, Group: beaconGroup, Urgent: urgent, Payload: b.encode()})
+}
+
+// tickBeacons is called once a tick.
+func (n *Node) tickBeacons() {
+	if n.ticks++; n.ticks%beaconTicks != 0 {
+		return
+	}
+	for _, id := range n.peers() {
+		n.sendBeacon(id, true)
+	}
+}
+
+func (n *Node) takeBeacon(from uint64, payload []byte) error {
+	b, err := decodeBeacon(payload)
+	if err != nil {
+		return err
+	}
+	n.clocks.record(from, b.wall, b.vote, false)
+	n.faults.notePeer(from, b.fault)
+	return nil
+}

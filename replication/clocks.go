@@ -1,0 +1,153 @@
+package replication
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+// SkewMax is the largest difference between two clocks that still counts as agreement.
+const SkewMax = 2 * time.Second
+
+const (
+	// nearMicros is a difference between clocks that is too small to matter: network delay, or a
+	// correction by NTP.
+	nearMicros = 250_000
+	// readingLife is how long a peer's clock reading counts if the peer falls silent.
+	readingLife = 90 * time.Second
+)
+
+// reading is one node's clock, as offsets from this node's monotonic clock (see stampClock). A
+// peer's reading is late by the network delay, so it never overstates the peer's time.
+type reading struct {
+	wall      int64
+	vote      int64         // the wall clock without forward jumps that no other node confirms
+	at        time.Duration // when it was taken
+	estimated bool          // not sent by the peer itself
+}
+
+// agreement is the time according to a group's voters, as offsets. With the readings of all three
+// voters, earliest and latest are both the median.
+type agreement struct {
+	known    bool  // a majority's readings are there
+	earliest int64 // a majority's clocks have reached this time
+	latest   int64 // a majority's clocks have not passed this time
+	own      int64 // this node's vote
+}
+
+// clocks keeps the readings of this node's and its peers' clocks. Safe from any goroutine.
+type clocks struct {
+	self uint64
+	wall func() time.Time
+	mono func() time.Duration
+
+	mu       sync.Mutex
+	steady   int64 // the wall clock's offset at the start, slewed towards its present one
+	readings map[uint64]reading
+}
+
+func newClocks(self uint64, wall func() time.Time, mono func() time.Duration) *clocks {
+	c := &clocks{self: self, wall: wall, mono: mono}
+	at := mono()
+	c.steady = wall().UnixMicro() - at.Microseconds()
+	c.readings = map[uint64]reading{self: {wall: c.steady, vote: c.steady, at: at}}
+	return c
+}
+
+// refresh reads this node's clock and drops outdated readings. The caller holds mu.
+func (c *clocks) refresh() reading {
+	at := c.mono()
+	wall := c.wall().UnixMicro() - at.Microseconds()
+	slew := (at - c.readings[c.self].at).Microseconds() / slewDivisor
+	if off := wall - c.steady; max(off, -off) <= nearMicros {
+		c.steady = wall
+	} else {
+		c.steady += min(max(off, -slew), slew)
+	}
+	for id, r := range c.readings {
+		if at-r.at > readingLife {
+			delete(c.readings, id)
+		} else if id != c.self { // a jump towards a peer's time is a correction
+			c.steady = max(c.steady, min(wall, r.vote))
+		}
+	}
+	own := reading{wall: wall, vote: min(wall, c.steady), at: at}
+	c.readings[c.self] = own
+	return own
+}
+
+// own returns this node's wall clock and vote in Unix microseconds.
+func (c *clocks) own() (wall, vote int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.refresh()
+	return r.wall + r.at.Microseconds(), r.vote + r.at.Microseconds()
+}
+
+// record notes a peer's wall clock and vote, given in Unix microseconds. An estimate does not
+// replace a reading that the peer sent.
+func (c *clocks) record(peer uint64, wall, vote int64, estimated bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if r, ok := c.readings[peer]; ok && estimated && !r.estimated {
+		return
+	}
+	at := c.mono()
+	c.readings[peer] = reading{wall: wall - at.Microseconds(), vote: vote - at.Microseconds(), at: at, estimated: estimated}
+}
+
+func (c *clocks) forget(peer uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.readings, peer)
+}
+
+// agree returns the time according to voters.
+func (c *clocks) agree(voters []uint64) agreement {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a := agreement{own: c.refresh().vote}
+	votes := make([]int64, 0, 8)
+	for _, id := range voters {
+		if r, ok := c.readings[id]; ok {
+			votes = append(votes, r.vote)
+		}
+	}
+	quorum := len(voters)/2 + 1
+	if len(votes) < quorum {
+		return a
+	}
+	slices.Sort(votes)
+	a.known, a.earliest, a.latest = true, votes[len(votes)-quorum], votes[quorum-1]
+	if a.own > a.earliest && a.own-a.earliest <= nearMicros { // the peers' readings are merely late
+		a.earliest, a.latest = a.own, max(a.latest, a.own)
+	}
+	return a
+}
+
+// Clock is a node's wall clock as this node knows it.
+type Clock struct {
+	Ahead     time.Duration // of this node's wall clock; negative if it is behind
+	Estimated bool          // it comes from EstimateClock
+}
+
+// Clocks returns the known wall clocks by node, including this node's.
+func (n *Node) Clocks() map[uint64]Clock {
+	c := n.clocks
+	c.mu.Lock()
+	own := c.refresh()
+	readings := maps.Clone(c.readings)
+	c.mu.Unlock()
+	all := make(map[uint64]Clock, len(readings))
+	for id, r := range readings {
+		all[id] = Clock{Ahead: micros(r.wall - own.wall), Estimated: r.estimated}
+	}
+	return all
+}
+
+// EstimateClock records the wall clock of a peer whose release does not send it. The estimate counts
+// for 90 seconds, or until the peer hangs up.
+func (n *Node) EstimateClock(peer uint64, now time.Time) {
+	n.clocks.record(peer, now.UnixMicro(), now.UnixMicro(), true)
+}
