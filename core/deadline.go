@@ -118,8 +118,12 @@ func (m *Machine) timersOf(o timed) *timers {
 	return &m.timers
 }
 
-// NextDeadline is the stamp (Unix ms) at which a Tick is due, 0 for none.
+// NextDeadline is the stamp (Unix ms) at which a Tick is due, 0 for none. Nothing is due behind
+// a fence, where a Tick does nothing.
 func (m *Machine) NextDeadline() int64 {
+	if m.link.Fence.Fenced {
+		return 0
+	}
 	if len(m.draining)+len(m.behind) > 0 {
 		return 1
 	}
