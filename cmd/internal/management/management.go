@@ -113,7 +113,7 @@ func (c *Cluster) Begin(raft *replication.Node) {
 // Run does what goes on beside the requests, until ctx is done.
 func (c *Cluster) Run(ctx context.Context) {
 	var all sync.WaitGroup
-	for _, work := range []func(context.Context){c.sampleQueues, c.shareLogins, c.keepHistory, c.watchProblems} {
+	for _, work := range []func(context.Context){c.sampleQueues, c.shareLogins, c.keepHistory, c.estimateClocks, c.watchProblems} {
 		all.Go(func() { work(ctx) })
 	}
 	all.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -31,6 +32,7 @@ const (
 
 // lasts is for how long a problem must have lasted before it is one: elections take a moment, upgrades some days.
 var lasts = map[string]time.Duration{
+	api.ProblemClockSkew: 3 * time.Second, api.ProblemClusterTime: 3 * time.Second,
 	api.ProblemBridge: time.Minute, api.ProblemNoLeader: 3 * time.Second, api.ProblemNodeSilent: 3 * time.Second, api.ProblemVersions: 7 * 24 * time.Hour,
 }
 
@@ -46,6 +48,10 @@ type view struct {
 	alarms       telemetry.Alarms
 	process      telemetry.Process
 	link         api.Link
+	clocks       clockView
+	faults       []replication.Fault
+	listen       string // --peer
+	advertised   string // this node's address in --cluster, or --peer
 	holdSeconds  float64
 	certificates []api.Expiring
 	versions     map[string]string // by node
@@ -59,6 +65,7 @@ type view struct {
 
 // judgements find problems, each of its kind.
 var judgements = []func(v *view) []api.Problem{
+	excludedNodes, misaddressedNode, skewedClocks, driftedTime,
 	shortages, groupsInTrouble, damagedStreams, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
 	recentPanics,
 }
@@ -308,6 +315,7 @@ func (w *problems) judge(v *view) []api.Problem {
 	for _, judgement := range judgements {
 		list = append(list, judgement(v)...)
 	}
+	list = slices.DeleteFunc(list, v.explained)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.since
@@ -335,7 +343,7 @@ func together(now time.Time, told [][]api.Problem) []api.Problem {
 	}
 	all := []api.Problem{}
 	for _, p := range first {
-		if now.Sub(time.UnixMilli(p.Since)) >= lasts[p.ID] {
+		if max(0, now.Sub(time.UnixMilli(p.Since))) >= lasts[p.ID] {
 			all = append(all, p)
 		}
 	}
@@ -348,8 +356,9 @@ func together(now time.Time, told [][]api.Problem) []api.Problem {
 // Problems lists what is wrong with the cluster.
 func (c *Cluster) Problems(ctx context.Context) []api.Problem {
 	var told [][]api.Problem
-	for _, list := range askAll[[]api.Problem](ctx, c, question{Want: "problems"}) {
-		told = append(told, list)
+	clocks := c.raft.Clocks()
+	for id, list := range askAll[[]api.Problem](ctx, c, question{Want: "problems"}) {
+		told = append(told, onOwnClock(list, clocks[id]))
 	}
 	return together(time.Now(), told)
 }
@@ -376,6 +385,8 @@ func (c *Cluster) view(now time.Time) *view {
 		holdSeconds: c.cfg.LinkHold().Seconds(), certificates: c.Certificates(), peerTLS: c.cfg.PeerTLSCert != "", bridges: c.o.Bridges.Status(), guest: c.hasGuest(),
 		lost: c.lost(), panics: panics.Recorded(c.log),
 	}
+	members, _ := c.cfg.Members() // the settings were validated
+	v.clocks, v.faults, v.listen, v.advertised = c.clockView(), c.raft.Faults(), c.cfg.Peer, members[c.cfg.NodeID]
 	for _, l := range c.Listeners() {
 		if l.Protocol == ProtocolClustering {
 			v.peer = l.IPAddress

@@ -31,6 +31,31 @@ func (n *Node) tellAddress(ctx context.Context) {
 	}
 }
 
+// correctPeerAddress records the configured peer address if this node is the only voter and the
+// cluster has another one, as after a restore. With more voters the difference is a problem instead.
+func (n *Node) correctPeerAddress(ctx context.Context) {
+	select {
+	case <-n.met:
+	case <-ctx.Done():
+		return
+	}
+	members, _ := n.cfg.Members() // the settings were validated
+	want := members[n.cfg.NodeID]
+	if host, port := management.HostPort(want); host == "" || port == 0 || net.ParseIP(host).IsUnspecified() {
+		return // no other node could dial it
+	}
+	for _, s := range n.raft.Statuses() {
+		if was := s.Addresses[n.cfg.NodeID]; was != want && slices.Equal(s.Voters, []uint64{n.cfg.NodeID}) {
+			if err := n.raft.Readdress(ctx, want); err == nil {
+				n.log.Info("this node's recorded peer address is corrected", "from", was, "to", want)
+			} else if ctx.Err() == nil {
+				n.log.Warn("this node's recorded peer address cannot be corrected", "recorded", was, "error", err)
+			}
+			return
+		}
+	}
+}
+
 // clientAddress is where clients find this node: as configured, or the AMQP port at the host where the other nodes find it.
 func (n *Node) clientAddress() string {
 	if n.cfg.AMQPAdvertise != "" {

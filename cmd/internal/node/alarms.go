@@ -81,7 +81,7 @@ func (n *Node) tellAlarm(own alarm.Alarms, nodes []core.NodeInfo) {
 		return
 	}
 	cmd := entry.NodeAlarm{Node: n.cfg.NodeID, Incarnation: nodes[at].Incarnation, Alarms: uint8(own)}
-	if err := n.raft.Group(systemGroup).Control(entry.Append(nil, &cmd)); err != nil {
+	if err := n.control(systemGroup, entry.Append(nil, &cmd)); err != nil {
 		n.log.Debug("alarms not told", "error", err)
 		return
 	}

@@ -65,7 +65,7 @@ func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
 			break
 		}
 	}
-	if err := n.raft.Group(group).Control(commands); err != nil {
+	if err := n.control(group, commands); err != nil {
 		n.log.Debug("proposal refused", "group", group, "error", err)
 	}
 }

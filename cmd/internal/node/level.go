@@ -101,7 +101,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 		if err := n.folder.RaiseLevel(n.written()); err != nil {
 			n.log.Debug("the data folder does not say its feature level", "error", err)
 		}
-		if !n.formed.Load() || n.standsBy() {
+		if !n.formed.Load() || n.standsBy() || n.fenced() {
 			continue
 		}
 		level, by := n.raisable()
@@ -133,11 +133,11 @@ func (n *Node) due(level uint64) bool {
 	}
 	var next core.Rise
 	if level > now {
-		next = core.Rise{Level: level, From: time.Now().Add(returnTime).UnixMilli()}
+		next = core.Rise{Level: level, From: n.now(systemGroup).Add(returnTime).UnixMilli()}
 	}
 	noted := n.rise()
 	if noted.Level == next.Level {
-		return level > now && time.Now().UnixMilli() >= noted.From
+		return level > now && n.now(systemGroup).UnixMilli() >= noted.From
 	}
 	if g := n.raft.Group(systemGroup); g.Status().Leader == n.cfg.NodeID {
 		if next.Level > 0 {
@@ -155,7 +155,7 @@ func (n *Node) levelHeld() string {
 	if _, by := n.raisable(); by != "" {
 		return by + " is of an older version: upgrade it"
 	}
-	if from := time.UnixMilli(n.rise().From); time.Until(from) > 0 {
+	if from := time.UnixMilli(n.rise().From); from.After(n.now(systemGroup)) {
 		return "the cluster can go back to an older version until " + from.UTC().Format(time.RFC3339) + ", or until \"understudy upgrade finish\""
 	}
 	return ""

@@ -286,6 +286,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.spawn(work, panics.Task, n.form)
 	n.spawn(work, panics.Task, n.becomeVoter)
 	n.spawn(work, panics.Task, n.tellAddress)
+	n.spawn(work, panics.Task, n.correctPeerAddress)
 	n.spawn(work, panics.Task, n.speak)
 	n.spawn(work, panics.Task, n.reconcile)
 	n.spawn(work, panics.Task, n.raiseLevels)
@@ -403,6 +404,7 @@ func (n *Node) startRaft(listen string) error {
 		Join:      n.folder.Identity().Joined,
 		Standby:   n.cfg.Standby,
 		Seeded:    n.seeded,
+		Offline:   listen == "",
 		Known:     func(node uint64) bool { return n.addresses()[node] != "" },
 		Groups:    n.groups,
 		Machines:  machines,
@@ -473,6 +475,9 @@ var errForming = errors.New("cluster is forming")
 func (n *Node) Ready() error {
 	if n.draining.Load() {
 		return errors.New("node is stopping")
+	}
+	if err := n.excluded(); err != nil {
+		return err
 	}
 	if n.standsBy() {
 		return n.standbyReady()

@@ -27,7 +27,7 @@ func (n *Node) reconcile(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if n.formed.Load() && !n.standsBy() && n.raft.Group(systemGroup).Status().Leader == n.cfg.NodeID {
+		if n.formed.Load() && !n.standsBy() && !n.fenced() && n.raft.Group(systemGroup).Status().Leader == n.cfg.NodeID {
 			seen = n.reconcileOnce(seen)
 		}
 	}
@@ -53,7 +53,7 @@ func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
 	}
 	for group, b := range commands {
 		n.log.Info("vhosts are made or deleted where that was begun and not finished", "group", group)
-		if err := n.raft.Group(group).Control(b); err != nil {
+		if err := n.control(group, b); err != nil {
 			n.log.Debug("proposal refused", "group", group, "error", err)
 		}
 	}

@@ -108,7 +108,7 @@ func (h *switchover) drained(d wire.Drain) bool {
 	for _, g := range h.n.groups {
 		h.n.states[g].View(func(m *core.Machine) {
 			until := m.Link().Fence.Drain
-			over = over || until != 0 && time.Now().Add(drainSlack).UnixMilli() >= until
+			over = over || until != 0 && h.n.now(g).Add(drainSlack).UnixMilli() >= until
 			for _, v := range m.Vhosts() {
 				unsettled += v.Unacknowledged
 			}

@@ -1,0 +1,108 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+func awaitTrue(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("never: %s", what)
+		}
+	}
+}
+
+func TestTheOnlyVoterRecordsThePeerAddressThatItIsStartedWith(t *testing.T) {
+	t.Parallel()
+	c := nodetest.Together(t, 1)[0]
+	c.Cluster = ""
+	n := start(t, c)
+	ready(t, n)
+	stop(t, n)
+	c.Peer = loopback.Addresses(t, 1)[0]
+	n = start(t, c)
+	for _, g := range n.groups {
+		awaitTrue(t, "the address is recorded", func() bool { return n.raft.Group(g).Status().Addresses[c.NodeID] == c.Peer })
+	}
+}
+
+func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
+	t.Parallel()
+	nodes := trio(t)
+	c, older := nodes[2].cfg, filepath.Join(t.TempDir(), "older")
+	stop(t, nodes[2])
+	if err := os.CopyFS(older, os.DirFS(c.Data)); err != nil {
+		t.Fatal(err)
+	}
+	n := start(t, c)
+	ready(t, n)
+	send(t, dial(t, n), "work", "newer")
+	stop(t, n)
+	for _, x := range []struct{ data, cause string }{{older, "older copy"}, {older, "older copy"}, {t.TempDir(), "directory is empty"}} {
+		c.Data = x.data
+		n = start(t, c)
+		awaitTrue(t, "the node says: "+x.cause, func() bool { err := n.Ready(); return err != nil && strings.Contains(err.Error(), x.cause) })
+		awaitTrue(t, "the others say: "+x.cause, func() bool {
+			return slices.ContainsFunc(nodes[0].management.Problems(t.Context()), func(p api.Problem) bool {
+				return p.ID == api.ProblemNodeExcluded && p.Node == n.Name() && strings.Contains(p.Why, x.cause) && strings.Contains(p.Remedy, "members remove 3")
+			})
+		})
+		stop(t, n)
+	}
+	ready(t, nodes[:2]...)
+	send(t, dial(t, nodes[0]), "work", "after")
+}
+
+func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
+	t.Parallel()
+	from, _ := pair(t)
+	o := options(t, from)
+	fenced := make(chan struct{})
+	o.Gauges = func() alarm.Reading {
+		select {
+		case <-fenced:
+			return alarm.Reading{} // another alarm state, which cannot be recorded behind the fence
+		default:
+			return well
+		}
+	}
+	n := startWith(t, o)
+	ready(t, n)
+	ch, err := dial(t, n).Channel()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ch.QueueDeclare("expiring", true, false, false, false, map[string]any{"x-expires": int32(1500)}); err != nil {
+		t.Fatal(err)
+	}
+	if a, err := n.linkage.switchover.Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced {
+		t.Fatalf("%+v, %v", a, err)
+	}
+	close(fenced)
+	if err := n.control(systemGroup, entry.Append(nil, &entry.LevelRaise{Level: entry.Level})); err == nil {
+		t.Error("a control command is proposed behind the fence")
+	}
+	due, last, since := time.Now().Add(1500*time.Millisecond), uint64(0), time.Now()
+	awaitTrue(t, "the log stands still after the queue was due", func() bool {
+		var sum uint64
+		for _, s := range n.raft.Statuses() {
+			sum += s.LastIndex
+		}
+		if sum != last || time.Now().Before(due) {
+			last, since = sum, time.Now()
+		}
+		return time.Since(since) > 2*levelLook
+	})
+}
