@@ -24,6 +24,7 @@ import (
 	commonpb "go.opentelemetry.io/proto/otlp/common/v1"
 	resourcepb "go.opentelemetry.io/proto/otlp/resource/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
@@ -47,8 +48,8 @@ func CheckEndpoint(text string) error {
 }
 
 // destinationOf is nil where spans go nowhere.
-func destinationOf(setting string) (*destination, error) {
-	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || os.Getenv("OTEL_TRACES_EXPORTER") == "none" {
+func destinationOf(setting string, log *slog.Logger) (*destination, error) {
+	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || keyword("OTEL_TRACES_EXPORTER") == "none" {
 		return nil, nil
 	}
 	theirs := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT"))
@@ -61,14 +62,14 @@ func destinationOf(setting string) (*destination, error) {
 	}
 	u, _ := url.Parse(text)
 	d := &destination{name: u.Host}
-	switch protocol := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), os.Getenv("OTEL_EXPORTER_OTLP_PROTOCOL")); protocol {
+	switch protocol := cmp.Or(keyword("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), keyword("OTEL_EXPORTER_OTLP_PROTOCOL")); protocol {
 	case "grpc":
 		d.grpc = true
-	case "http/protobuf":
-	case "":
-		d.grpc = u.Port() == "4317"
+	case "http/protobuf", "http/json":
 	default:
-		return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL: %q is neither grpc nor http/protobuf", protocol)
+		if d.grpc = u.Port() == "4317"; protocol != "" {
+			log.Warn("OTEL_EXPORTER_OTLP_PROTOCOL is not supported: the collector's port decides", "value", protocol)
+		}
 	}
 	if setting != "" {
 		if !d.grpc && !strings.HasSuffix(u.Path, "/v1/traces") {
@@ -115,15 +116,18 @@ type exporter struct {
 
 	sent, failed atomic.Uint64
 	trouble      bool
+	json         bool      // the client may encode requests as JSON
+	resume       time.Time // no request is sent earlier
 }
 
 func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, error) {
 	about, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", service),
 		attribute.String("service.version", o.Version), attribute.String("service.instance.id", o.Name)), resource.WithFromEnv())
 	if err != nil {
-		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
+		o.Logger.Warn("part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
 	}
 	e := &exporter{client: to.client(), stop: ctx, to: to.name, log: o.Logger, patience: time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMost)) * time.Millisecond}
+	e.json = strings.Contains(keyword("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL")+keyword("OTEL_EXPORTER_OTLP_PROTOCOL"), "json")
 	if err := e.client.Start(ctx); err != nil {
 		return nil, fmt.Errorf("spans cannot be sent: %w", err)
 	}
@@ -157,29 +161,50 @@ const (
 	retryMost  = 4 * time.Second
 )
 
-// export sends n spans. They are in a form that the library's client would make of its own; it sends fields that it does not know as they are.
+// export sends n spans, and repeats the request where OTLP allows that.
 func (e *exporter) export(spans wire, n int) {
 	ctx, cancel := context.WithTimeout(e.stop, e.patience)
 	defer cancel()
-	e.about.ScopeSpans[0].ProtoReflect().SetUnknown(protoreflect.RawFields(spans))
-	for wait := retryFirst; ; wait = min(2*wait, retryMost) {
-		err := e.client.UploadTraces(ctx, []*tracepb.ResourceSpans{e.about})
-		e.note(err)
-		if err == nil {
-			e.sent.Add(uint64(n))
-			return
-		}
+	err := e.load(spans)
+	for wait, again := retryFirst, err == nil; again; wait = min(2*wait, retryMost) {
 		select {
-		case <-time.After(wait):
+		case <-time.After(time.Until(e.resume)):
 		case <-ctx.Done():
 			e.failed.Add(uint64(n))
 			return
 		}
+		err = e.client.UploadTraces(ctx, []*tracepb.ResourceSpans{e.about})
+		e.note(err)
+		var after time.Duration
+		if after, again = retryable(err); again {
+			e.resume = time.Now().Add(min(max(wait, after), delayMost*time.Millisecond))
+		}
 	}
+	lost, partial := rejected(err)
+	if err != nil && !partial {
+		lost = int64(n)
+	}
+	lost = min(max(lost, 0), int64(n))
+	e.failed.Add(uint64(lost))
+	e.sent.Add(uint64(int64(n) - lost))
+}
+
+// load puts encoded spans into the request. As protocol buffers the client sends unknown fields as
+// they are; for JSON it needs them decoded.
+func (e *exporter) load(spans wire) error {
+	scope := e.about.ScopeSpans[0]
+	if !e.json {
+		scope.ProtoReflect().SetUnknown(protoreflect.RawFields(spans))
+		return nil
+	}
+	scope.Spans = nil
+	return proto.UnmarshalOptions{Merge: true}.Unmarshal(spans, scope)
 }
 
 func (e *exporter) note(err error) {
-	switch {
+	switch _, partial := rejected(err); {
+	case partial && !e.trouble:
+		e.log.Warn("the collector accepts spans only in part or with a warning", "to", e.to, "error", err)
 	case err != nil && !e.trouble:
 		e.log.Warn("spans cannot be sent", "to", e.to, "error", plain(err))
 	case err == nil && e.trouble:

@@ -1,9 +1,12 @@
 package tracing
 
 import (
+	"cmp"
 	"fmt"
+	"log/slog"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,27 +21,33 @@ func CheckSampling(text string) error {
 	return nil
 }
 
-// samplingOf is what a setting says, or where that is empty OpenTelemetry's variables.
-func samplingOf(setting string) (s core.Sampling, err error) {
+// samplingOf returns the sampling of a setting or, if that is empty, of OpenTelemetry's variables.
+// A variable that cannot be used is logged and replaced by its default, as the specification asks.
+func samplingOf(setting string, log *slog.Logger) (s core.Sampling, err error) {
 	if setting != "" {
 		s, _ = core.ParseSampling(setting)
 		return s, CheckSampling(setting)
 	}
-	switch name := os.Getenv("OTEL_TRACES_SAMPLER"); name {
+	switch name := keyword("OTEL_TRACES_SAMPLER"); name {
 	case "", "parentbased_always_off":
-		return s, nil
-	case "parentbased_always_on":
-		return core.Sampling{Share: 1}, nil
-	case "parentbased_traceidratio":
-		argument := os.Getenv("OTEL_TRACES_SAMPLER_ARG")
+	case "always_off":
+		s.Off = true
+	case "always_on", "parentbased_always_on":
+		s.Share = 1
+	case "traceidratio", "parentbased_traceidratio":
+		argument := cmp.Or(keyword("OTEL_TRACES_SAMPLER_ARG"), "1")
 		if s.Share, err = strconv.ParseFloat(argument, 64); err != nil || !(s.Share >= 0 && s.Share <= 1) {
-			return s, fmt.Errorf("OTEL_TRACES_SAMPLER_ARG: %q is no share from 0 to 1", argument)
+			log.Warn("OTEL_TRACES_SAMPLER_ARG is not a share from 0 to 1: 1 is used", "value", argument)
+			s.Share = 1
 		}
-		return s, nil
 	default:
-		return s, fmt.Errorf("OTEL_TRACES_SAMPLER: %q is none of parentbased_always_on, parentbased_always_off and parentbased_traceidratio; --trace says the same as they do", name)
+		log.Warn("OTEL_TRACES_SAMPLER is not supported: the publishers' sampling is followed", "value", name)
 	}
+	return s, nil
 }
+
+// keyword returns a variable whose values are case-insensitive.
+func keyword(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
 
 // limit lets through so many a second, and what it let nobody have for up to a second.
 type limit struct {

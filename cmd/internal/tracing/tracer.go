@@ -1,7 +1,9 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"strings"
@@ -52,23 +54,28 @@ const (
 	batchMost = 512
 )
 
-// New makes a Tracer, which is nil where nobody has said where spans are to go. Errors name the setting or variable that is wrong. Where
-// OpenTelemetry's variables alone ask for spans, which may be there for all programs of a machine, the log has the error, and nothing is traced.
+// New makes a Tracer, which is nil if no collector is configured. Only wrong Options are errors.
+// OpenTelemetry's variables may be set for all programs of a machine, so their faults are logged.
 func New(o Options) (*Tracer, error) {
+	if o.Endpoint != "" {
+		if err := errors.Join(CheckEndpoint(o.Endpoint), CheckSampling(cmp.Or(o.Trace, "follow"))); err != nil {
+			return nil, err
+		}
+	}
 	t, err := begin(o)
-	if err != nil && o.Endpoint == "" {
+	if err != nil {
 		o.Logger.Warn("nothing is traced", "error", err)
 		return nil, nil
 	}
-	return t, err
+	return t, nil
 }
 
 func begin(o Options) (*Tracer, error) {
-	to, err := destinationOf(o.Endpoint)
+	to, err := destinationOf(o.Endpoint, o.Logger)
 	if err != nil || to == nil {
 		return nil, err
 	}
-	sampling, err := samplingOf(o.Trace)
+	sampling, err := samplingOf(o.Trace, o.Logger)
 	if err != nil {
 		return nil, err
 	}
