@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -20,6 +21,16 @@ const (
 
 // crashBytesMax is what stays of a crash. Its beginning tells the reason, and where it was; what follows may be every goroutine there was.
 const crashBytesMax = 1 << 20
+
+// crashBySignal makes a panic or a fatal error end the process with SIGABRT. Go would exit with 2,
+// the code for wrong settings, after which systemd does not restart the node. A core dump would
+// hold messages and passwords, so there is none unless GOTRACEBACK=crash asks for it.
+func crashBySignal() {
+	if os.Getenv("GOTRACEBACK") != "crash" {
+		_ = syscall.Setrlimit(syscall.RLIMIT_CORE, &syscall.Rlimit{}) // the systemd unit forbids the call, and sets the limit itself
+	}
+	debug.SetTraceback("crash")
+}
 
 // keepCrashes has what Go says of a crash written to the data folder too: standard error, where nobody keeps it, takes it along. What an
 // earlier process left there is set aside and named. Nobody has the folder locked yet, but a process that runs there has said nothing.

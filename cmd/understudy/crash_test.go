@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-func TestTheNextStartNamesWhatGoSaidOfACrash(t *testing.T) {
+func TestACrashEndsByASignalAndTheNextStartNamesItsTrace(t *testing.T) {
 	s := serveNode(t)
-	s.signal(syscall.SIGABRT) // Go ends with a trace, as after a fatal error
-	if code := s.exit(); code != 2 {
+	s.signal(syscall.SIGABRT)         // Go ends with a trace, as after a fatal error
+	if code := s.exit(); code != -1 { // by a signal: systemd would not restart it after exit code 2
 		t.Fatalf("exit %d", code)
 	}
 	last := filepath.Join(s.data, lastCrashFile)

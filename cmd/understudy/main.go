@@ -46,7 +46,7 @@ func root() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          arguments(cobra.NoArgs),
 
-		PersistentPreRunE: fromEnvironment,
+		PersistentPreRunE: prepare,
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -59,6 +59,14 @@ func root() *cobra.Command {
 	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
 	return cmd
+}
+
+// prepare completes a command's flags.
+func prepare(cmd *cobra.Command, args []string) error {
+	if err := fromEnvironment(cmd, args); err != nil || cmd.Name() == "serve" { // serve has more sources of settings
+		return err
+	}
+	return keepPipedFlags(cmd)
 }
 
 // arguments makes wrong arguments a usage error.

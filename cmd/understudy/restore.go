@@ -92,14 +92,15 @@ func tellRestored(out io.Writer, b *backup.Backup, r node.Restored, cfg config.C
 		return err
 	}
 	_, err := fmt.Fprintf(out, `
-Start the node with the addresses and certificates that it is to have:
+Check the machine's clock: at its first start the node expires what is due by then. Start it with the addresses and
+certificates that it is to have. It records its --peer address for as long as it is the only voter:
 
-  understudy serve --data %s --node-id %d
+  understudy serve --data %s --node-id %d --peer %s
 
 Each further one joins it with an empty folder:
 
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
   understudy members promote N --admin-url http://ADMIN-ADDRESS
-`, cfg.Data, cfg.NodeID)
+`, cfg.Data, cfg.NodeID, cfg.Peer)
 	return err
 }

@@ -38,6 +38,10 @@ within --drain-seconds. A second signal ends it at once.`,
 	show := cmd.Flags().Bool("print-config", false, "print the settings as YAML and exit, without passwords")
 	secrets := cmd.Flags().Bool("show-secrets", false, "have --print-config print passwords too")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var restless error
+		if !*show {
+			restless = calm() // before anything is read: the process starts again, and a pipe is read only once
+		}
 		cfg, err := config.Load(cmd.Flags(), *file, os.Environ())
 		if err != nil {
 			return usageError{err}
@@ -53,19 +57,23 @@ within --drain-seconds. A second signal ends it at once.`,
 			_, err = cmd.OutOrStdout().Write(b)
 			return err
 		}
-		return serve(cfg)
+		if err := (pipes{}).keepAll(cfg.Files()...); err != nil {
+			return err
+		}
+		return serve(cfg, restless)
 	}
 	return cmd
 }
 
-// serve runs a node until it is told to stop.
-func serve(cfg config.Config) error {
+// serve runs a node until it is told to stop. restless is the error of calm.
+func serve(cfg config.Config, restless error) error {
 	logger, err := telemetry.NewLogger(os.Stderr, cfg.LogLevel, cfg.LogFormat)
 	if err != nil {
 		return usageError{err}
 	}
-	if err := calm(); err != nil {
-		logger.Warn("the runtime's monitor stays restless, which costs processor time", "error", err)
+	crashBySignal()
+	if restless != nil {
+		logger.Warn("the runtime's monitor stays restless, which costs processor time", "error", restless)
 	}
 	logger.Info("starting", "version", versionText(), "node", cfg.NodeID, "data", cfg.Data)
 	sampleHeapRarely()

@@ -203,6 +203,15 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "text or json, on standard error")
 }
 
+// Files returns the settings that name files to read.
+func (c *Config) Files() []*string {
+	return []*string{
+		&c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey, &c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
+		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
+		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA,
+	}
+}
+
 // Drain is how long a drain may take.
 func (c Config) Drain() time.Duration { return time.Duration(c.DrainSeconds * float64(time.Second)) }
 

@@ -1,0 +1,43 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// fifo returns the path of a named pipe that delivers text once.
+func fifo(t *testing.T, text string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = os.WriteFile(path, []byte(text), 0o600) }() // a failure shows at the reader
+	return path
+}
+
+func TestSettingsPasswordAndDefinitionsMayComeFromPipes(t *testing.T) {
+	settings := "default-user: piped\ndefault-pass-file: " + fifo(t, "secret\n") + "\nload-definitions: " +
+		fifo(t, `{"queues":[{"vhost":"/","name":"from-a-pipe","durable":true}]}`) + "\n"
+	s := serveNode(t, "--config", fifo(t, settings))
+	out, text, code := run(t, "queues", "list", "--admin-url", s.admin, "--user", "piped:secret")
+	if code != 0 || !strings.Contains(out, "from-a-pipe") {
+		t.Errorf("exit %d: %s%s", code, out, text)
+	}
+}
+
+func TestAPipedFileCanBeReadAgainAndByTwoSettings(t *testing.T) {
+	first := fifo(t, "token")
+	second := first
+	if err := (pipes{}).keepAll(&first, &second); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{first, first, second} {
+		if text, err := os.ReadFile(path); err != nil || string(text) != "token" {
+			t.Errorf("%s has %q, %v", path, text, err)
+		}
+	}
+}
