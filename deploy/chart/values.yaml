@@ -1,5 +1,6 @@
 # The image of the release, in a registry that the cluster's machines reach.
 image: ""
+imagePullSecrets: [] # as in a pod: [{name: registry}]
 
 # A Secret that exists, whose key `password` is the first password of the user admin.
 passwordSecret: ""
@@ -14,6 +15,17 @@ moreNodes: 0
 tls:
   clientSecret: "" # for clients, on port 5671
   nodeSecret: "" # between nodes, and for the backup; it has ca.crt too, of an authority that signs nothing else
+  adminSecret: "" # for the admin port, and for nodes that join; it has ca.crt too, and names RELEASE.NAMESPACE.svc.CLUSTERDOMAIN
+
+# The peer port is open to the nodes alone, and the metrics port to the release's namespace.
+networkPolicy:
+  enabled: true
+  metricsFrom: [] # further peers, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+  clientsFrom: [] # the peers that may use the AMQP, admin and link ports; empty for everybody
+  extraPorts: [] # further ports for those peers, if settings move a listener
+
+# The metrics port shows all queues' names without a password. The Service RELEASE-nodes always has it.
+metricsOnClientService: false
 
 # A backup that follows the cluster. It needs tls.nodeSecret.
 backup:

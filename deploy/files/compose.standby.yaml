@@ -31,17 +31,17 @@ services:
   standby1:
     <<: *standby
     command: [serve, --node-id=1, "--peer=standby1:7400"]
-    ports: ["5675:5672", "127.0.0.1:15675:15672"]
+    ports: ["${UNDERSTUDY_BIND:-127.0.0.1}:5675:5672", "127.0.0.1:15675:15672"]
     volumes: ["standby1:/var/lib/understudy"]
   standby2:
     <<: *standby
     command: [serve, --node-id=2, "--peer=standby2:7400"]
-    ports: ["5676:5672", "127.0.0.1:15676:15672"]
+    ports: ["${UNDERSTUDY_BIND:-127.0.0.1}:5676:5672", "127.0.0.1:15676:15672"]
     volumes: ["standby2:/var/lib/understudy"]
   standby3:
     <<: *standby
     command: [serve, --node-id=3, "--peer=standby3:7400"]
-    ports: ["5677:5672", "127.0.0.1:15677:15672"]
+    ports: ["${UNDERSTUDY_BIND:-127.0.0.1}:5677:5672", "127.0.0.1:15677:15672"]
     volumes: ["standby3:/var/lib/understudy"]
 
 secrets:

@@ -2,6 +2,7 @@
 #   docker load -i understudy_VERSION_linux_amd64_image.tar
 #   UNDERSTUDY_VERSION=VERSION UNDERSTUDY_PASSWORD=... docker compose up -d
 # Clients use localhost:5672, 5673 and 5674 as user admin; http://localhost:15672 has the web page.
+# UNDERSTUDY_BIND=0.0.0.0 opens the clients' ports, which have no TLS, to other machines.
 x-node: &node
   image: understudy:${UNDERSTUDY_VERSION:?is the version of the image that was loaded}
   restart: unless-stopped
@@ -15,17 +16,17 @@ services:
   node1:
     <<: *node
     command: [serve, --node-id=1, "--peer=node1:7400"]
-    ports: ["5672:5672", "127.0.0.1:15672:15672"]
+    ports: ["${UNDERSTUDY_BIND:-127.0.0.1}:5672:5672", "127.0.0.1:15672:15672"]
     volumes: ["node1:/var/lib/understudy"]
   node2:
     <<: *node
     command: [serve, --node-id=2, "--peer=node2:7400"]
-    ports: ["5673:5672", "127.0.0.1:15673:15672"]
+    ports: ["${UNDERSTUDY_BIND:-127.0.0.1}:5673:5672", "127.0.0.1:15673:15672"]
     volumes: ["node2:/var/lib/understudy"]
   node3:
     <<: *node
     command: [serve, --node-id=3, "--peer=node3:7400"]
-    ports: ["5674:5672", "127.0.0.1:15674:15672"]
+    ports: ["${UNDERSTUDY_BIND:-127.0.0.1}:5674:5672", "127.0.0.1:15674:15672"]
     volumes: ["node3:/var/lib/understudy"]
 
 volumes:

@@ -81,7 +81,7 @@ func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 		}
 		cmd := judge("validate", "1.28")
 		cmd.Stdin = strings.NewReader(text)
-		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "PodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
 			t.Errorf("%v: %s\n%s", err, out, text)
 		}
 	}

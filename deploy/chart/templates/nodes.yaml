@@ -1,7 +1,7 @@
 {{- $name := .Release.Name }}
 {{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
 {{- $password := required "passwordSecret: name a Secret whose key password is the first password of admin" .Values.passwordSecret }}
-{{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "token" .Values.backup.tokenSecret }}
+{{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -22,7 +22,10 @@ spec:
       # Leaders move away and clients are told within --drain-seconds, which is less.
       terminationGracePeriodSeconds: 60
       enableServiceLinks: false # those of a release "understudy" would look like settings
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch}
+      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+      {{- with .Values.imagePullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -40,7 +43,12 @@ spec:
             - --metrics=:15692
             - --default-user=admin
             - --default-pass-file=/etc/understudy/password/password
-            - --join=http://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
+            - --join=http{{ if .Values.tls.adminSecret }}s{{ end }}://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
+            {{- if .Values.tls.adminSecret }}
+            - --admin-tls-cert=/etc/understudy/admin/tls.crt
+            - --admin-tls-key=/etc/understudy/admin/tls.key
+            - --admin-ca=/etc/understudy/admin/ca.crt
+            {{- end }}
             {{- if .Values.tls.clientSecret }}
             - --amqps=:5671
             - --tls-cert=/etc/understudy/client/tls.crt
@@ -58,7 +66,7 @@ spec:
             - --link-serve-token-file=/etc/understudy/token/token
             {{- end }}
             {{- range $flag, $value := .Values.settings }}
-            - {{ printf "--%s=%v" $flag $value | quote }}
+            - {{ printf "--%s=%v" $flag (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
             {{- end }}
           env:
             - name: POD
@@ -123,6 +131,7 @@ spec:
   selector: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
   ports:
     - {name: peer, port: 7400}
+    - {name: metrics, port: 15692}
 ---
 # What clients connect to.
 apiVersion: v1
@@ -137,4 +146,6 @@ spec:
     - {name: amqps, port: 5671}
     {{- end }}
     - {name: admin, port: 15672}
+    {{- if .Values.metricsOnClientService }}
     - {name: metrics, port: 15692}
+    {{- end }}

@@ -1,0 +1,24 @@
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if dig "enabled" true $policy }}
+{{- $name := .Release.Name }}
+# The peer port and the metrics port ask for no password.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $name }}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 7400}]
+      from:
+        - podSelector:
+            matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+    - ports: [{port: 15692}]
+      from: {{ toJson (prepend ($policy.metricsFrom | default list) (dict "podSelector" dict)) }}
+    - ports: [{port: 5671}, {port: 5672}, {port: 7500}, {port: 15672}{{ range $policy.extraPorts }}, {port: {{ int . }}}{{ end }}]
+      {{- with $policy.clientsFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+{{- end }}
