@@ -15,12 +15,33 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-func awaitTrue(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
+func tomorrow() time.Time { return time.Now().Add(24 * time.Hour) }
+
+func TestALeaderWhoseClockIsADayAheadExpiresNothingWhenAllNodesStart(t *testing.T) {
+	t.Parallel()
+	nodes := trio(t)
+	c := dial(t, nodes[0])
+	ch, err := c.Channel()
+	succeed(t, err)
+	_, err = ch.QueueDeclare("hourly", true, false, false, false, map[string]any{"x-expires": int32(3_600_000)})
+	succeed(t, err)
+	for _, n := range nodes {
+		stop(t, n)
+	}
+	for i, n := range nodes {
+		o := options(t, n.cfg)
+		if i == 0 {
+			o.Wall = tomorrow
 		}
+		nodes[i] = startWith(t, o)
+	}
+	ready(t, nodes...)
+	for _, g := range nodes[0].groups {
+		eventually(t, "node 1 leads", func() bool { return nodes[0].raft.TransferLeader(t.Context(), g, 1) == nil })
+	}
+	send(t, dial(t, nodes[0]), "work", "stamped by node 1")
+	if !slices.ContainsFunc(queuesOf(nodes[0], "/"), func(q api.Queue) bool { return q.Name == "hourly" }) {
+		t.Error("the queue has expired")
 	}
 }
 
@@ -34,7 +55,7 @@ func TestTheOnlyVoterRecordsThePeerAddressThatItIsStartedWith(t *testing.T) {
 	c.Peer = loopback.Addresses(t, 1)[0]
 	n = start(t, c)
 	for _, g := range n.groups {
-		awaitTrue(t, "the address is recorded", func() bool { return n.raft.Group(g).Status().Addresses[c.NodeID] == c.Peer })
+		eventually(t, "the address is recorded", func() bool { return n.raft.Group(g).Status().Addresses[c.NodeID] == c.Peer })
 	}
 }
 
@@ -53,10 +74,10 @@ func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
 	for _, x := range []struct{ data, cause string }{{older, "older copy"}, {older, "older copy"}, {t.TempDir(), "directory is empty"}} {
 		c.Data = x.data
 		n = start(t, c)
-		awaitTrue(t, "the node says: "+x.cause, func() bool { err := n.Ready(); return err != nil && strings.Contains(err.Error(), x.cause) })
-		awaitTrue(t, "the others say: "+x.cause, func() bool {
+		eventually(t, "the node says: "+x.cause, func() bool { err := n.Ready(); return err != nil && strings.Contains(err.Error(), x.cause) })
+		eventually(t, "the others say: "+x.cause, func() bool {
 			return slices.ContainsFunc(nodes[0].management.Problems(t.Context()), func(p api.Problem) bool {
-				return p.ID == api.ProblemNodeExcluded && p.Node == n.Name() && strings.Contains(p.Why, x.cause) && strings.Contains(p.Remedy, "members remove 3")
+				return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) && strings.Contains(p.Remedy, "members remove 3")
 			})
 		})
 		stop(t, n)
@@ -95,7 +116,7 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 		t.Error("a control command is proposed behind the fence")
 	}
 	due, last, since := time.Now().Add(1500*time.Millisecond), uint64(0), time.Now()
-	awaitTrue(t, "the log stands still after the queue was due", func() bool {
+	eventually(t, "the log stands still after the queue was due", func() bool {
 		var sum uint64
 		for _, s := range n.raft.Statuses() {
 			sum += s.LastIndex

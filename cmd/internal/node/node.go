@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -55,6 +56,8 @@ type Options struct {
 	Fatal func(error)
 	// Newer is by how many feature levels the node reads more than this code does: it stands for a node of a newer version in tests.
 	Newer uint64
+	// Wall is the wall clock that counts towards cluster time; nil is the system's.
+	Wall func() time.Time
 }
 
 // program is what the node opens its folder with.
@@ -419,6 +422,7 @@ func (n *Node) startRaft(listen string) error {
 
 		Logger: n.log,
 		Fatal:  n.o.Fatal,
+		Wall:   n.o.Wall,
 		Answer: func(_ uint64, question []byte) []byte {
 			if answer, about := n.answerAboutStream(question); about {
 				return answer

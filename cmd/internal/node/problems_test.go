@@ -64,6 +64,28 @@ var provocations = map[string]func(t *testing.T) *Node{
 		ready(t, startWith(t, o))
 		return first
 	},
+	api.ProblemClockSkew: func(t *testing.T) *Node {
+		first := serving(t, settings(t, 1))
+		o := options(t, settings(t, 2))
+		o.Wall, o.Config.Join = tomorrow, "http://"+address(first, protocolHTTP)
+		ready(t, startWith(t, o))
+		return first
+	},
+	api.ProblemClusterTime: func(t *testing.T) *Node {
+		o := options(t, settings(t, 1))
+		o.Wall = tomorrow
+		n := startWith(t, o)
+		ready(t, n)
+		stop(t, n)
+		return serving(t, o.Config)
+	},
+	api.ProblemPeerAddress: func(t *testing.T) *Node {
+		c := settings(t, 2)
+		c.Join = "http://" + address(serving(t, settings(t, 1)), protocolHTTP)
+		stop(t, serving(t, c))
+		c.Peer = loopback.Addresses(t, 1)[0]
+		return start(t, c)
+	},
 	api.ProblemPlainPort: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		c.Cluster, c.Peer = "1="+c.Peer, strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
@@ -73,6 +95,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 
 // provokedIn are the files whose tests bring the other problems about.
 var provokedIn = map[string][]string{
+	"mistakes_test.go":                    {api.ProblemNodeExcluded},
 	"../management/watch_test.go":         {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
 	"../../../interop/cases/disk_test.go": {api.ProblemReadOnly},
 }
