@@ -26,19 +26,19 @@ func channelOf(cmd entry.Addressed) uint16 {
 	return 0
 }
 
-// judge answers "", or why the command is refused.
+// judge returns "", or why the user may not issue a command. Validate has normalised its names.
 func (s *Session) judge(cmd entry.Addressed) string {
 	a := s.access
 	switch x := cmd.(type) {
 	case *entry.ExchangeDeclare:
-		return s.judgeDeclare(auth.Exchange, x.Name, x.Passive, x.Arguments, "alternate-exchange")
+		return s.judgeDeclare(auth.Exchange, x.Name, x.Passive, x.Arguments, argumentAlternate, "")
 	case *entry.QueueDeclare:
 		if strings.HasPrefix(x.Name, replyTo) {
 			return ""
 		}
-		return s.judgeDeclare(auth.Queue, x.Name, x.Passive, x.Arguments, "x-dead-letter-exchange")
+		return s.judgeDeclare(auth.Queue, x.Name, x.Passive, x.Arguments, argumentDeadExchange, argumentDeadKey)
 	case *entry.ExchangeDelete:
-		return a.May(auth.Configure, auth.Exchange, plain(x.Name))
+		return a.May(auth.Configure, auth.Exchange, x.Name)
 	case *entry.QueueDelete:
 		return a.May(auth.Configure, auth.Queue, x.Name)
 	case *entry.QueuePurge:
@@ -80,29 +80,26 @@ func (s *Session) judgeConsumer(cmd entry.Addressed) string {
 	return ""
 }
 
-// judgeDeclare judges a declare; what the argument in names it sends messages on to must be writable, as the thing itself
-// must be readable then.
-func (s *Session) judgeDeclare(kind, name string, passive bool, arguments []byte, onward string) string {
-	name = plain(name)
+// judgeDeclare checks the permissions for a declare. If the named arguments forward messages, the
+// user must be allowed to read them from the object and to publish them to their destination.
+func (s *Session) judgeDeclare(kind, name string, passive bool, arguments []byte, exchangeArgument, keyArgument string) string {
 	if passive {
 		return s.access.May(auth.Any, kind, name)
 	}
 	if text := s.access.May(auth.Configure, kind, name); text != "" || len(arguments) == 0 {
 		return text
 	}
-	table, err := message.ParseTable(arguments)
-	if err != nil {
-		return "" // the machine refuses it
-	}
-	value, _ := table.Get(onward)
-	to, ok := value.(string)
+	to, ok := forwardingOf(arguments, exchangeArgument, keyArgument)
 	if !ok {
 		return ""
 	}
 	if text := s.access.May(auth.Read, kind, name); text != "" {
 		return text
 	}
-	return s.access.May(auth.Write, auth.Exchange, to)
+	if text := s.access.May(auth.Write, auth.Exchange, to.exchange); text != "" || !to.hasKey {
+		return text
+	}
+	return s.access.MayTopic(auth.Write, to.exchange, to.key)
 }
 
 func (s *Session) judgeBinding(to string, b *entry.Binding) string {
@@ -133,7 +130,7 @@ func (s *Session) Forbids(rec *message.Record) string {
 	if s.access == nil {
 		return ""
 	}
-	text := s.judgePublish(rec)
+	text := MayPublish(s.access, rec)
 	if text != "" {
 		s.tell(text)
 	}
@@ -150,12 +147,17 @@ func Announces[T ~string | ~[]byte](exchange T) bool {
 	return false
 }
 
-// judgePublish judges a publish, and where topic permissions narrow it the keys in CC and BCC too.
-func (s *Session) judgePublish(rec *message.Record) string {
+func ownExchange(name string) string {
+	return fmt.Sprintf("exchange '%s' is the broker's own: nobody else publishes to it", name)
+}
+
+// MayPublish returns "", or why a user may not publish a message. Topic permissions apply to the
+// keys in CC and BCC too.
+func MayPublish(a *auth.Access, rec *message.Record) string {
 	if Announces(rec.Exchange) {
-		return fmt.Sprintf("exchange '%s' is the broker's own: nobody else publishes to it", rec.Exchange)
+		return ownExchange(string(rec.Exchange))
 	}
-	text, topics := s.access.MayPublish(rec.Exchange, rec.RoutingKey)
+	text, topics := a.MayPublish(rec.Exchange, rec.RoutingKey)
 	if text != "" || !topics || !bytes.Contains(rec.Properties, []byte("CC")) {
 		return text
 	}
@@ -171,18 +173,10 @@ func (s *Session) judgePublish(rec *message.Record) string {
 			if !ok {
 				continue
 			}
-			if text := s.access.MayTopic(auth.Write, string(rec.Exchange), k); text != "" {
+			if text := a.MayTopic(auth.Write, string(rec.Exchange), k); text != "" {
 				return text
 			}
 		}
 	}
 	return ""
-}
-
-// plain takes line ends out of a name that is declared, as the machine does.
-func plain(name string) string {
-	if !strings.ContainsAny(name, "\r\n") {
-		return name
-	}
-	return strings.NewReplacer("\r", "", "\n", "").Replace(name)
 }

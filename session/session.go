@@ -92,8 +92,19 @@ func (s *Session) User() string { return s.user }
 // Vhost is the session's virtual host.
 func (s *Session) Vhost() string { return s.vhost }
 
-// Do encodes a command of this session; the caller has set its Channel.
+// Do encodes a command of this session, or a refusal in its place. The caller has set its Channel.
+// Do normalises the names in cmd.
 func (s *Session) Do(cmd entry.Addressed) {
+	if err := s.validate(cmd); err != nil {
+		s.refuse(channelOf(cmd), cmd.Kind(), err.Code, err.Text)
+		return
+	}
+	s.DoValidated(cmd)
+}
+
+// DoValidated is Do for a command that the caller has passed to Validate. An import of definitions
+// uses it to restore objects that an earlier version accepted and Validate refuses.
+func (s *Session) DoValidated(cmd entry.Addressed) {
 	if s.access != nil {
 		if text := s.judgeChannel(cmd); text != "" {
 			s.refuse(channelOf(cmd), cmd.Kind(), core.CodeNotAllowed, text)
@@ -142,12 +153,17 @@ func (s *Session) PublishKnown(channel uint16, fragmented bool, rec *message.Rec
 	}
 }
 
-// allows judges a publish. One that the user may not make is refused in its place.
+// allows reports whether a publish is valid and permitted. Any other is refused in its place.
 func (s *Session) allows(channel uint16, rec *message.Record) bool {
+	if !deliverable(rec) {
+		err := ValidateMessage(rec)
+		s.refuse(channel, entry.KindPublish, err.Code, err.Text)
+		return false
+	}
 	if s.access == nil {
 		return true
 	}
-	text := s.judgePublish(rec)
+	text := MayPublish(s.access, rec)
 	if text != "" {
 		s.refuse(channel, entry.KindPublish, core.CodeAccessRefused, text)
 	}

@@ -48,8 +48,10 @@ func Properties(dst []byte, h *amqp10.Head, form message.Form) ([]byte, error) {
 		}
 		if len(headers) > 0 || h.ApplicationProperties != nil {
 			p.Set |= message.PropHeaders
-			if p.Headers = message.AppendTable(nil, headers); message.Check(p.Headers) != nil {
-				p.Headers = nil // deeper, or of more elements, than a table can be
+			p.Headers = message.AppendTable(nil, headers)
+			if err := message.Check(p.Headers); err != nil {
+				return nil, fmt.Errorf("application-properties and annotations exceed %d levels or %d values: %w",
+					message.TableDepthMax, message.TableElementsMax, err)
 			}
 		}
 	}

@@ -1,13 +1,10 @@
 package v091
 
 import (
-	"fmt"
-	"strconv"
-	"strings"
-
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 const (
@@ -145,41 +142,10 @@ func (r *receiver) checkProperties(b []byte) *fault {
 	if flags&(message.PropUserID|message.PropExpiration) == 0 {
 		return nil
 	}
-	p, err := message.ParseProperties(b)
-	if err != nil {
-		return refuse(core.CodeSyntaxError, wire.IDBasicPublish, "content header: %v", err)
-	}
-	if p.Has(message.PropUserID) && p.UserID != r.user && !r.session.Impersonates() {
-		return refuse(core.CodePreconditionFailed, wire.IDBasicPublish, "user_id property set to '%s' but authenticated user was '%s'", p.UserID, r.user)
-	}
-	if p.Has(message.PropExpiration) {
-		if wrong := checkExpiration(p.Expiration); wrong != "" {
-			return refuse(core.CodePreconditionFailed, wire.IDBasicPublish, "invalid expiration '%s': %s", p.Expiration, wrong)
-		}
+	if err := session.ValidateProperties(b, r.user, r.session.Impersonates); err != nil {
+		return refuse(err.Code, wire.IDBasicPublish, "%s", err.Text)
 	}
 	return nil
-}
-
-// expirationMax is the longest expiration that is accepted: ten years, as RabbitMQ has it, in milliseconds.
-const expirationMax = 10 * 365 * 24 * 3600 * 1000
-
-// checkExpiration judges an expiration, milliseconds from 0 to expirationMax; what is wrong is said in RabbitMQ's words.
-func checkExpiration(text string) string {
-	digits := strings.TrimPrefix(text, "-")
-	rest := strings.TrimLeft(digits, "0123456789")
-	switch number := text[:len(text)-len(rest)]; {
-	case digits == rest:
-		return "no_integer"
-	case rest != "":
-		return fmt.Sprintf("{leftover_string,%q}", rest)
-	case strings.HasPrefix(text, "-"):
-		return fmt.Sprintf("{value_negative,%s}", number)
-	default:
-		if n, err := strconv.ParseUint(number, 10, 64); err != nil || n > expirationMax {
-			return fmt.Sprintf("{value_too_large,%s}", number)
-		}
-	}
-	return ""
 }
 
 // bodyFrame takes a piece of a body. One that completes a message is used where it lies.

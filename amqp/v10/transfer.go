@@ -202,7 +202,9 @@ func (r *receiver) handOn(s *inSession, l *inLink, b []byte, whole bool) *fault 
 // begin reads what stands before the body's octets, and answers those. With keep, b will not last as long as the message.
 func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	var h amqp10.Head
-	if err := amqp10.ParseHead(b, &h); err != nil {
+	if err := amqp10.ParseHead(b, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= fragmentBytes {
+		return nil, refuse(messageSize, "properties and annotations of the message exceed the limit of %d bytes: move large values to the body", fragmentBytes)
+	} else if err != nil {
 		return nil, malformed(err)
 	}
 	if h.Properties != nil {

@@ -37,12 +37,15 @@ func (b *binding) command(undo bool) func(entry.Ref) entry.Addressed {
 }
 
 func bind(r *Request, _, _ string) (Response, *Step) {
-	f, ok := fieldsOf(r.Body)
+	f, err := fieldsOf(r.Body)
+	if err != nil {
+		return wrong("the body of POST /bindings: %v", err)
+	}
 	b := &binding{Binding: entry.Binding{Source: f.text("source"), Destination: f.text("destination_queue"), Key: f.text("binding_key"), Arguments: f.arguments()}}
 	if b.toQueue = b.Destination != ""; !b.toQueue {
 		b.Destination = f.text("destination_exchange")
 	}
-	if !ok || b.Destination == "" {
+	if b.Destination == "" {
 		return wrong("the body of POST /bindings names neither destination_queue nor destination_exchange")
 	}
 	return one(b.command(false), done, nil)
@@ -59,11 +62,11 @@ func bindingOf(text, separator string, unescape func(string) (string, error)) (b
 		}
 		switch key {
 		case "src":
-			b.Source = value
+			b.Source = session.CleanName(value)
 		case "dstq":
-			b.Destination, b.toQueue = value, true
+			b.Destination, b.toQueue = session.CleanName(value), true
 		case "dste":
-			b.Destination = value
+			b.Destination = session.CleanName(value)
 		case "key":
 			b.Key = value
 		case "args":

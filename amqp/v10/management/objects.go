@@ -18,15 +18,17 @@ func (f fields) arguments() []byte {
 }
 
 func getQueue(r *Request, name, _ string) (Response, *Step) {
+	name = session.CleanName(name) // for the lookup
 	return one(func(ref entry.Ref) entry.Addressed { return &entry.QueueDeclare{Ref: ref, Name: name, Passive: true} },
 		func(*session.Event) Response { return r.queue(name, 200) }, nil)
 }
 
 func putQueue(r *Request, name, _ string) (Response, *Step) {
-	f, ok := fieldsOf(r.Body)
-	if !ok {
-		return wrong("the body of PUT %s is no map", r.Path)
+	f, err := fieldsOf(r.Body)
+	if err != nil {
+		return wrong("the body of PUT %s: %v", r.Path, err)
 	}
+	name = session.CleanName(name) // for the lookups
 	x := &entry.QueueDeclare{
 		Name: name, Durable: f.truth("durable", true), Exclusive: f.truth("exclusive", false), AutoDelete: f.truth("auto_delete", false), Arguments: f.arguments(),
 	}
@@ -71,10 +73,11 @@ func purgeQueue(_ *Request, name, _ string) (Response, *Step) {
 }
 
 func putExchange(r *Request, name, _ string) (Response, *Step) {
-	f, ok := fieldsOf(r.Body)
-	if !ok {
-		return wrong("the body of PUT %s is no map", r.Path)
+	f, err := fieldsOf(r.Body)
+	if err != nil {
+		return wrong("the body of PUT %s: %v", r.Path, err)
 	}
+	name = session.CleanName(name) // for the lookups
 	x := &entry.ExchangeDeclare{
 		Name: name, Type: f.text("type"), Durable: f.truth("durable", true), AutoDelete: f.truth("auto_delete", false),
 		Internal: f.truth("internal", false), Arguments: f.arguments(),

@@ -8,7 +8,6 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -105,30 +104,4 @@ func refused(e *session.Event, exists func() bool) Response {
 		status = 409
 	}
 	return Response{status, e.Text}
-}
-
-// fields are the body of a request: a map whose keys are strings.
-type fields map[string]any
-
-func fieldsOf(body any) (fields, bool) {
-	m, ok := body.(amqp10.Map)
-	f := fields{}
-	for _, p := range m {
-		if key, isText := amqp10.Text(p.Key); isText {
-			f[key] = p.Value
-		}
-	}
-	return f, ok || body == nil
-}
-
-func (f fields) text(key string) string {
-	s, _ := amqp10.Text(f[key])
-	return s
-}
-
-func (f fields) truth(key string, other bool) bool {
-	if b, ok := f[key].(bool); ok {
-		return b
-	}
-	return other
 }

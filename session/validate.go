@@ -1,0 +1,273 @@
+package session
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// Validation is the first stage of the guard. It normalises a command's names and checks its names,
+// keys and arguments before any permission is checked, whichever protocol the command came from.
+
+const (
+	// nameBytesMax is the longest name or routing key: a short string of AMQP 0-9-1.
+	nameBytesMax = math.MaxUint8
+	// argumentsBytesMax is the largest table of arguments. A log entry holds less than 16 MiB.
+	argumentsBytesMax = 8 << 20
+)
+
+// The arguments that send messages on to another exchange.
+const (
+	argumentAlternate    = "alternate-exchange"
+	argumentDeadExchange = "x-dead-letter-exchange"
+	argumentDeadKey      = "x-dead-letter-routing-key"
+)
+
+var lineEnds = strings.NewReplacer("\r", "", "\n", "")
+
+// CleanName returns the name of a queue or exchange as declare, delete, bind and unbind use it:
+// without CR and LF, as in RabbitMQ.
+func CleanName(name string) string {
+	if !strings.ContainsAny(name, "\r\n") {
+		return name
+	}
+	return lineEnds.Replace(name)
+}
+
+// Validate normalises the names in cmd, and returns an error if the queue, exchange, binding or
+// consumer that cmd would create is not allowed. Session.Do calls it for every command.
+func Validate(cmd entry.Addressed) *Error {
+	switch x := cmd.(type) {
+	case *entry.ExchangeDeclare:
+		x.Name = CleanName(x.Name)
+		if err := checkName("exchange name", x.Name); err != nil || x.Passive {
+			return err
+		}
+		return checkArguments(x.Arguments, argumentAlternate, "")
+	case *entry.QueueDeclare:
+		x.Name = CleanName(x.Name)
+		return checkQueue(x)
+	case *entry.ExchangeDelete:
+		x.Name = CleanName(x.Name)
+	case *entry.QueueDelete:
+		x.Name = CleanName(x.Name)
+	case *entry.QueueBind:
+		return checkBinding(cleanBinding(&x.Binding))
+	case *entry.ExchangeBind:
+		if err := checkBinding(cleanBinding(&x.Binding)); err != nil {
+			return err
+		}
+		return checkTarget(x.Destination)
+	case *entry.QueueUnbind:
+		cleanBinding(&x.Binding)
+	case *entry.ExchangeUnbind:
+		cleanBinding(&x.Binding)
+	case *entry.Consume:
+		return checkName("consumer tag", x.Tag)
+	}
+	return nil
+}
+
+// ValidatePolicy applies the rules for arguments to a policy's definition. Its name must be UTF-8.
+func ValidatePolicy(p *entry.PolicySet) *Error {
+	if !utf8.ValidString(p.Name) {
+		return invalid("invalid policy name %.100q: invalid UTF-8 is not allowed", p.Name)
+	}
+	if err := checkArguments(p.Definition, argumentAlternate, ""); err != nil {
+		return err
+	}
+	return checkArguments(p.Definition, "dead-letter-exchange", "dead-letter-routing-key")
+}
+
+func invalid(format string, args ...any) *Error {
+	return &Error{Code: core.CodePreconditionFailed, Text: fmt.Sprintf(format, args...)}
+}
+
+func cleanBinding(b *entry.Binding) *entry.Binding {
+	b.Source, b.Destination = CleanName(b.Source), CleanName(b.Destination)
+	return b
+}
+
+func checkLength(what string, bytes, limit int) *Error {
+	if bytes <= limit {
+		return nil
+	}
+	return invalid("%s has %d bytes, at most %d are allowed", what, bytes, limit)
+}
+
+// checkName refuses a name that AMQP 0-9-1 cannot carry or that people cannot read. CR and LF pass:
+// only a consumer tag still has them here.
+func checkName(what, name string) *Error {
+	if err := checkLength(what, len(name), nameBytesMax); err != nil {
+		return err
+	}
+	hidden := func(r rune) bool { return unicode.IsControl(r) && r != '\r' && r != '\n' }
+	if !utf8.ValidString(name) || strings.ContainsFunc(name, hidden) {
+		return invalid("invalid %s %q: control characters and invalid UTF-8 are not allowed", what, name)
+	}
+	return nil
+}
+
+func checkQueue(x *entry.QueueDeclare) *Error {
+	if err := checkName("queue name", x.Name); err != nil || x.Passive {
+		return err
+	}
+	switch {
+	case x.Name == "":
+		return invalid("queue name is empty without its line ends: choose another name")
+	case x.Generated && !x.Exclusive && strings.HasPrefix(x.Name, replyTo):
+		text := fmt.Sprintf("queue name '%s' has the prefix of direct reply-to: choose another name", x.Name)
+		return &Error{Code: core.CodeAccessRefused, Text: text}
+	}
+	return checkArguments(x.Arguments, argumentDeadExchange, argumentDeadKey)
+}
+
+// checkBinding limits only the length of the key: routing keys are opaque bytes.
+func checkBinding(b *entry.Binding) *Error {
+	if err := checkLength("routing key", len(b.Key), nameBytesMax); err != nil {
+		return err
+	}
+	return checkLength("the table of arguments", len(b.Arguments), argumentsBytesMax)
+}
+
+// checkArguments checks the size of a table, and the exchange and routing key to which the named
+// arguments forward messages. The machine checks types and all other arguments.
+func checkArguments(arguments []byte, exchangeArgument, keyArgument string) *Error {
+	if err := checkLength("the table of arguments", len(arguments), argumentsBytesMax); err != nil {
+		return err
+	}
+	to, ok := forwardingOf(arguments, exchangeArgument, keyArgument)
+	if err := checkLength(keyArgument, len(to.key), nameBytesMax); err != nil || !ok {
+		return err
+	}
+	if err := checkLength(exchangeArgument, len(to.exchange), nameBytesMax); err != nil {
+		return err
+	}
+	return checkTarget(to.exchange)
+}
+
+// checkTarget refuses to route messages into an exchange to which only the broker publishes.
+func checkTarget(exchange string) *Error {
+	if !Announces(exchange) {
+		return nil
+	}
+	return &Error{Code: core.CodeAccessRefused, Text: ownExchange(exchange)}
+}
+
+// forwarding is where a queue sends dead letters, or an exchange unroutable messages.
+type forwarding struct {
+	exchange, key string
+	hasKey        bool
+}
+
+// forwardingOf reads the named arguments as the machine does, and reports whether they name an
+// exchange. The machine refuses a malformed table and values that are not strings.
+func forwardingOf(arguments []byte, exchangeArgument, keyArgument string) (to forwarding, ok bool) {
+	table, _ := message.ParseTable(arguments)
+	if key, there := table.Get(keyArgument); there && keyArgument != "" {
+		to.key, to.hasKey = key.(string)
+	}
+	exchange, _ := table.Get(exchangeArgument)
+	to.exchange, ok = exchange.(string)
+	return to, ok
+}
+
+// object names a queue or an exchange.
+type object struct{ kind, name string }
+
+// objectsOf returns the queues and exchanges that cmd names. Unused elements are zero.
+func objectsOf(cmd entry.Addressed) [2]object {
+	switch x := cmd.(type) {
+	case *entry.ExchangeDeclare:
+		return [2]object{{auth.Exchange, x.Name}}
+	case *entry.ExchangeDelete:
+		return [2]object{{auth.Exchange, x.Name}}
+	case *entry.QueueDeclare:
+		return [2]object{{auth.Queue, x.Name}}
+	case *entry.QueueDelete:
+		return [2]object{{auth.Queue, x.Name}}
+	case *entry.QueuePurge:
+		return [2]object{{auth.Queue, x.Name}}
+	case *entry.QueuePause:
+		return [2]object{{auth.Queue, x.Name}}
+	case *entry.Get:
+		return [2]object{{auth.Queue, x.Queue}}
+	case *entry.Consume:
+		return [2]object{{auth.Queue, x.Queue}}
+	case *entry.Move:
+		return [2]object{{auth.Queue, x.Queue}, {auth.Queue, x.To}}
+	case *entry.QueueBind:
+		return [2]object{{auth.Exchange, x.Source}, {auth.Queue, x.Destination}}
+	case *entry.QueueUnbind:
+		return [2]object{{auth.Exchange, x.Source}, {auth.Queue, x.Destination}}
+	case *entry.ExchangeBind:
+		return [2]object{{auth.Exchange, x.Source}, {auth.Exchange, x.Destination}}
+	case *entry.ExchangeUnbind:
+		return [2]object{{auth.Exchange, x.Source}, {auth.Exchange, x.Destination}}
+	}
+	return [2]object{}
+}
+
+// validate is Validate, except that objects which an earlier version stored stay usable. It also
+// keeps long names of missing objects away from the permission patterns and their cache.
+func (s *Session) validate(cmd entry.Addressed) *Error {
+	if err := Validate(cmd); err != nil && !s.stored(cmd) {
+		return err
+	}
+	for _, o := range objectsOf(cmd) {
+		if len(o.name) > nameBytesMax && !s.exists(o) {
+			return checkLength(o.kind+" name", len(o.name), nameBytesMax)
+		}
+	}
+	return nil
+}
+
+// stored reports whether the object that cmd would create exists already.
+func (s *Session) stored(cmd entry.Addressed) bool {
+	bound := func(b *entry.Binding, toQueue bool) bool {
+		return s.shows(func(m *core.Machine) bool {
+			return slices.ContainsFunc(m.BindingsFrom(s.vhost, b.Source, b.Destination, toQueue), func(x core.BindingInfo) bool {
+				return x.Key == b.Key && string(x.Arguments) == string(b.Arguments)
+			})
+		})
+	}
+	switch x := cmd.(type) {
+	case *entry.ExchangeDeclare, *entry.QueueDeclare:
+		return s.exists(objectsOf(cmd)[0])
+	case *entry.QueueBind:
+		return bound(&x.Binding, true)
+	case *entry.ExchangeBind:
+		return bound(&x.Binding, false)
+	}
+	return false
+}
+
+func (s *Session) exists(o object) bool {
+	return s.shows(func(m *core.Machine) (there bool) {
+		if o.kind == auth.Queue {
+			_, there = m.Queue(s.vhost, o.name)
+		} else {
+			_, there = m.ExchangeType(s.vhost, o.name)
+		}
+		return there
+	})
+}
+
+// viewer is implemented by a Contents that also holds the group's machine, as core/store's does.
+type viewer interface{ View(func(*core.Machine)) }
+
+// shows reports whether this node's replica of the session's group meets a condition.
+func (s *Session) shows(condition func(*core.Machine) bool) (yes bool) {
+	if v, ok := s.group.contents.(viewer); ok {
+		v.View(func(m *core.Machine) { yes = condition(m) })
+	}
+	return yes
+}
