@@ -83,6 +83,7 @@ type Parameter struct {
 	Vhost     string          `json:"vhost"`
 	Name      string          `json:"name"`
 	Value     json.RawMessage `json:"value"`
+	Exact     *Exact          `json:"exact,omitempty"`
 }
 
 // The components of parameters that there are.
@@ -102,6 +103,7 @@ type DefinedPolicy struct {
 	Vhost string `json:"vhost"`
 	Name  string `json:"name"`
 	NewPolicy
+	Exact *Exact `json:"exact,omitempty"`
 }
 
 // DefinedQueue is a queue.
@@ -112,6 +114,7 @@ type DefinedQueue struct {
 	AutoDelete Bool                       `json:"auto_delete"`
 	Arguments  map[string]json.RawMessage `json:"arguments"`
 	Type       string                     `json:"type,omitempty"` // as the argument x-queue-type
+	Exact      *Exact                     `json:"exact,omitempty"`
 }
 
 // DefinedExchange is an exchange.
@@ -123,6 +126,7 @@ type DefinedExchange struct {
 	AutoDelete Bool                       `json:"auto_delete"`
 	Internal   Bool                       `json:"internal"`
 	Arguments  map[string]json.RawMessage `json:"arguments"`
+	Exact      *Exact                     `json:"exact,omitempty"`
 }
 
 // DefinedBinding is a binding.
@@ -133,4 +137,17 @@ type DefinedBinding struct {
 	DestinationType string                     `json:"destination_type"` // queue or exchange
 	RoutingKey      string                     `json:"routing_key"`
 	Arguments       map[string]json.RawMessage `json:"arguments"`
+	Exact           *Exact                     `json:"exact,omitempty"`
+}
+
+// Exact holds the parts of an exported entry that RabbitMQ's fields cannot carry. Bytes are base64.
+type Exact struct {
+	Legacy      bool   `json:"legacy,omitempty"` // an earlier version accepted the entry; a new one like it is refused
+	Name        []byte `json:"name,omitempty"`
+	Source      []byte `json:"source,omitempty"`
+	Destination []byte `json:"destination,omitempty"`
+	RoutingKey  []byte `json:"routing_key,omitempty"`
+	Arguments   []byte `json:"arguments,omitempty"` // a field table
+	Owner       string `json:"owner,omitempty"`     // the user whose permissions a bridge has
+	Digest      string `json:"digest,omitempty"`    // of the value that the owner set
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -21,11 +23,12 @@ type State struct {
 	Users []string
 	// Vhost answers what a vhost has; false for one that there is not.
 	Vhost func(name string) (Vhost, bool)
-	// CheckUser, CheckVhost and CheckName judge by the rules for calls of the API. what is said of a name in its error.
+	// CheckUser, CheckVhost and CheckName apply the API's rules. CheckName is for the exchanges
+	// of topic permissions; what names the field in its error.
 	CheckUser  func(name string, u api.NewUser) error
 	CheckVhost func(name string, v api.NewVhost) error
 	CheckName  func(what, name string) error
-	// CheckGlobal judges a global parameter.
+	// CheckGlobal checks the name and the size of a parameter.
 	CheckGlobal func(api.GlobalParameter) error
 	// Level is the feature level that all groups have.
 	Level uint64
@@ -36,6 +39,7 @@ type Vhost struct {
 	Exchanges []core.ExchangeInfo
 	Queues    []core.QueueInfo
 	Limits    entry.VhostLimit
+	QueueType string // the default
 }
 
 // Plan is what a good file asks for, in the order in which it is carried out.
@@ -56,6 +60,7 @@ type Within struct {
 	Objects    []entry.Addressed // declarations and bindings, on channel Channel
 	Limits     map[string]int64  // max-queues, max-connections
 	Parameters []api.Parameter   // of bridges
+	queueType  string            // the default after the import
 	Present    int               // exchanges and queues of the file that are there, and not among Objects
 }
 
@@ -97,7 +102,7 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 	each(c, d, "topic_permissions", d.TopicPermissions, c.topicPermission)
 	each(c, d, "parameters", d.Parameters, c.parameter)
 	each(c, d, "global_parameters", d.GlobalParameters, c.global)
-	each(c, d, "policies", d.Policies, func(p api.DefinedPolicy) { c.policy("policies", p.Vhost, p.Name, p.NewPolicy, false) })
+	each(c, d, "policies", d.Policies, func(p api.DefinedPolicy) { c.policy("policies", p.Vhost, p.Name, p.NewPolicy, false, exactIn(p.Exact)) })
 	each(c, d, "exchanges", d.Exchanges, c.exchange)
 	each(c, d, "queues", d.Queues, c.queue)
 	each(c, d, "bindings", d.Bindings, c.binding)
@@ -134,7 +139,7 @@ func (c *check) user(u api.DefinedUser) {
 		c.fault("users: '%s': %s", u.Name, oneLine(err))
 	}
 	for limit, value := range u.Limits {
-		if limit != "max-connections" && limit != "max-channels" || value > 1<<31-1 {
+		if limit != "max-connections" && limit != "max-channels" || value >= math.MaxUint32 {
 			c.fault("users: '%s': limit %s: %d: there are max-connections and max-channels", u.Name, limit, value)
 		}
 	}
@@ -152,7 +157,11 @@ func (c *check) vhost(v api.DefinedVhost) {
 		}
 	}
 	if c.vhosts[v.Name] == nil {
-		c.vhosts[v.Name] = &Within{Vhost: v.Name, Limits: map[string]int64{}}
+		have, _ := c.have.Vhost(v.Name)
+		c.vhosts[v.Name] = &Within{Vhost: v.Name, Limits: map[string]int64{}, queueType: have.QueueType}
+	}
+	if kind := v.New().DefaultQueueType; kind != nil {
+		c.vhosts[v.Name].queueType = *kind
 	}
 	c.plan.Vhosts = append(c.plan.Vhosts, v)
 }
@@ -162,7 +171,8 @@ func (c *check) within(section, name, vhost string) *Within {
 	if w := c.vhosts[vhost]; w != nil {
 		return w
 	}
-	if _, ok := c.have.Vhost(vhost); !ok {
+	have, ok := c.have.Vhost(vhost)
+	if !ok {
 		if vhost == "" {
 			c.fault("%s: '%s' names no vhost: definitions of one vhost are imported into one", section, name)
 		} else if c.skip || !c.partly["vhosts"] {
@@ -170,7 +180,7 @@ func (c *check) within(section, name, vhost string) *Within {
 		}
 		return nil
 	}
-	w := &Within{Vhost: vhost, Limits: map[string]int64{}}
+	w := &Within{Vhost: vhost, Limits: map[string]int64{}, queueType: have.QueueType}
 	c.vhosts[vhost] = w
 	return w
 }
@@ -202,7 +212,9 @@ func (c *check) permission(p api.Permission) {
 }
 
 func (c *check) topicPermission(p api.TopicPermission) {
-	if c.granted("topic_permissions", p.User, p.Vhost, p.Write, p.Read) {
+	if err := c.have.CheckName("exchange name", p.Exchange); err != nil {
+		c.fault("topic_permissions: '%s': %s", p.User, oneLine(err))
+	} else if c.granted("topic_permissions", p.User, p.Vhost, p.Write, p.Read) {
 		c.plan.TopicPermissions = append(c.plan.TopicPermissions, p)
 	}
 }
@@ -215,7 +227,7 @@ func (c *check) parameter(p api.Parameter) {
 			c.fault("parameters: operator policy '%s': %v", p.Name, misfit(err))
 			return
 		}
-		c.policy("operator policies", p.Vhost, p.Name, policy, true)
+		c.policy("operator policies", p.Vhost, p.Name, policy, true, exactIn(p.Exact))
 	case api.ComponentLimits:
 		c.limits(p)
 	default:
@@ -229,7 +241,7 @@ func (c *check) parameter(p api.Parameter) {
 
 func (c *check) bridge(p api.Parameter) {
 	w := c.within("parameters", p.Name, p.Vhost)
-	err := bridge.Check(p.Component, p.Name, p.Value)
+	err := errors.Join(bridge.Check(p.Component, p.Name, p.Value), c.have.CheckGlobal(api.GlobalParameter{Name: p.Name, Value: p.Value}))
 	switch {
 	case err == nil && c.have.Level < 2:
 		err = errors.New(tooNew)
@@ -270,12 +282,12 @@ func (c *check) global(p api.GlobalParameter) {
 	}
 }
 
-func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bool) {
+func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bool, exact api.Exact) {
 	w := c.within(section, name, vhost)
 	if w == nil {
 		return
 	}
-	cmd, err := PolicyCommand(vhost, name, p, operator)
+	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
 	if err == nil && core.PolicyLevel(cmd) > c.have.Level {
 		err = errors.New(tooNew)
 	}
@@ -288,6 +300,11 @@ func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bo
 
 // PolicyCommand makes the command that sets a policy. Errors say what is wrong with it.
 func PolicyCommand(vhost, name string, p api.NewPolicy, operator bool) (*entry.PolicySet, error) {
+	return policyCommand(vhost, name, p, operator, false)
+}
+
+// policyCommand is PolicyCommand, without validation for a policy of an earlier version.
+func policyCommand(vhost, name string, p api.NewPolicy, operator, legacy bool) (*entry.PolicySet, error) {
 	if p.Pattern == nil || len(p.Definition) == 0 {
 		return nil, fmt.Errorf("a policy needs a pattern and a definition with at least one key")
 	}
@@ -300,6 +317,9 @@ func PolicyCommand(vhost, name string, p api.NewPolicy, operator bool) (*entry.P
 	}
 	if cmd.ApplyTo == "" {
 		cmd.ApplyTo = "all"
+	}
+	if err := session.ValidatePolicy(cmd); err != nil && !legacy {
+		return nil, err
 	}
 	return cmd, core.CheckPolicy(cmd)
 }

@@ -2,7 +2,6 @@ package definitions
 
 import (
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,14 +35,9 @@ func planOf(t *testing.T, text, vhost string, skip bool) (Plan, Faults) {
 				Limits:    entry.VhostLimit{Vhost: "/", MaxQueues: 3, Connections: -1},
 			}, name == "/"
 		},
-		CheckUser:  func(string, api.NewUser) error { return nil },
-		CheckVhost: func(string, api.NewVhost) error { return nil },
-		CheckName: func(what, name string) error {
-			if name == "bad" {
-				return fmt.Errorf("bad %s", what)
-			}
-			return nil
-		},
+		CheckUser:   func(string, api.NewUser) error { return nil },
+		CheckVhost:  func(string, api.NewVhost) error { return nil },
+		CheckName:   func(string, string) error { return nil },
 		CheckGlobal: func(api.GlobalParameter) error { return nil },
 		Level:       entry.Level,
 	}, skip)
@@ -124,7 +118,7 @@ func TestAFaultDoesNotHideTheNext(t *testing.T) {
 		{"of one vhost", `{"users":[{"name":"u"}],"permissions":[{"user":"u"}],"metadata":{"a":1},"limits":[1]}`, "/", "permissions: those belong|users: those belong"},
 		{"of the cluster", `{"metadata":{"a":1},"limits":[1]}`, "", "metadata: such|limits: such"},
 		{"no vhost", `{"queues":[{"name":"a"}]}`, "", "queues: 'a' names no vhost"},
-		{"names", `{"queues":[{"vhost":"/","name":"bad"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"bad"}]}`, "", "queues: bad name|bindings: bad routing key"},
+		{"names", `{"queues":[{"vhost":"/","name":"\u001b"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"` + strings.Repeat("k", 256) + `"}]}`, "", "queues: invalid queue name|bindings: routing key has 256 bytes"},
 		{"what a rehearsal refuses", `{"exchanges":[{"vhost":"/","name":"c","type":"cubic"},{"vhost":"/","name":"d","type":"direct"}],"queues":[{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}]}`, "",
 			"exchanges: 'c': |queues: 'n': "},
 		{"limits", `{"parameters":[{"component":"vhost-limits","vhost":"/","name":"limits","value":{"max-queues":"x"}},{"component":"vhost-limits","vhost":"no","name":"limits","value":{"max-queues":1}}]}`, "",

@@ -7,9 +7,10 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // at is the address of a Plan's commands, but for the session.
@@ -19,7 +20,9 @@ func at() entry.Ref { return entry.Ref{Channel: Channel} }
 // find out. Of what is there twice the first counts, as what a vhost has already does.
 
 func (c *check) exchange(x api.DefinedExchange) {
-	c.declare("exchanges", x.Vhost, x.Name, x.Arguments, func(arguments []byte) entry.Addressed {
+	exact := exactIn(x.Exact)
+	x.Name = exactText(x.Name, exact.Name)
+	c.declare("exchanges", x.Vhost, x.Name, x.Arguments, exact, func(arguments []byte) entry.Addressed {
 		return &entry.ExchangeDeclare{
 			Ref: at(), Name: x.Name, Type: x.Type, Durable: bool(x.Durable), AutoDelete: bool(x.AutoDelete), Internal: bool(x.Internal),
 			Arguments: arguments,
@@ -29,8 +32,10 @@ func (c *check) exchange(x api.DefinedExchange) {
 
 func (c *check) queue(q api.DefinedQueue) {
 	var lacked []string // earlier versions took what the type lacks, as RabbitMQ's import does
-	c.declare("queues", q.Vhost, q.Name, typed(q), func(arguments []byte) entry.Addressed {
-		arguments, lacked = core.SplitArguments(arguments)
+	exact := exactIn(q.Exact)
+	q.Name = session.CleanName(exactText(q.Name, exact.Name))
+	c.declare("queues", q.Vhost, q.Name, q.Arguments, exact, func(arguments []byte) entry.Addressed {
+		arguments, lacked = core.SplitArguments(KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
 		return &entry.QueueDeclare{
 			Ref: at(), Name: q.Name, Durable: bool(q.Durable), AutoDelete: bool(q.AutoDelete), Generated: generated(q.Name), Arguments: arguments,
 		}
@@ -40,10 +45,10 @@ func (c *check) queue(q api.DefinedQueue) {
 	}
 }
 
-func (c *check) declare(section, vhost, name string, arguments map[string]json.RawMessage, make func([]byte) entry.Addressed) {
-	if key := section + "\x00" + vhost + "\x00" + name; !c.seen[key] {
+func (c *check) declare(section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed) {
+	if key := section + "\x00" + vhost + "\x00" + session.CleanName(name); !c.seen[key] {
 		c.seen[key] = true
-		c.object(section, vhost, name, arguments, map[string]string{"name": name}, make)
+		c.object(section, vhost, name, arguments, exact, make)
 	}
 }
 
@@ -56,8 +61,10 @@ func (c *check) binding(b api.DefinedBinding) {
 		return // that each queue has from the default exchange by itself
 	}
 	name := fmt.Sprintf("%s -> %s %s by '%s'", b.Source, b.DestinationType, b.Destination, b.RoutingKey)
-	names := map[string]string{"source": b.Source, "destination": b.Destination, "routing key": b.RoutingKey}
-	c.object("bindings", b.Vhost, name, b.Arguments, names, func(arguments []byte) entry.Addressed {
+	exact := exactIn(b.Exact)
+	b.Source, b.Destination = exactText(b.Source, exact.Source), exactText(b.Destination, exact.Destination)
+	b.RoutingKey = exactText(b.RoutingKey, exact.RoutingKey)
+	c.object("bindings", b.Vhost, name, b.Arguments, exact, func(arguments []byte) entry.Addressed {
 		body := entry.Binding{Ref: at(), Source: b.Source, Destination: b.Destination, Key: b.RoutingKey, Arguments: arguments}
 		if b.DestinationType == "queue" {
 			return &entry.QueueBind{Binding: body}
@@ -67,18 +74,20 @@ func (c *check) binding(b api.DefinedBinding) {
 }
 
 // object takes one declaration or binding into the plan.
-func (c *check) object(section, vhost, name string, arguments map[string]json.RawMessage, names map[string]string, make func([]byte) entry.Addressed) {
+func (c *check) object(section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed) {
 	before := len(c.faults)
 	w := c.within(section, name, vhost)
 	if w == nil {
 		return
 	}
-	c.names(section, names)
-	b, err := jsontable.Encode(arguments)
+	b, err := exactTable(arguments, exact.Arguments)
 	if err != nil {
 		c.fault("%s: '%s' in vhost '%s': arguments: %s", section, name, vhost, oneLine(err))
 	}
 	cmd := make(b)
+	if err := session.Validate(cmd); err != nil && !exact.Legacy {
+		c.fault("%s: %s", section, oneLine(err))
+	}
 	if !c.sound(before) {
 		c.faulty[vhost+called(cmd)] = true
 		return
@@ -87,28 +96,20 @@ func (c *check) object(section, vhost, name string, arguments map[string]json.Ra
 	w.Objects = append(w.Objects, cmd)
 }
 
-func (c *check) names(section string, names map[string]string) {
-	for what, name := range names {
-		if err := c.have.CheckName(what, name); err != nil {
-			c.fault("%s: %s", section, oneLine(err))
-		}
-	}
-}
-
 // generated says that the broker made a queue's name: no client could declare it.
 func generated(name string) bool { return strings.HasPrefix(name, "amq.") }
 
-// typed are a queue's arguments with its type among them, where the file says it beside them alone.
-func typed(q api.DefinedQueue) map[string]json.RawMessage {
-	if _, ok := q.Arguments["x-queue-type"]; ok || q.Type == "" || q.Type == "classic" {
-		return q.Arguments
+// KeepType returns a queue's arguments with its type added, if they name none and a vhost with the
+// given default type would otherwise create a queue of another type.
+func KeepType(arguments []byte, kind, vhostDefault string) []byte {
+	if kind == "" || kind == "classic" && vhostDefault != "quorum" && vhostDefault != "stream" {
+		return arguments
 	}
-	arguments := map[string]json.RawMessage{}
-	for key, v := range q.Arguments {
-		arguments[key] = v
+	t, _ := message.ParseTable(arguments)
+	if _, named := t.Get("x-queue-type"); named {
+		return arguments
 	}
-	arguments["x-queue-type"], _ = json.Marshal(q.Type) // a string
-	return arguments
+	return message.AppendTable(nil, append(t, message.Field{Key: "x-queue-type", Value: kind}))
 }
 
 // rehearse has a machine carry out what the file asks for in a vhost, after what the vhost has. What is there already is taken out

@@ -118,8 +118,11 @@ func (f *File) read(vhost string, s Source) error {
 	if err != nil {
 		return err
 	}
-	place := func(at int64) string {
-		line := fmt.Sprintf("line %d", jsontext.Line(text, int(at)))
+	counted, lines := int64(0), 1
+	place := func(at int64) string { // at never decreases, so each byte is counted once
+		lines += bytes.Count(text[counted:at], []byte("\n"))
+		counted = at
+		line := fmt.Sprintf("line %d", lines)
 		if s.Name != "" {
 			return s.Name + ", " + line
 		}

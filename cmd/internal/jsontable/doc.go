@@ -3,8 +3,8 @@
 // Guarantees: what Encode has read Decode gives back: objects, lists, texts, truth values, null, whole numbers of 64 bits and
 // doubles. Encode's tables keep to the limits of package message, and have their keys in order.
 //
-// Not guaranteed: types that JSON has not. Octets are read as text, timestamps as RFC 3339, small integers as 64 bits, as in
-// RabbitMQ's API.
+// Not guaranteed: types that JSON has not. Byte arrays become base64, timestamps RFC 3339, and small
+// integers 64 bits. Survives reports whether a table loses anything.
 //
 // Concurrency: plain functions.
 package jsontable

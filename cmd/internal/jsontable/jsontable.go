@@ -26,7 +26,7 @@ func Decode(b []byte) map[string]any {
 
 func plainTable(t message.Table) map[string]any {
 	out := make(map[string]any, len(t))
-	for _, f := range t {
+	for _, f := range slices.Backward(t) { // of duplicate keys the first counts, as in the machine
 		out[f.Key] = plain(f.Value)
 	}
 	return out
@@ -61,13 +61,32 @@ func plain(v any) any {
 func DecodeRaw(b []byte) map[string]json.RawMessage {
 	out := map[string]json.RawMessage{}
 	for key, v := range Decode(b) {
-		text, err := json.Marshal(v)
+		text, err := json.Marshal(withFractions(v))
 		if err != nil {
 			continue // plain leaves nothing that JSON has not
 		}
 		out[key] = text
 	}
 	return out
+}
+
+// withFractions gives whole doubles a fraction, so that Encode does not read them as integers.
+func withFractions(v any) any {
+	switch x := v.(type) {
+	case map[string]any:
+		for key := range x {
+			x[key] = withFractions(x[key])
+		}
+	case []any:
+		for i := range x {
+			x[i] = withFractions(x[i])
+		}
+	case float64:
+		if x == math.Trunc(x) && math.Abs(x) < 1e21 { // larger ones are written with an exponent
+			return json.Number(strconv.FormatFloat(x, 'f', 1, 64))
+		}
+	}
+	return v
 }
 
 // Encode makes a field table of a JSON object, its keys in order: whole numbers become 64-bit integers, others doubles.

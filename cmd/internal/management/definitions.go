@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
@@ -27,53 +26,21 @@ const (
 func (c *Cluster) Definitions(vhost string) api.Definitions {
 	d := api.Definitions{
 		RabbitVersion: admin.CompatibleVersion, RabbitMQVersion: admin.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
-		Parameters: c.parameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
+		Parameters: c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
 		Bindings: []api.DefinedBinding{},
 	}
 	for _, p := range c.definedPolicies(vhost, false) {
-		d.Policies = append(d.Policies, api.DefinedPolicy{Vhost: p.Vhost, Name: p.Name, NewPolicy: newPolicy(p)})
+		d.Policies = append(d.Policies, api.DefinedPolicy{Vhost: p.Vhost, Name: p.Name, NewPolicy: newPolicy(p), Exact: definitions.ExactOfPolicy(p.Name, p.Definition)})
 	}
-	c.defineObjects(&d, vhost)
-	if vhost == "" {
-		c.defineCluster(&d)
+	if vhost != "" {
+		c.defineObjects(&d, vhost)
+		return d
 	}
+	for _, name := range c.VhostNames() {
+		c.defineObjects(&d, name)
+	}
+	c.defineCluster(&d)
 	return d
-}
-
-// defineObjects fills in queues, exchanges and bindings. Exclusive queues end with their connections: they are not defined.
-func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
-	exclusive := map[[2]string]bool{}
-	for _, q := range gather(c, vhost, c.queues, same) {
-		if q.Exclusive {
-			exclusive[[2]string{q.Vhost, q.Name}] = true
-			continue
-		}
-		d.Queues = append(d.Queues, api.DefinedQueue{
-			Name: q.Name, Vhost: q.Vhost, Durable: api.Bool(q.Durable), AutoDelete: api.Bool(q.AutoDelete), Arguments: jsontable.DecodeRaw(q.Arguments),
-		})
-	}
-	for _, x := range gather(c, vhost, c.exchanges, same) {
-		if x.Name == "" || strings.HasPrefix(x.Name, "amq.") {
-			continue // every vhost has them
-		}
-		d.Exchanges = append(d.Exchanges, api.DefinedExchange{
-			Name: x.Name, Vhost: x.Vhost, Type: x.Type, Durable: api.Bool(x.Durable), AutoDelete: api.Bool(x.AutoDelete),
-			Internal: api.Bool(x.Internal), Arguments: jsontable.DecodeRaw(x.Arguments),
-		})
-	}
-	for _, b := range gather(c, vhost, c.bindings, same) {
-		kind := "exchange"
-		if b.ToQueue {
-			kind = "queue"
-		}
-		if b.ToQueue && exclusive[[2]string{b.Vhost, b.Destination}] {
-			continue
-		}
-		d.Bindings = append(d.Bindings, api.DefinedBinding{
-			Source: b.Source, Vhost: b.Vhost, Destination: b.Destination, DestinationType: kind, RoutingKey: b.Key,
-			Arguments: jsontable.DecodeRaw(b.Arguments),
-		})
-	}
 }
 
 // defineCluster fills in what is no vhost's.
@@ -97,6 +64,9 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 	}
 	d.Permissions, d.TopicPermissions = c.accounts.Permissions(), c.accounts.TopicPermissions()
 	d.GlobalParameters = c.GlobalParameters() // without the cluster's id, which a RabbitMQ would take for its own
+	for i, p := range d.GlobalParameters {
+		d.GlobalParameters[i].Value = validJSON(p.Value)
+	}
 }
 
 // definedPolicies are as their commands, definitions exact.
@@ -110,8 +80,8 @@ func newPolicy(p core.PolicyInfo) api.NewPolicy {
 	return api.NewPolicy{Pattern: &p.Pattern, Definition: jsontable.DecodeRaw(p.Definition), ApplyTo: p.ApplyTo, Priority: p.Priority}
 }
 
-// parameters are what RabbitMQ keeps as such: limits and operator policies.
-func (c *Cluster) parameters(vhost string) []api.Parameter {
+// settingParameters returns limits and operator policies, which RabbitMQ keeps as parameters.
+func (c *Cluster) settingParameters(vhost string) []api.Parameter {
 	rows := []api.Parameter{}
 	add := func(component, vhost, name string, value any) {
 		text, err := json.Marshal(value)
@@ -127,14 +97,13 @@ func (c *Cluster) parameters(vhost string) []api.Parameter {
 	for _, p := range c.definedPolicies(vhost, true) {
 		add(api.ComponentOperatorPolicy, p.Vhost, p.Name, newPolicy(p))
 	}
-	for _, p := range gather(c, vhost, c.vhostParameters, same) {
-		add(p.Component, p.Vhost, p.Name, json.RawMessage(p.Value))
-	}
 	return rows
 }
 
 // Parameters lists runtime parameters.
-func (c *Cluster) Parameters(vhost string) []api.Parameter { return c.parameters(vhost) }
+func (c *Cluster) Parameters(vhost string) []api.Parameter {
+	return append(c.settingParameters(vhost), gather(c, vhost, c.vhostParameters, bridgeParameter)...)
+}
 
 // ImportDefinitions implements admin.Definitions.
 func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip bool, sources ...definitions.Source) (leftOut definitions.Faults, err error) {
@@ -147,6 +116,9 @@ func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip 
 	plan, err := definitions.Check(d, c.definitionState(), skip)
 	if err != nil {
 		return nil, err
+	}
+	for i := range plan.Within {
+		(&preview{Cluster: c}).dropUnchanged(&plan.Within[i])
 	}
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
@@ -187,7 +159,8 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 		return v, false
 	}
 	p := newPace()
-	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: c.queues(p, name), Limits: *limits}, true
+	home, _ := c.accounts.Vhost(name)
+	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: c.queues(p, name), Limits: *limits, QueueType: home.QueueType}, true
 }
 
 // carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is defined may be more than they let
@@ -251,7 +224,7 @@ func (c *Cluster) carryOutWithin(ctx context.Context, by string, w *definitions.
 		return err
 	}
 	for _, p := range w.Parameters {
-		if err := c.SetParameter(ctx, by, p.Component, w.Vhost, p.Name, p.Value); err != nil {
+		if err := c.SetParameter(ctx, definitions.OwnerOf(p, by), p.Component, w.Vhost, p.Name, p.Value); err != nil {
 			return err
 		}
 	}
@@ -277,7 +250,7 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 		chunk := commands[:min(len(commands), importChunk)]
 		commands = commands[len(chunk):]
 		for _, cmd := range chunk {
-			t.Do(cmd)
+			t.DoValidated(cmd)
 		}
 		for range chunk {
 			if _, err := t.answer(ctx); err != nil {
@@ -291,7 +264,7 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 // DefinitionRules are the rules for definitions, whatever there is.
 func DefinitionRules() definitions.State {
 	return definitions.State{
-		CheckName:  checkObjectName,
+		CheckName:  checkName,
 		CheckUser:  checkDefinedUser,
 		CheckVhost: checkDefinedVhost,
 		CheckGlobal: func(p api.GlobalParameter) error {

@@ -17,17 +17,41 @@ import (
 // peekBytesMax bounds what one call reads of messages.
 const peekBytesMax = 1 << 20
 
-// reader answers what a user may do who may read from a queue. Errors: NotFound, Forbidden.
-func (c *Cluster) reader(user, vhost, queue string) (*auth.Access, error) {
-	if _, ok := c.o.VhostHome(vhost); !ok {
+// enter returns a user's permissions for a call that opens no session. Such a call counts toward no
+// limit, but a limit of zero connections keeps the user out. Errors: NotFound, Forbidden.
+func (c *Cluster) enter(user, vhost string) (*auth.Access, error) {
+	home, _ := c.o.VhostHome(vhost)
+	limits, ok := c.limitsOf(vhost)
+	if !ok {
 		return nil, noVhost(vhost)
 	}
-	access, enters := c.accounts.Registry().Enter(user, vhost, nil)
-	if !enters {
+	access, enters := c.accounts.Registry().Enter(user, vhost, func(exchange string) bool {
+		return c.shown(home.Group, func(m *core.Machine) bool {
+			kind, known := m.ExchangeType(vhost, exchange)
+			return !known || kind == "topic"
+		})
+	})
+	switch {
+	case !enters:
 		return nil, admin.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s'", vhost, user)}
+	case limits.Connections == 0 || access.Limits().Connections == 0 || access.Limits().Channels == 0:
+		return nil, admin.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user)}
+	}
+	return access, nil
+}
+
+// reader is enter for a user who may read a queue, which must not be exclusive to a connection.
+func (c *Cluster) reader(user, vhost, queue string) (*auth.Access, error) {
+	access, err := c.enter(user, vhost)
+	if err != nil {
+		return nil, err
 	}
 	if refusal := access.May(auth.Read, auth.Queue, queue); refusal != "" {
 		return nil, admin.Forbidden{Err: errors.New(refusal)}
+	}
+	home, _ := c.o.VhostHome(vhost)
+	if c.shown(home.Group, func(m *core.Machine) bool { q, _ := m.Queue(vhost, queue); return q.Exclusive }) {
+		return nil, fmt.Errorf("cannot obtain exclusive access to locked queue '%s' in vhost '%s'", queue, vhost)
 	}
 	return access, nil
 }

@@ -1,14 +1,12 @@
 package management
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"time"
 	"unicode/utf8"
 
@@ -153,8 +151,8 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 	if err != nil {
 		return false, err
 	}
-	if reason, wait := c.broker.Flow().Blocked(vhost); wait {
-		return false, admin.Unavailable{Err: fmt.Errorf("publishers have to wait: %s", reason)}
+	if err := c.publishersBlocked(vhost); err != nil {
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
@@ -188,7 +186,15 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 	}
 }
 
-// RouteMessage finds the way that a message would go.
+// publishersBlocked returns an error while an alarm blocks the vhost's publishers.
+func (c *Cluster) publishersBlocked(vhost string) error {
+	if reason, wait := c.broker.Flow().Blocked(vhost); wait {
+		return admin.Unavailable{Err: fmt.Errorf("publishers have to wait: %s", reason)}
+	}
+	return nil
+}
+
+// RouteMessage finds the way that a message would go, for a user who may publish it.
 func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
 	rec, _, err := c.recordOf(user, exchange, p)
 	if err != nil {
@@ -197,6 +203,13 @@ func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessag
 	home, ok := c.o.VhostHome(vhost)
 	if !ok {
 		return api.Route{}, noVhost(vhost)
+	}
+	access, err := c.enter(user, vhost)
+	if err != nil {
+		return api.Route{}, err
+	}
+	if text := session.MayPublish(access, &rec); text != "" {
+		return api.Route{}, admin.Forbidden{Err: errors.New(text)}
 	}
 	if !c.hasExchange(vhost, exchange) {
 		return api.Route{}, admin.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", exchange, vhost)}
@@ -227,20 +240,28 @@ func (c *Cluster) recordOf(user, exchange string, p api.PublishMessage) (rec mes
 	if most := int64(c.cfg.MaxMessageBytes); int64(len(body)) > most {
 		return rec, nil, fmt.Errorf("message size %d is larger than configured max size %d", len(body), most)
 	}
-	for what, name := range map[string]string{"exchange name": exchange, "routing key": p.RoutingKey} {
-		if len(name) > math.MaxUint8 {
-			return rec, nil, fmt.Errorf("%s has %d bytes, at most %d are allowed", what, len(name), math.MaxUint8)
-		}
+	properties, err := encodeProperties(p.Properties)
+	if err != nil {
+		return rec, nil, err
 	}
-	properties, err := encodeProperties(user, p.Properties)
 	rec = message.Record{
 		Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(p.RoutingKey), Properties: properties, BodySize: uint64(len(body)),
 	}
-	return rec, body, err
+	if err := session.ValidateMessage(&rec); err != nil {
+		return rec, nil, err
+	}
+	impersonates := func() bool {
+		u, known := c.accounts.Registry().User(user)
+		return known && slices.Contains(u.Tags, "impersonator")
+	}
+	if err := session.ValidateProperties(properties, user, impersonates); err != nil {
+		return rec, nil, err
+	}
+	return rec, body, nil
 }
 
-// encodeProperties makes a property list, by the rules for AMQP clients.
-func encodeProperties(user string, p api.MessageProperties) ([]byte, error) {
+// encodeProperties makes a property list.
+func encodeProperties(p api.MessageProperties) ([]byte, error) {
 	var x message.Properties
 	if err := errors.Join(setTexts(&x, p), setOctet(&x, message.PropDeliveryMode, p.DeliveryMode, &x.DeliveryMode),
 		setOctet(&x, message.PropPriority, p.Priority, &x.Priority)); err != nil {
@@ -257,7 +278,7 @@ func encodeProperties(user string, p api.MessageProperties) ([]byte, error) {
 		}
 		x.Set |= message.PropHeaders
 	}
-	return message.AppendProperties(nil, &x), checkPromises(user, &x)
+	return message.AppendProperties(nil, &x), nil
 }
 
 func setTexts(x *message.Properties, p api.MessageProperties) error {
@@ -293,16 +314,5 @@ func setOctet(x *message.Properties, property message.Property, from *api.Int, t
 	}
 	*to = uint8(*from)
 	x.Set |= property
-	return nil
-}
-
-// checkPromises judges the properties that make promises: who published, and for how long.
-func checkPromises(user string, x *message.Properties) error {
-	if x.Has(message.PropUserID) && x.UserID != user {
-		return fmt.Errorf("user_id property set to '%s' but authenticated user was '%s'", x.UserID, user)
-	}
-	if _, err := strconv.ParseUint(cmp.Or(x.Expiration, "0"), 10, 32); err != nil || x.Has(message.PropExpiration) && x.Expiration == "" {
-		return fmt.Errorf("invalid expiration '%s': milliseconds from 0 to %d are wanted", x.Expiration, uint32(math.MaxUint32))
-	}
 	return nil
 }

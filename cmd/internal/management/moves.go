@@ -63,6 +63,9 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 	ctx, cancel := context.WithTimeout(ctx, moveTime+controlTimeout)
 	defer cancel()
 	if !dry {
+		if err := c.publishersBlocked(vhost); err != nil {
+			return v.out, err
+		}
 		if v.errand, err = c.errand(ctx, user, vhost); err != nil {
 			return v.out, err
 		}
@@ -267,6 +270,8 @@ func (v *moves) refusal(to string) string {
 		text = "there is no such queue any more"
 	case q.Stream != nil:
 		text = "it is a stream"
+	case q.Exclusive:
+		text = "it is exclusive to a connection"
 	default:
 		text = v.access.May(auth.Write, auth.Queue, to)
 	}

@@ -5,26 +5,22 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"math"
 	"net/url"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // DeclareQueue declares a queue; created says that it was not there before.
 func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error) {
+	name = session.CleanName(name) // for the lookup
 	cmd := &entry.QueueDeclare{Ref: onErrand(), Name: name, Durable: q.Durable == nil || bool(*q.Durable), AutoDelete: bool(q.AutoDelete)}
-	if err := checkObjectName("queue name", name); err != nil {
-		return false, err
-	}
 	if cmd.Arguments, err = jsontable.Encode(q.Arguments); err != nil {
 		return false, fmt.Errorf("arguments: %w", err)
 	}
@@ -37,6 +33,7 @@ func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q 
 
 // DeleteQueue deletes a queue.
 func (c *Cluster) DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error {
+	name = session.CleanName(name) // for the lookup
 	cmd := &entry.QueueDelete{Ref: onErrand(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
@@ -67,12 +64,10 @@ func (c *Cluster) hasExchange(vhost, name string) bool {
 
 // DeclareExchange declares an exchange; created says that it was not there before.
 func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
+	name = session.CleanName(name) // for the lookup
 	cmd := &entry.ExchangeDeclare{
 		Ref: onErrand(), Name: name, Type: x.Type, Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
 		Internal: bool(x.Internal),
-	}
-	if err := checkObjectName("exchange name", name); err != nil {
-		return false, err
 	}
 	if cmd.Arguments, err = jsontable.Encode(x.Arguments); err != nil {
 		return false, fmt.Errorf("arguments: %w", err)
@@ -86,6 +81,7 @@ func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string,
 
 // DeleteExchange deletes an exchange.
 func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error {
+	name = session.CleanName(name) // for the lookup
 	cmd := &entry.ExchangeDelete{Ref: onErrand(), Name: name, IfUnused: ifUnused}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) {
 		if c.hasExchange(vhost, name) {
@@ -98,9 +94,6 @@ func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, 
 // Bind binds a queue or exchange to an exchange; a binding that is there already stays. It answers the properties key that
 // listings show it under.
 func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b api.NewBinding) (propertiesKey string, err error) {
-	if err := checkObjectName("routing key", b.RoutingKey); err != nil {
-		return "", err
-	}
 	arguments, err := jsontable.Encode(b.Arguments)
 	if err != nil {
 		return "", fmt.Errorf("arguments: %w", err)
@@ -116,6 +109,7 @@ func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b ap
 
 // Unbind undoes the binding that listings show under a properties key.
 func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, propertiesKey string) error {
+	at.Source, at.Destination = session.CleanName(at.Source), session.CleanName(at.Destination) // for the lookup
 	return c.run(ctx, user, at.Vhost, func() (entry.Addressed, error) {
 		b, ok := c.binding(at, propertiesKey)
 		if !ok {
@@ -161,15 +155,3 @@ func propertiesKeyOf(key string, arguments []byte) string {
 
 // escapeKey writes a routing key as RabbitMQ does there, and keeps the tilde for what propertiesKeyOf says with it.
 func escapeKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E") }
-
-// checkObjectName refuses names that AMQP cannot say, or that people could not read: as AMQP clients are refused.
-func checkObjectName(what, name string) error {
-	hidden := func(r rune) bool { return unicode.IsControl(r) && r != '\r' && r != '\n' }
-	switch {
-	case len(name) > math.MaxUint8:
-		return fmt.Errorf("%s has %d bytes, at most %d are allowed", what, len(name), math.MaxUint8)
-	case !utf8.ValidString(name) || strings.ContainsFunc(name, hidden):
-		return fmt.Errorf("invalid %s %q: control characters and invalid UTF-8 are not allowed", what, name)
-	}
-	return nil
-}

@@ -1,7 +1,6 @@
 package management
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -68,16 +67,15 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 		old, there := vhosts[v.Name]
 		p.note("vhost", "", v.Name, there, sameVhost(&old, v.New()))
 	}
-	permissions, topics := p.accounts.Permissions(), p.accounts.TopicPermissions()
+	permissions := byKey(p.accounts.Permissions(), func(x api.Permission) [2]string { return [2]string{x.User, x.Vhost} })
 	for _, x := range plan.Permissions {
-		there := slices.ContainsFunc(permissions, func(o api.Permission) bool { return o.User == x.User && o.Vhost == x.Vhost })
-		p.note("permission", x.Vhost, x.User, there, slices.Contains(permissions, x))
+		old, there := permissions[[2]string{x.User, x.Vhost}]
+		p.note("permission", x.Vhost, x.User, there, old == x)
 	}
+	topics := byKey(p.accounts.TopicPermissions(), func(x api.TopicPermission) [3]string { return [3]string{x.User, x.Vhost, x.Exchange} })
 	for _, x := range plan.TopicPermissions {
-		there := slices.ContainsFunc(topics, func(o api.TopicPermission) bool {
-			return o.User == x.User && o.Vhost == x.Vhost && o.Exchange == x.Exchange
-		})
-		p.note("topic permission", x.Vhost, x.User+" at "+x.Exchange, there, slices.Contains(topics, x))
+		old, there := topics[[3]string{x.User, x.Vhost, x.Exchange}]
+		p.note("topic permission", x.Vhost, x.User+" at "+x.Exchange, there, old == x)
 	}
 	globals := map[string]json.RawMessage{}
 	for _, x := range p.GlobalParameters() {
@@ -85,7 +83,7 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 	}
 	for _, x := range plan.Globals {
 		old, there := globals[x.Name]
-		p.note("global parameter", "", x.Name, there, sameJSON(old, x.Value))
+		p.note("global parameter", "", x.Name, there, definitions.SameJSON(old, x.Value))
 	}
 }
 
@@ -109,21 +107,55 @@ func sameVhost(old *api.Vhost, v api.NewVhost) bool {
 		(v.Tags == nil || slices.Equal(*v.Tags, api.Tags(old.Tags))) && (v.Protected == nil || *v.Protected == old.Protected)
 }
 
-func sameJSON(a, b json.RawMessage) bool {
-	var x, y any
-	return bytes.Equal(a, b) || json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
+// byKey indexes a list. Of items with the same key the last counts.
+func byKey[T any, K comparable](list []T, key func(T) K) map[K]T {
+	index := make(map[K]T, len(list))
+	for _, x := range list {
+		index[key(x)] = x
+	}
+	return index
+}
+
+// lastOfEach removes the items that a later one with the same key replaces.
+func lastOfEach[T any, K comparable](list []T, key func(T) K) (out []T) {
+	last := make(map[K]int, len(list))
+	for i, x := range list {
+		last[key(x)] = i
+	}
+	for i, x := range list {
+		if last[key(x)] == i {
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// dropUnchanged notes the policies and bridges of a plan, and removes those that stay as they are.
+// The import and its dry run both use it. Setting a bridge again would make the importer its owner.
+func (p *preview) dropUnchanged(w *definitions.Within) {
+	kinds := map[bool]string{false: "policy", true: "operator policy"}
+	policies := byKey(p.policies(newPace(), w.Vhost), func(x core.PolicyInfo) [2]string { return [2]string{kinds[x.Operator], x.Name} })
+	policyKey := func(x *entry.PolicySet) [2]string { return [2]string{kinds[x.Operator], x.Name} }
+	w.Policies = slices.DeleteFunc(lastOfEach(w.Policies, policyKey), func(x *entry.PolicySet) bool {
+		old, there := policies[policyKey(x)]
+		unchanged := there && samePolicy(&old, x)
+		p.note(kinds[x.Operator], w.Vhost, x.Name, there, unchanged)
+		return unchanged
+	})
+	bridgeKey := func(x api.Parameter) [2]string { return [2]string{x.Component, x.Name} }
+	bridges := byKey(gather(p.Cluster, w.Vhost, p.vhostParameters, bridgeParameter), bridgeKey)
+	w.Parameters = slices.DeleteFunc(lastOfEach(w.Parameters, bridgeKey), func(x api.Parameter) bool {
+		old, there := bridges[bridgeKey(x)]
+		unchanged := there && definitions.SameJSON(old.Value, x.Value)
+		p.note(x.Component, w.Vhost, x.Name, there, unchanged)
+		return unchanged
+	})
 }
 
 func (p *preview) within(w *definitions.Within) {
-	pace := newPace()
-	policies := p.policies(pace, w.Vhost)
-	for _, x := range w.Policies {
-		at := slices.IndexFunc(policies, func(o core.PolicyInfo) bool { return o.Name == x.Name && o.Operator == x.Operator })
-		kind := map[bool]string{false: "policy", true: "operator policy"}[x.Operator]
-		p.note(kind, w.Vhost, x.Name, at >= 0, at >= 0 && samePolicy(&policies[at], x))
-	}
+	p.dropUnchanged(w)
 	there := map[string]bool{}
-	for _, b := range p.bindings(pace, w.Vhost) {
+	for _, b := range p.bindings(newPace(), w.Vhost) {
 		there["binding "+bindingText(&b)] = true
 	}
 	p.out.Left += w.Present
@@ -131,18 +163,13 @@ func (p *preview) within(w *definitions.Within) {
 		kind, name := objectOf(cmd)
 		p.note(kind, w.Vhost, name, there[kind+" "+name], true)
 	}
-	parameters := p.parameters(w.Vhost)
-	for _, x := range w.Parameters {
-		at := slices.IndexFunc(parameters, func(o api.Parameter) bool { return o.Component == x.Component && o.Name == x.Name })
-		p.note(x.Component, w.Vhost, x.Name, at >= 0, at >= 0 && sameJSON(parameters[at].Value, x.Value))
-	}
 	if limits, ok := p.limitsOf(w.Vhost); ok || len(w.Limits) > 0 {
 		had := map[string]int64{"max-queues": -1, "max-connections": -1}
 		if ok {
 			had["max-queues"], had["max-connections"] = limits.MaxQueues, limits.Connections
 		}
 		for limit, value := range w.Limits {
-			p.note("limit", w.Vhost, limit, had[limit] >= 0, had[limit] == value)
+			p.note("limit", w.Vhost, limit, had[limit] >= 0 || value < 0, had[limit] == max(value, -1))
 		}
 	}
 }
@@ -173,5 +200,5 @@ func bindingText(b *core.BindingInfo) string {
 	if b.ToQueue {
 		to = "queue"
 	}
-	return fmt.Sprintf("%s to %s %s by %s", b.Source, to, b.Destination, propertiesKeyOf(b.Key, b.Arguments))
+	return fmt.Sprintf("%s to %s %s by %s", b.Source, to, b.Destination, propertiesKeyOf(b.Key, jsontable.Sorted(b.Arguments)))
 }

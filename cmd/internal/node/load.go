@@ -27,7 +27,7 @@ const (
 	pendingFile    = "definitions.pending"
 	loadedFile     = "definitions.loaded" // a hash of what was loaded last
 	pendingBytes   = 64 << 20             // of the files together
-	loadedBy       = "--load-definitions"
+	loadedBy       = management.LoadedBy
 	loadAgainAfter = time.Second
 )
 
