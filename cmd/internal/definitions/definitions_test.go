@@ -118,7 +118,7 @@ func TestAFaultDoesNotHideTheNext(t *testing.T) {
 		{"of one vhost", `{"users":[{"name":"u"}],"permissions":[{"user":"u"}],"metadata":{"a":1},"limits":[1]}`, "/", "permissions: those belong|users: those belong"},
 		{"of the cluster", `{"metadata":{"a":1},"limits":[1]}`, "", "metadata: such|limits: such"},
 		{"no vhost", `{"queues":[{"name":"a"}]}`, "", "queues: 'a' names no vhost"},
-		{"names", `{"queues":[{"vhost":"/","name":"\u001b"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"` + strings.Repeat("k", 256) + `"}]}`, "", "queues: invalid queue name|bindings: routing key has 256 bytes"},
+		{"names", `{"queues":[{"vhost":"/","name":"\u001b"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"` + strings.Repeat("k", 256) + `"}]}`, "", "queues: invalid name|bindings: routing key has 256 bytes"},
 		{"what a rehearsal refuses", `{"exchanges":[{"vhost":"/","name":"c","type":"cubic"},{"vhost":"/","name":"d","type":"direct"}],"queues":[{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}]}`, "",
 			"exchanges: 'c': |queues: 'n': "},
 		{"limits", `{"parameters":[{"component":"vhost-limits","vhost":"/","name":"limits","value":{"max-queues":"x"}},{"component":"vhost-limits","vhost":"no","name":"limits","value":{"max-queues":1}}]}`, "",

@@ -86,7 +86,8 @@ func (c *check) object(section, vhost, name string, arguments map[string]json.Ra
 	}
 	cmd := make(b)
 	if err := session.Validate(cmd); err != nil && !exact.Legacy {
-		c.fault("%s: %s", section, oneLine(err))
+		kind := strings.TrimSuffix(section, "s") // the section says it already
+		c.fault("%s: %s", section, strings.Replace(oneLine(err), kind+" name", "name", 1))
 	}
 	if !c.sound(before) {
 		c.faulty[vhost+called(cmd)] = true
