@@ -54,7 +54,10 @@ func (m *Machine) vhostByID(id string) *vhost {
 // changeVhost makes a vhost what the system group says of it.
 func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 	delete(m.vhost, v.Name)
-	v.Name, v.QueueType = x.Name, x.QueueType
+	renamed := v.Name != x.Name
+	if v.Name, v.QueueType = x.Name, x.QueueType; renamed {
+		v.matchOwn(v.policies...)
+	}
 	m.vhost[v.Name] = v
 	m.touch(v)
 }

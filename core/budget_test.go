@@ -252,3 +252,14 @@ func TestALongSettlementContinuesAfterARestart(t *testing.T) {
 		t.Errorf("%d deliveries are left, refused %v", d.Live(), refused)
 	}
 }
+
+func TestALongConnectionNameIsNotMatchedWithoutLimit(t *testing.T) {
+	x := newTenant(t, entry.Level)
+	x.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "(?:.?){1000}[!?]", ApplyTo: "connections"})
+	if p := x.m.SessionPolicy("/", "u", "short!"); p.Policy != "p" || p.Refusal != "" {
+		t.Errorf("a short name: %+v", p)
+	}
+	if p := x.m.SessionPolicy("/", "u", strings.Repeat("n", 100_000)); !strings.Contains(p.Refusal, "work limit of") {
+		t.Errorf("a long name: %+v", p)
+	}
+}

@@ -101,6 +101,7 @@ var derived = map[string]string{
 	"backlogged.vhost":      "pointer to what the row names",
 	"backlogged.backlogRow": "the row",
 	"backlogRow.Loc":        "local knowledge",
+	"policy.ofVhost":        "matched from the rows",
 	"policy.users":          "compiled from the row",
 	"policy.arguments":      "parsed from the row",
 	"channel.byTag":         "index of the consumers",

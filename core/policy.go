@@ -36,6 +36,7 @@ type policy struct {
 	meta
 	policyRow
 	pattern    *pattern.Pattern
+	ofVhost    bool             // it applies to the vhost itself
 	users      *pattern.Pattern // that a session policy is for
 	definition message.Table
 	arguments  message.Table // the part of it that stands for arguments

@@ -112,10 +112,24 @@ func (c *chosen) chooseFrom(v *vhost, list ranking, s subject, limit int) (steps
 	return steps
 }
 
-// ownPolicies are those that apply to the vhost itself.
+// ownPolicies are those that apply to the vhost itself. Nothing is matched: nodes ask often.
 func (v *vhost) ownPolicies() (own, operator *policy) {
-	c, _ := v.choose(v.subject(), math.MaxInt)
-	return c.policy, c.operator
+	first := func(list ranking) *policy {
+		if at := slices.IndexFunc(list, func(p *policy) bool { return p.ofVhost }); at >= 0 {
+			return list[at]
+		}
+		return nil
+	}
+	return first(v.ranking), first(v.operatorRanking)
+}
+
+// matchOwn matches the vhost's name against policies, and returns the steps.
+func (v *vhost) matchOwn(policies ...*policy) (steps int) {
+	for _, p := range policies {
+		yes, n := v.matches(p, v.subject(), math.MaxInt)
+		p.ofVhost, steps = yes, steps+n
+	}
+	return steps
 }
 
 // chooseForNew finds the policies of a queue or exchange that is being declared, or the refusal.
@@ -241,6 +255,7 @@ func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 	if p := c.next; p != nil {
 		at, _ := v.searchPolicy(p.Name, p.Operator)
 		v.policies = slices.Insert(v.policies, at, p)
+		m.steps += v.matchOwn(p)
 		m.touch(p)
 		m.regate(p, kind)
 	}
@@ -353,6 +368,7 @@ func (m *Machine) reconfigureExchange(v *vhost, x *exchange) {
 // matchAnew matches everything in a vhost against its policies, which mean something else at a new
 // feature level.
 func (m *Machine) matchAnew(v *vhost) {
+	v.matchOwn(v.policies...)
 	timeout := int64(consumerTimeout)
 	for _, q := range v.queues {
 		q.chosen, _ = v.choose(q.subject(), math.MaxInt)
@@ -385,6 +401,7 @@ func (v *vhost) linkPolicies() error {
 		list := v.rankingOf(p.Operator)
 		*list = append(*list, p)
 	}
+	v.matchOwn(v.policies...)
 	slices.SortFunc(v.ranking, byRank)
 	slices.SortFunc(v.operatorRanking, byRank)
 	if at, ok := v.searchLine(policyLine); ok && v.Changing {

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"fmt"
+
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/pattern"
 )
@@ -16,6 +18,7 @@ type SessionPolicy struct {
 	Dedup    string   // "off", "header", "message-id" or ""
 	InFlight string   // "redeliver", "keep" or ""
 	Headers  []string // that carry a dedup id, beside the broker's own
+	Refusal  string   // why it is not known what the policies say; the connection is to be refused
 }
 
 // The keys of a session policy. KeyUser narrows it to users whose name matches its pattern.
@@ -73,8 +76,19 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 		return SessionPolicy{Expiry: none}
 	}
 	var best *policy
+	left := m.budget.message // the group applies nothing meanwhile
+	matches := func(p *pattern.Pattern, name string) bool {
+		yes, steps := p.Evaluate(name, left)
+		left -= steps
+		return yes
+	}
 	for _, p := range v.policies {
-		if p.ApplyTo != "connections" || !p.pattern.MatchString(connection) || !p.forUser(user) {
+		counts := p.ApplyTo == "connections" && matches(p.pattern, connection) && matches(p.users, user)
+		if left < 0 {
+			return SessionPolicy{Expiry: none, Refusal: fmt.Sprintf("matching the connection's name against the policies of vhost '%s' exceeds "+
+				"the work limit of %d steps: use a shorter name, or fewer or simpler patterns", vhost, m.budget.message)}
+		}
+		if !counts {
 			continue
 		}
 		if best == nil || p.Operator && !best.Operator || p.Operator == best.Operator && p.Priority > best.Priority {
@@ -94,12 +108,6 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 		x.Headers = []string{one}
 	}
 	return x
-}
-
-// forUser says whether a policy counts for a user. The pattern was checked when the policy was set.
-func (p *policy) forUser(user string) bool {
-	_, ok := p.definition.Get(keyUser)
-	return !ok || p.users.MatchString(user)
 }
 
 // patternOf is the pattern that a checked definition has for a key; where there is none, one that matches everything.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -91,6 +92,9 @@ var NoPolicy = core.SessionPolicy{Expiry: -1}
 // name of a connection to which the client gives none. policy is what applies to the connection: what the client says itself comes
 // first. The error's text is for the client: it names the property, what is wrong and what is allowed.
 func ParseRequest(properties message.Table, clientID string, policy core.SessionPolicy) (Request, error) {
+	if policy.Refusal != "" {
+		return Request{}, errors.New(policy.Refusal)
+	}
 	w, err := wishesOf(properties)
 	if err != nil {
 		return Request{}, err
