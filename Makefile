@@ -17,10 +17,10 @@ PACKAGES := $(GO) list ./...
 RUNTESTS := $(GO) run ./cmd/internal/tidy/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
-test check lint race: export GOGC ?= 400
+test check lint lint-go race: export GOGC ?= 400
 
 # A profile guides the compiler of the binary (make profile), for which it compiles every package a second time. Lint and the tests beside the code do without.
-beside check lint race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off
+beside check lint lint-go race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off
 
 # What is tested is what is released: a binary without C. That spares compiling C, too; the race detector alone needs it.
 export CGO_ENABLED ?= 0
@@ -46,7 +46,12 @@ trace: build ## one message's way over the death of its consumer's node, as Open
 	bin/understudy demo --trace
 
 .PHONY: lint
-lint: ## format, vet and staticcheck
+lint: lint-go ## lint every Go module and all JavaScript, Python and shell files
+	@$(MAKE) --no-print-directory clients FOR=lint
+	@for what in shell python javascript modules; do echo "lint $$what"; GO=$(GO) .ci/lint/run $$what; done
+
+.PHONY: lint-go
+lint-go:
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "gofmt these files:"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet -tags $(TAGS) ./...
@@ -59,7 +64,7 @@ TAGS := powercut,interop
 UNTAGGED = $$(git grep -l '^//go:build !' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
 
 .PHONY: check
-check: lint ## the fast loop: lint and the tests beside the code
+check: lint-go ## the fast loop: lint of the main module and the tests beside the code
 	$(RUNTESTS) -timeout 10m $$($(PACKAGES) | grep -v /interop)
 
 # Network, processors and waiting overlap: other languages' packages come while the tests beside the code are built and
@@ -181,6 +186,7 @@ FOR ?= $(QUICK)
 NEEDS_all := strace:strace
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_amqplib := node:nodejs npm:npm
+NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)
 NEEDS_page := chromium:chromium $(NEEDS_amqplib)
 NEEDS_aiopika := $(NEEDS_pika)

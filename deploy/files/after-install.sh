@@ -1,4 +1,5 @@
 #!/bin/sh
+# shellcheck source=/dev/null
 # Debian says "configure" and which version was there; RPM says how many there are.
 set -e
 password=/etc/understudy/first-password

@@ -1,4 +1,5 @@
 #!/bin/sh
+# shellcheck source=/dev/null
 # What the node keeps is left, and its user with it.
 set -e
 if [ -d /run/systemd/system ]; then

@@ -1,4 +1,5 @@
 #!/bin/sh
+# shellcheck source=/dev/null
 # Asks for the first password, once; who installs without a terminal is not asked.
 set -e
 . /usr/share/debconf/confmodule

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Boots systemd in a layer over this machine's root and has it run the script $1 of this folder; $2 is a package, which lies there as
 # /srv/package. What the script says goes to standard output.
 mount --make-rprivate /
@@ -5,8 +6,8 @@ here=$(cd "$(dirname "$0")" && pwd)
 over=$(mktemp -d)
 mount -t tmpfs none "$over"
 mkdir "$over"/{upper,work,root}
-mount -t overlay overlay -o lowerdir=/,upperdir="$over/upper",workdir="$over/work" "$over/root"
-cd "$over/root"
+mount -t overlay overlay -o "lowerdir=/,upperdir=$over/upper,workdir=$over/work" "$over/root"
+cd "$over/root" || exit
 cp "$here/$1" srv/script
 cp "$2" srv/package
 mkdir old

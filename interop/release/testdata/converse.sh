@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # A node of the program $1 passes a message on.
 "$1" serve &
 node=$!

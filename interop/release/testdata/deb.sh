@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Installs the package $1 (version $3), upgrades it to $2 (version $4) under a running node, and removes it.
 secret=/etc/understudy/first-password
 unit=/usr/lib/systemd/system/understudy.service
@@ -19,7 +20,9 @@ lintian --fail-on error --suppress-tags-from-file "$(dirname "$0")/lintian" "$1"
 
 # Without the password a start says what is missing, and does not try again.
 start
-wait $node && exit 1 || [ $? = 2 ]
+status=0
+wait "$node" || status=$?
+[ $status = 2 ]
 grep -q $secret /tmp/log
 
 echo secret | install -m 640 -g understudy /dev/stdin $secret
@@ -35,7 +38,7 @@ dpkg -i "$2" 2>&1 | tee /tmp/said
 grep -q "systemctl restart understudy" /tmp/said
 unsaid "messages are still in" /tmp/said
 understudy --version | grep -F " $4 "
-kill -0 $node
+kill -0 "$node"
 converse admin:secret
 understudy status --user admin:secret | grep -F "understudy $3"
 grep -q '^log-level: warn' /etc/understudy/understudy.yaml

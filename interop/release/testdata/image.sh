@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2086 # commands in variables are several words
 # Runs the image $1 as an engine does: its layers as the root, which is read-only but for the volume, and its user.
 root=/tmp/image
 mkdir -p $root /tmp/parts

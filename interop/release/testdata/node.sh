@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # A node as its unit runs it: that command, that user, and a socket that listens for what it says.
 start() {
 	rm -f /run/notify
@@ -5,21 +6,22 @@ start() {
 	listener=$!
 	while [ ! -S /run/notify ]; do sleep 0.1; done
 	command=$(sed -n 's/^ExecStart=//p' /usr/lib/systemd/system/understudy.service)
+	# shellcheck disable=SC2086 # the command is several words
 	NOTIFY_SOCKET=/run/notify setpriv --reuid understudy --regid understudy --init-groups --no-new-privs $command >/tmp/log 2>&1 &
 	node=$!
 }
 
 ready() {
-	for _ in $(seq 600); do grep -q READY=1 /tmp/notified && break; kill -0 $node || { cat /tmp/log; exit 1; }; sleep 0.1; done
+	for _ in $(seq 600); do grep -q READY=1 /tmp/notified && break; kill -0 "$node" || { cat /tmp/log; exit 1; }; sleep 0.1; done
 	grep -q READY=1 /tmp/notified
 	understudy health ready
 }
 
 stop() {
-	kill $node
-	wait $node
+	kill "$node"
+	wait "$node"
 	grep -q STOPPING=1 /tmp/notified
-	kill $listener
+	kill "$listener"
 }
 
 # converse passes a message on as the user $1.

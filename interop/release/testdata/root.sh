@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Runs the script $1 of this folder in a layer over the machine's root, which goes with the namespace. The folder of the packages and this
 # one are the same there.
 mount --make-rprivate /
@@ -5,7 +6,7 @@ over=$(mktemp -d)
 trap 'umount -l "$over"; rmdir "$over"' EXIT
 mount -t tmpfs none "$over"
 mkdir "$over"/{upper,work,root}
-mount -t overlay overlay -o lowerdir=/,upperdir="$over/upper",workdir="$over/work" "$over/root"
+mount -t overlay overlay -o "lowerdir=/,upperdir=$over/upper,workdir=$over/work" "$over/root"
 mount -t proc proc "$over/root/proc"
 mount --rbind /dev "$over/root/dev"
 mount -t tmpfs none "$over/root/run"

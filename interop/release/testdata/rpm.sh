@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Installs the package $1 and removes it. Debian's rpm knows none of the packages that this one asks for.
 . "$(dirname "$0")/node.sh"
 rpm -qp --requires "$1" | grep -x shadow-utils

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The package under systemd itself, which boot.sh has started.
 export DEBIAN_FRONTEND=noninteractive
 dpkg -i /srv/package

@@ -23,7 +23,7 @@ export function Cluster({ admin }) {
     ${link.data && (standby || link.data.role === "promoted") && html`<${TakeOver} key="takeover" admin=${admin} />`}
     ${link.data?.role === "promoted" && html`<${Report} />`}
     <${Members} cluster=${cluster.data} upgrade=${upgrade.data} />
-    <${Groups} cluster=${cluster.data} />
+    <${Groups} />
     ${link.data && !standby && html`<${Source} link=${link.data} />`}`;
 }
 
@@ -69,8 +69,7 @@ function Upgrading({ of: u }) {
   return html`<p class="state"><${Mark} tone="warn">Upgrade to be finished</${Mark}> All nodes are of the newer version. ${u.at ? `It is final at ${time(u.at)}` : "It is final a day after the last one"}, or at once with <code>understudy upgrade finish</code>; until then each node can go back.</p>`;
 }
 
-/** @param {{ cluster?: api.Cluster }} p */
-function Groups({ cluster }) {
+function Groups() {
   /** @type {import("./live.js").Live<api.Group[]>} */
   const groups = useLive("groups");
   return html`
