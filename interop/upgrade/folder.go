@@ -48,7 +48,7 @@ func (r Release) leave(t testing.TB) error {
 	if err := errors.Join(p.StartSource(), p.StartStandby(t.Context())); err != nil {
 		return err
 	}
-	open, err := furnish(t.Context(), source)
+	open, err := r.furnish(t.Context(), source)
 	defer func() {
 		for _, conn := range open {
 			_ = conn.CloseDeadline(time.Now())
@@ -56,6 +56,9 @@ func (r Release) leave(t testing.TB) error {
 	}()
 	if err == nil {
 		err = errors.Join(harness.Await(harness.Patience, func(ctx context.Context) error { return furnished(ctx, source) }), p.WaitCaughtUp(harness.Patience))
+	}
+	if err == nil && r.hasBackups() {
+		err = errors.Join(r.takeBackup(t, p), r.recordBackup(t), p.WaitCaughtUp(harness.Patience))
 	}
 	if err != nil {
 		return err
@@ -124,7 +127,7 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 			return "", err
 		}
 	}
-	found, err := inventory(t.Context(), n)
+	found, err := r.inventory(t.Context(), n)
 	return string(prints) + found, err
 }
 

@@ -45,3 +45,18 @@ func TestAFolderOfEachReleaseIsTheSameToThisVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestABackupOfEachReleaseRestoresTheSameInThisVersion(t *testing.T) {
+	for _, r := range Releases(t) {
+		if !r.hasBackups() {
+			continue
+		}
+		want, err := os.ReadFile(r.file("backup", ".txt"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := r.restore(t, harness.Binary(t)); err != nil || got != string(want) {
+			t.Errorf("%s: error %v; clients find\n%s\nand with the release they found\n%s", r.Version, err, got, want)
+		}
+	}
+}

@@ -66,7 +66,7 @@ var bindings = []struct {
 
 // furnish puts into a source some of all that a data folder can hold, and answers connections that are to stay open while the
 // folder is taken.
-func furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err error) {
+func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err error) {
 	for _, s := range settings {
 		if s.body == "" {
 			_, err = n.Do(ctx, "DELETE", "/api/"+s.path, nil)
@@ -82,7 +82,7 @@ func furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err
 		return nil, err
 	}
 	open = append(open, conn)
-	for _, step := range []func(*amqp.Channel) error{declare, fill, bury, transact, hold} {
+	for _, step := range []func(*amqp.Channel) error{r.declare, fill, bury, transact, hold} {
 		ch, err := conn.Channel()
 		if err == nil {
 			err = step(ch)
@@ -102,17 +102,24 @@ func furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err
 			return open, err
 		}
 	}
+	if r.hasStreams() {
+		return open, addStreamAndShovel(ctx, n, conn)
+	}
 	return open, nil
 }
 
-func declare(ch *amqp.Channel) error {
+func (r Release) declare(ch *amqp.Channel) error {
 	for _, x := range exchanges {
 		if err := ch.ExchangeDeclare(x.name, x.kind, true, false, false, false, x.arguments); err != nil {
 			return err
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		if _, err := ch.QueueDeclare(name, true, false, false, false, queues[name]); err != nil {
+		arguments := maps.Clone(queues[name])
+		if name == "again" && r.hasStreams() { // from feature level 2 on, only quorum queues delay retries
+			arguments["x-queue-type"] = "quorum"
+		}
+		if _, err := ch.QueueDeclare(name, true, false, false, false, arguments); err != nil {
 			return err
 		}
 	}

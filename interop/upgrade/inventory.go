@@ -18,7 +18,7 @@ import (
 
 // inventory takes everything out of a broker that furnish has put into one, as its clients would, and answers what they were told, a
 // line each.
-func inventory(ctx context.Context, n *harness.Node) (string, error) {
+func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error) {
 	var told strings.Builder
 	tell := func(format string, arguments ...any) { fmt.Fprintf(&told, format+"\n", arguments...) }
 	for _, s := range sessions {
@@ -45,8 +45,13 @@ func inventory(ctx context.Context, n *harness.Node) (string, error) {
 		return "", err
 	}
 	defer func() { _ = conn.Close() }()
+	if r.hasStreams() {
+		if err := useStreamAndShovel(ctx, n, conn, tell); err != nil {
+			return "", err
+		}
+	}
 	for _, q := range rows {
-		if q.Vhost != "/" || strings.HasPrefix(q.Name, "own-") {
+		if q.Vhost != "/" || q.Name == stream || strings.HasPrefix(q.Name, "own-") {
 			continue
 		}
 		if err := empty(conn, q.Name, tell); err != nil {

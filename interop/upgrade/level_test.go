@@ -133,7 +133,11 @@ func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 			ask("finish")
 			says("no upgrade is under way")
 
-			refused(t, last, old, fmt.Sprintf("it needs feature level %d", level))
+			why := fmt.Sprintf("(feature level %d); this is %s", level, r.Version)
+			if r.Version == "0.1.0" { // it notices the level in the log, not in node.json
+				why = fmt.Sprintf("it needs feature level %d", level)
+			}
+			refused(t, last, old, why)
 			refused(t, last, harness.Binary(t), fmt.Sprintf("was written by %s (feature level %d)", versionOf(t, next), level))
 		})
 	}

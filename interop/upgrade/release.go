@@ -71,10 +71,25 @@ func (r Release) build(dir string) error {
 	if err := errors.Join(programs.Run(source, "tar", "-xzf", packed), share(source)); err != nil {
 		return err
 	}
+	if err := r.stamp(source); err != nil {
+		return err
+	}
 	if err := programs.Run(source, "go", "build", "-mod=mod", "-buildvcs=false", "-o", filepath.Join(dir, "understudy"), "./cmd/understudy"); err != nil {
 		return err
 	}
 	return errors.Join(os.RemoveAll(source), os.Remove(packed))
+}
+
+// stamp writes the version into the source. A release takes it from its module, which an unpacked
+// source does not have.
+func (r Release) stamp(source string) error {
+	path := filepath.Join(source, "cmd", "understudy", "main.go")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	stamped := strings.Replace(string(text), `const unreleased = "devel"`, fmt.Sprintf("const unreleased = %q", r.Version), 1)
+	return os.WriteFile(path, []byte(stamped), 0o644)
 }
 
 // share gives the release's source this version's golang.org/x, which has no part in what a broker writes: so what stands on it, such as
