@@ -1,8 +1,13 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
+	"net"
+	"reflect"
+	"time"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -20,4 +25,22 @@ func Sessions(b *session.Broker) func(context.Context, session.Attach, session.E
 		}
 		return s, nil
 	}
+}
+
+// connMaker has the type of endpoint.NewConn.
+type connMaker func(net.Conn, time.Time, *endpoint.Options, func(*endpoint.Conn, *endpoint.Options) endpoint.Protocol) *endpoint.Conn
+
+// dialect returns the protocols that a server speaks and the function that makes its connections.
+func (o *Options) dialect() ([]protocol, connMaker) {
+	if reflect.ValueOf(o.V091).IsZero() {
+		return protocols, endpoint.NewConn
+	}
+	old := o.V091
+	old.Logger = cmp.Or(old.Logger, o.Logger)
+	old.EnsureDefaults()
+	o.Endpoint.HandshakeTimeout = old.HandshakeTimeout
+	return []protocol{{header: v091.Header}, {header: v091.HeaderOld}},
+		func(nc net.Conn, since time.Time, _ *endpoint.Options, _ func(*endpoint.Conn, *endpoint.Options) endpoint.Protocol) *endpoint.Conn {
+			return v091.NewConn(nc, since, &old)
+		}
 }

@@ -11,11 +11,17 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Options configure a Server. Zero values stand for the defaults named.
 type Options struct {
+	// V091, if it is not zero, takes the place of Endpoint; the server then speaks AMQP 0-9-1 only.
+	//
+	// Deprecated: Use Endpoint.
+	V091 v091.Options
+
 	Endpoint            endpoint.Options
 	ConnectionsMax      func() int    // that the limit of open files has room for, logged in or not; nil: no limit
 	HandshakesMax       int           // connections that have not been opened yet; 1024
@@ -29,6 +35,8 @@ type ConnectionInfo = endpoint.Info
 // Server serves AMQP on any number of listeners.
 type Server struct {
 	opts       Options
+	protocols  []protocol
+	newConn    connMaker
 	handshakes chan struct{} // a slot for each connection that is not open yet
 
 	mu        sync.Mutex
@@ -55,8 +63,10 @@ func New(o Options) *Server {
 		o.Endpoint.Logger = o.Logger
 	}
 	o.Endpoint.EnsureDefaults()
+	spoken, newConn := o.dialect()
 	return &Server{
-		opts: o, handshakes: make(chan struct{}, o.HandshakesMax), done: make(chan struct{}),
+		opts: o, protocols: spoken, newConn: newConn,
+		handshakes: make(chan struct{}, o.HandshakesMax), done: make(chan struct{}),
 		listeners: map[net.Listener]struct{}{}, sockets: map[net.Conn]bool{}, conns: map[*endpoint.Conn]struct{}{},
 	}
 }
@@ -131,13 +141,13 @@ func (s *Server) greet(nc net.Conn, t *tls.Config) *endpoint.Conn {
 		return nil
 	}
 	since := time.Now()
-	speak, err := sniff(secured, since.Add(s.opts.Endpoint.HandshakeTimeout))
+	speak, err := sniff(secured, s.protocols, since.Add(s.opts.Endpoint.HandshakeTimeout))
 	if err != nil {
 		log.Debug("not an AMQP client", "error", err)
 		_ = secured.Close()
 		return nil
 	}
-	c := endpoint.NewConn(secured, since, &s.opts.Endpoint, speak)
+	c := s.newConn(secured, since, &s.opts.Endpoint, speak)
 	if !s.add(nc, c) {
 		_ = secured.Close()
 		return nil

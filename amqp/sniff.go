@@ -31,7 +31,7 @@ var protocols = []protocol{
 
 // sniff reads a connection's protocol header, and answers what it is for. Anything that no header begins with is answered, as soon as
 // that is clear, with the one of AMQP 0-9-1; the error says what came.
-func sniff(c net.Conn, until time.Time) (speaker, error) {
+func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 	_ = c.SetDeadline(until)
 	var b [len(v091.Header)]byte
 	for n := 0; ; {

@@ -21,7 +21,7 @@ type Export struct {
 }
 
 // WriteTo streams it whole.
-func (e *Export) WriteTo(w io.Writer) (int64, error) { return e.WriteWhole(w) }
+func (e Export) WriteTo(w io.Writer) (int64, error) { return e.WriteWhole(w) }
 
 // Close lets go of the snapshot and of the log that it reads.
 func (e *Export) Close() error {

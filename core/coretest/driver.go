@@ -304,7 +304,7 @@ func (d *Driver) Promote() {
 func (d *Driver) Rewound(g entry.Generation) *Standby {
 	d.t.Helper()
 	d.Checkpoint()
-	s := &Standby{t: d.t, Machine: d.make(1), Index: 11, entries: map[uint64][]byte{}}
+	s := &Standby{t: d.t, Machine: d.make(1), Index: 11, ownLog: &ownLog{map[uint64][]byte{}}}
 	for _, k := range slices.Sorted(maps.Keys(d.rows)) {
 		if core.LocalRow([]byte(k)) {
 			continue

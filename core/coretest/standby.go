@@ -18,14 +18,17 @@ type Standby struct {
 	Machine *core.Machine
 	Index   uint64 // of its own log
 	Stamp   int64  // of the next entry of its own, Unix ms
-	entries map[uint64][]byte
+	*ownLog
 }
+
+// ownLog is behind a pointer so that a Standby is comparable, as it was in 0.1.0.
+type ownLog struct{ entries map[uint64][]byte }
 
 // NewStandby makes the standby of an empty source.
 func NewStandby(t TB) *Standby { return newStandby(t, core.New) }
 
 func newStandby(t TB, make func(group uint64) *core.Machine) *Standby {
-	s := &Standby{t: t, Machine: make(1), Index: 7, entries: map[uint64][]byte{}}
+	s := &Standby{t: t, Machine: make(1), Index: 7, ownLog: &ownLog{map[uint64][]byte{}}}
 	s.Own(&entry.LinkAttach{Cluster: StandbyCluster, Source: SourceCluster, Position: entry.Origin(),
 		Fingerprint: core.EmptyFingerprint()})
 	return s
