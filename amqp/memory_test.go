@@ -92,6 +92,13 @@ func (m *memory) apply(incarnation, seq uint64, commands []byte) error {
 	return m.apply(0, 0, read)
 }
 
+// View lets sessions look for objects that an earlier version stored.
+func (m *memory) View(f func(*core.Machine)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f(m.machine)
+}
+
 // Content implements session.Contents.
 func (m *memory) Content(loc message.Loc, size uint32) ([]byte, error) {
 	m.mu.Lock()

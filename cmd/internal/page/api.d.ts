@@ -460,6 +460,7 @@ declare namespace api {
     vhost: string;
     name: string;
     value: any;
+    exact?: Exact;
   }
   interface NewParameter {
     value: any;
@@ -467,6 +468,7 @@ declare namespace api {
   interface DefinedPolicy extends NewPolicy {
     vhost: string;
     name: string;
+    exact?: Exact;
   }
   interface DefinedQueue {
     name: string;
@@ -475,6 +477,7 @@ declare namespace api {
     auto_delete: Bool;
     arguments: Record<string, any>;
     type?: string;
+    exact?: Exact;
   }
   interface DefinedExchange {
     name: string;
@@ -484,6 +487,7 @@ declare namespace api {
     auto_delete: Bool;
     internal: Bool;
     arguments: Record<string, any>;
+    exact?: Exact;
   }
   interface DefinedBinding {
     source: string;
@@ -492,6 +496,17 @@ declare namespace api {
     destination_type: string;
     routing_key: string;
     arguments: Record<string, any>;
+    exact?: Exact;
+  }
+  interface Exact {
+    legacy?: boolean;
+    name?: number[];
+    source?: number[];
+    destination?: number[];
+    routing_key?: number[];
+    arguments?: number[];
+    owner?: string;
+    digest?: string;
   }
   interface Link {
     role: string;
