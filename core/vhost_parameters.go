@@ -14,6 +14,7 @@ const tableVhostParameter table = 40
 type vhostParameterRow struct {
 	Vhost                        uint32
 	Component, Name, Value, User string
+	Revision                     uint64 // see Machine.VhostParameterRevision
 }
 
 type vhostParameter struct {
@@ -32,6 +33,9 @@ func (p *vhostParameterRow) code(c *rowCoder) {
 	c.str(&p.Name)
 	c.str(&p.Value)
 	c.str(&p.User)
+	if c.encoding && p.Revision != 0 || !c.encoding && len(c.buf) > 0 {
+		c.u64(&p.Revision)
+	}
 }
 
 func (p *vhostParameter) compare(q *vhostParameter) int {
@@ -59,6 +63,39 @@ func (m *Machine) AllVhostParameters() (list []VhostParameterInfo) {
 	return list
 }
 
+// VhostParameterRevision returns a number that is higher for a parameter whose value changed later
+// than another's in the same vhost. It is 0 for a value that was set before entry.LevelGuards.
+func (m *Machine) VhostParameterRevision(vhost, component, name string) uint64 {
+	v := m.vhost[vhost]
+	if v == nil {
+		return 0
+	}
+	p := &vhostParameter{vhostParameterRow: vhostParameterRow{Component: component, Name: name}}
+	if at, there := slices.BinarySearchFunc(v.parameters, p, (*vhostParameter).compare); there {
+		return v.parameters[at].Revision
+	}
+	return 0
+}
+
+// QueueDemand counts a queue's ready messages, its consumers of priority 0 or higher, and those
+// among them that have credit for another message.
+func (m *Machine) QueueDemand(vhost, name string) (ready, consumers, waiting int) {
+	v := m.vhost[vhost]
+	if v == nil || v.queueByName[name] == nil {
+		return 0, 0, 0
+	}
+	q := v.queueByName[name]
+	for _, c := range q.consumers {
+		if c.Priority < 0 {
+			continue
+		}
+		if consumers++; c.Turn != 0 {
+			waiting++
+		}
+	}
+	return q.messages(), consumers, waiting
+}
+
 func (v *vhost) parametersOf(list []VhostParameterInfo) []VhostParameterInfo {
 	for _, p := range v.parameters {
 		list = append(list, VhostParameterInfo{v.Name, p.Component, p.Name, p.Value, p.User})
@@ -71,8 +108,16 @@ func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	if v == nil || m.header.Level < 2 {
 		return
 	}
-	p := &vhostParameter{vhostParameterRow: vhostParameterRow{v.Vhost, x.Component, x.Name, x.Value, x.User}}
+	p := &vhostParameter{vhostParameterRow: vhostParameterRow{Vhost: v.Vhost, Component: x.Component, Name: x.Name, Value: x.Value, User: x.User}}
 	at, there := slices.BinarySearchFunc(v.parameters, p, (*vhostParameter).compare)
+	if there && v.parameters[at].Value == x.Value {
+		p.Revision = v.parameters[at].Revision
+	} else if m.header.Level >= entry.LevelGuards {
+		for _, q := range v.parameters {
+			p.Revision = max(p.Revision, q.Revision)
+		}
+		p.Revision++
+	}
 	switch {
 	case x.Was != "" && (!there || v.parameters[at].Value != x.Was):
 	case x.Value == "":

@@ -1,12 +1,11 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"net"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +25,9 @@ const (
 type world struct {
 	guard *Guard
 	here  func(user, vhost, title string) (net.Conn, error)
+	// rights limit what a bridge's owner may use of the node's machine. A Follower has none: its
+	// user runs the process.
+	rights *Rights
 }
 
 // dial opens a connection to a place, TLS and all.
@@ -33,13 +35,23 @@ func (w *world) dial(ctx context.Context, p place, by who) (net.Conn, error) {
 	if p.here() {
 		return w.here(by.user, p.vhostOr(by.vhost), by.title)
 	}
+	if err := w.rights.checkKeyFiles(p, by.user); err != nil {
+		return nil, err
+	}
 	config, err := p.tls()
 	if err != nil {
 		return nil, err
 	}
-	nc, err := w.guard.connect(ctx, p.host, p.port)
-	if err != nil || config == nil {
-		return nc, err
+	nc, err := w.guard.connect(ctx, p.host, p.port, p.connectTimeout)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.rights.checkLogin(p, by.user, nc.RemoteAddr()); err != nil {
+		_ = nc.Close()
+		return nil, err
+	}
+	if config == nil {
+		return nc, nil
 	}
 	secure := tls.Client(nc, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
@@ -82,7 +94,7 @@ func (s session) properties(title string) amqp.Table {
 }
 
 func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout+p.connectTimeout)
 	defer cancel()
 	socket, err := w.dial(ctx, p, by)
 	if err != nil {
@@ -90,13 +102,9 @@ func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = socket.Close() })
 	defer stop()
-	user, password := p.login(by.user)
 	config := amqp.Config{
-		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}, Vhost: p.vhostOr(by.vhost), Heartbeat: heartbeat,
-		FrameSize: frameBytesMax, Locale: "en_US", Properties: by.session.properties(by.title),
-	}
-	if slices.ContainsFunc(p.options["auth_mechanism"], func(m string) bool { return strings.EqualFold(m, "external") }) {
-		config.SASL = []amqp.Authentication{&amqp.ExternalAuth{}}
+		SASL: p.sasl091(by.user), Vhost: p.vhostOr(by.vhost), Heartbeat: p.heartbeatOr(heartbeat), ChannelMax: p.channelMax,
+		FrameSize: cmp.Or(p.frameBytes, frameBytesMax), Locale: "en_US", Properties: by.session.properties(by.title),
 	}
 	b := &bounded{Conn: socket, over: make(chan struct{})}
 	conn, err := amqp.Open(b, config)

@@ -113,7 +113,7 @@ func (x *definition) choice(name string, choices ...string) string {
 }
 
 // places reads one URI or a list of them.
-func (x *definition) places(name, owner string) (list []place) {
+func (x *definition) places(name, owner, protocol string) (list []place) {
 	v, there := x.values[name]
 	if !there {
 		x.fault("Key %q not found in %s", name, owner)
@@ -132,7 +132,7 @@ func (x *definition) places(name, owner string) (list []place) {
 			x.fault("%s should be a URI or a list of URIs", name)
 			continue
 		}
-		p, err := parseURI(text)
+		p, err := parseURI(text, protocol)
 		if err != nil {
 			x.fault("%s is not a valid URI: %v", name, err)
 			continue

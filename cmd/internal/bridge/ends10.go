@@ -1,13 +1,13 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -32,17 +32,18 @@ func (w *world) open10(ctx context.Context, p place, by who) (*client10, error) 
 		return nil, err
 	}
 	user, password := p.login(by.user)
-	login, hostname := v10.SASLTypePlain(user, password), p.host
-	if slices.Contains([]string{"anonymous", "none"}, p.options.Get("sasl")) {
+	login := v10.SASLTypePlain(user, password)
+	switch p.mechanism() {
+	case mechanismAnonymous:
 		login = v10.SASLTypeAnonymous()
-	}
-	if p.here() || p.vhost != "" {
-		hostname = "vhost:" + p.vhostOr(by.vhost) // as RabbitMQ and we have it
+	case mechanismExternal:
+		login = v10.SASLTypeExternal("")
 	}
 	c := &client10{socket: socket}
 	c.life, c.end = context.WithCancel(context.Background())
 	c.conn, err = v10.NewConn(ctx, socket, &v10.ConnOptions{
-		ContainerID: by.title, HostName: hostname, SASLType: login, IdleTimeout: 6 * heartbeat,
+		ContainerID: cmp.Or(p.containerID, by.title), HostName: p.openHostname(by.vhost), SASLType: login,
+		IdleTimeout: p.heartbeatOr(6 * heartbeat), MaxFrameSize: uint32(p.frameBytes),
 	})
 	if err == nil {
 		c.session, err = c.conn.NewSession(ctx, nil)

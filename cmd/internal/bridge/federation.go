@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -33,82 +32,6 @@ const (
 	headerReceived = "x-received-from" // of messages: the brokers that they came through, the last one first
 	headerBound    = "x-bound-from"    // of bindings, likewise
 )
-
-// Federated is an exchange or queue to which a policy applies that has keys of federation.
-type Federated struct {
-	Name  string
-	Queue bool
-	Keys  map[string]string // of the policy: federation-upstream, federation-upstream-set, federation-upstream-pattern
-}
-
-// Upstreams are the keys of policies that federate.
-var Upstreams = []string{ComponentUpstream, ComponentUpstreamSet, "federation-upstream-pattern"}
-
-// link is the value of a link's Bridge.
-type link struct {
-	Upstream   string         `json:"upstream"`
-	Resource   string         `json:"resource"`
-	Definition map[string]any `json:"definition"`
-}
-
-// Links are the bridges between what is federated in a vhost and the upstreams that its parameters name.
-func Links(parameters []Bridge, list []Federated) (links []Bridge) {
-	upstreams, sets := map[string]Bridge{}, map[string][]map[string]any{}
-	for _, p := range parameters {
-		switch p.Component {
-		case ComponentUpstream:
-			upstreams[p.Name] = p
-		case ComponentUpstreamSet:
-			var set []map[string]any
-			_ = json.Unmarshal([]byte(p.Value), &set) // it was read when it was set
-			sets[p.Name] = set
-		}
-	}
-	for _, x := range list {
-		if x.Name == "" || strings.HasPrefix(x.Name, internalPrefix) {
-			continue
-		}
-		for name, overrides := range x.upstreams(upstreams, sets) {
-			up, known := upstreams[name]
-			if !known {
-				continue
-			}
-			l := link{Upstream: name, Resource: x.Name}
-			_ = json.Unmarshal([]byte(up.Value), &l.Definition)
-			for key, v := range overrides {
-				if key != "upstream" {
-					l.Definition[key] = v
-				}
-			}
-			value, _ := json.Marshal(l) // maps are written in order
-			b := Bridge{Vhost: up.Vhost, VhostID: up.VhostID, Component: LinkOfExchange, Name: x.Name + " from " + name, Value: string(value), User: up.User}
-			if x.Queue {
-				b.Component = LinkOfQueue
-			}
-			links = append(links, b)
-		}
-	}
-	return links
-}
-
-// upstreams are those that a policy names, with what its set says otherwise.
-func (x *Federated) upstreams(all map[string]Bridge, sets map[string][]map[string]any) map[string]map[string]any {
-	chosen := map[string]map[string]any{}
-	if name := x.Keys[ComponentUpstream]; name != "" {
-		chosen[name] = nil
-	}
-	matches, err := regexp.Compile(x.Keys["federation-upstream-pattern"])
-	for name := range all {
-		if x.Keys[ComponentUpstreamSet] == "all" || x.Keys["federation-upstream-pattern"] != "" && err == nil && matches.MatchString(name) {
-			chosen[name] = nil
-		}
-	}
-	for _, member := range sets[x.Keys[ComponentUpstreamSet]] {
-		name, _ := member["upstream"].(string)
-		chosen[name] = member
-	}
-	return chosen
-}
 
 // upstream is what a federation-upstream says.
 type upstream struct {
@@ -159,7 +82,7 @@ func readUpstream(name string, value []byte) (*upstream, error) {
 		return nil, err
 	}
 	u := x.upstream()
-	u.places = x.places("uri", name)
+	u.places = x.places("uri", name, amqp091)
 	return u, x.err(name, append([]string{"uri"}, sharedKeys...))
 }
 
@@ -194,6 +117,9 @@ func readLink(b *Bridge) (*federation, error) {
 	var l link
 	if err := json.Unmarshal([]byte(b.Value), &l); err != nil {
 		return nil, err
+	}
+	if l.Refusal != "" {
+		return nil, errors.New(l.Refusal)
 	}
 	definition, _ := json.Marshal(l.Definition)
 	u, err := readUpstream(l.Upstream, definition)
@@ -282,10 +208,10 @@ func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.queue, l.resource)
 	w.between(End{Protocol: amqp091, URI: at.String(), Queue: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Queue: l.resource})
 	mood := func() Mood {
-		switch ready, consumers := w.s.o.Look.Queue(w.bridge.Vhost, l.resource); {
-		case consumers == 0:
+		switch d := w.s.o.Look.Queue(w.bridge.Vhost, l.resource); {
+		case d.Consumers == 0:
 			return Leave
-		case ready > 0:
+		case d.Ready > 0 || d.Waiting == 0:
 			return Wait
 		}
 		return Draw
@@ -354,9 +280,17 @@ type Exchange struct {
 	Arguments           amqp.Table
 }
 
+// Demand is the state of a federated queue. Consumers of a negative priority do not count: they are
+// the links of other brokers, and two links would keep each other drawing for ever.
+type Demand struct {
+	Ready     int // messages
+	Consumers int
+	Waiting   int // consumers with credit for another message
+}
+
 // Look shows what there is in this cluster.
 type Look struct {
-	Queue    func(vhost, name string) (ready, consumers int)
+	Queue    func(vhost, name string) Demand
 	Exchange func(vhost, name string) Exchange
 	Bindings func(vhost, exchange string) []Binding
 }

@@ -44,7 +44,7 @@ func NewFollower(from, to string, prefetch int) (*Follower, error) {
 		name, uri string
 		at        *place
 	}{{"--from", from, &f.from}, {"--to", to, &f.to}} {
-		p, err := parseURI(x.uri)
+		p, err := parseURI(x.uri, amqp091)
 		if err == nil && p.here() {
 			err = errors.New("it names no host")
 		}

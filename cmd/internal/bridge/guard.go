@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,8 +85,8 @@ func (g *Guard) refuses(host string, at netip.Addr) string {
 }
 
 // connect opens a connection to a host. What the name stands for is looked up once, so that what is judged is what is connected to.
-func (g *Guard) connect(ctx context.Context, host, port string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+func (g *Guard) connect(ctx context.Context, host, port string, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, dialTimeout))
 	defer cancel()
 	list := []netip.Addr{}
 	if at, err := netip.ParseAddr(host); err == nil {

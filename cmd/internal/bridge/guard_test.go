@@ -57,7 +57,7 @@ func TestBridgesConnectWhereTheyMay(t *testing.T) {
 		{"10.0.0.0/8", "192.0.2.1", "--bridge-hosts does not name it"},
 	} {
 		g, connected := guarded(t, strings.Fields(c.hosts), names)
-		_, err := g.connect(t.Context(), c.host, "5672")
+		_, err := g.connect(t.Context(), c.host, "5672", 0)
 		got := strings.Join(*connected, " ")
 		if err != nil {
 			got += err.Error()

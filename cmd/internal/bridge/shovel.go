@@ -1,7 +1,6 @@
 package bridge
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -128,9 +127,15 @@ func readShovel(name string, value []byte) (*shovel, error) {
 
 func (x *definition) terminus(side, name string) terminus {
 	e := terminus{
-		protocol: x.choice(side+"-protocol", amqp091, amqp10, local), places: x.places(side+"-uri", name), queue: x.text(side + "-queue"),
+		protocol: x.choice(side+"-protocol", amqp091, amqp10, local), queue: x.text(side + "-queue"),
 		queueArgs: x.table(side + "-queue-args"), predeclared: x.flag(side + "-predeclared"),
 		exchange: x.optional(side + "-exchange"), key: x.optional(side + "-exchange-key"),
+	}
+	e.places = x.places(side+"-uri", name, e.protocol)
+	for i, p := range e.places {
+		if p.vhost == "" && (p.here() || e.protocol != amqp10) {
+			e.places[i].vhost = defaultVhost
+		}
 	}
 	if side == "src" {
 		e.consumerArgs = x.table("src-consumer-args")
@@ -278,9 +283,4 @@ func (s *shovel) circular(vhost string) string {
 		return fmt.Sprintf("it would publish into its own source, the exchange '%s'", *src.exchange)
 	}
 	return ""
-}
-
-// vhostOr is the place's vhost, or that of the bridge.
-func (p place) vhostOr(vhost string) string {
-	return cmp.Or(p.vhost, vhost)
 }

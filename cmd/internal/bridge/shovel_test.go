@@ -61,7 +61,7 @@ func TestNoErrorAndNoListingHasAPassword(t *testing.T) {
 			t.Errorf("%s becomes %s, want %s", value, got, want)
 		}
 	}
-	p, err := parseURI("amqps://u:secret@h/a%2Fb")
+	p, err := parseURI("amqps://u:secret@h/a%2Fb", amqp091)
 	if err != nil || p.String() != "amqps://h:5671/a%2Fb" {
 		t.Errorf("%v, %v", p, err)
 	}
@@ -72,7 +72,8 @@ func TestAShovelIntoItsOwnSourceIsFound(t *testing.T) {
 		value string
 		loop  bool
 	}{
-		{`{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp:///v","dest-queue":"q"}`, true},
+		{`{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp:///%2F","dest-queue":"q"}`, true},
+		{`{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp:///v","dest-queue":"q"}`, false},
 		{`{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp:///w","dest-queue":"q"}`, false},
 		{`{"src-uri":"amqp://a","src-queue":"q","dest-uri":"amqp://a:5672","dest-queue":"q"}`, true},
 		{`{"src-uri":"amqp://a","src-queue":"q","dest-uri":"amqp://b","dest-queue":"q"}`, false},
@@ -94,11 +95,11 @@ func TestAShovelIntoItsOwnSourceIsFound(t *testing.T) {
 
 func TestAURIReadsNoDevicesAndNothingBig(t *testing.T) {
 	for _, option := range []string{"cacertfile", "certfile"} {
-		p, err := parseURI("amqps://h?" + option + "=/dev/zero")
+		p, err := parseURI("amqps://h?"+option+"=/dev/zero", amqp091)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := p.tls(); err == nil || !strings.Contains(err.Error(), "is no file of at most") {
+		if _, err := p.tls(); err == nil || !strings.Contains(err.Error(), "at most") {
 			t.Errorf("%s: %v", option, err)
 		}
 	}

@@ -15,7 +15,10 @@ type Bridge struct {
 	Vhost, VhostID  string
 	Component, Name string
 	Value           string // of its parameter
-	User            string // who has set that
+	User            string // the owner, whose rights the bridge has
+	// Revision orders the changes of a vhost's parameters. It is 0 for a value that was stored
+	// before feature level 3.
+	Revision uint64
 }
 
 type key struct{ vhost, component, name string }
@@ -24,7 +27,8 @@ func (b *Bridge) key() key { return key{b.Vhost, b.Component, b.Name} }
 
 // Options are what a Supervisor needs.
 type Options struct {
-	Guard *Guard
+	Guard  *Guard
+	Rights Rights
 	// Known are the cluster's bridges, and which of them are to run on this node now; nil while the node does not know.
 	Known func() map[Bridge]bool
 	// Here opens a connection to this cluster that logs in as a user without a password.
@@ -58,7 +62,7 @@ type Supervisor struct {
 
 // New makes a Supervisor; Run has it work.
 func New(o Options) *Supervisor {
-	return &Supervisor{o: o, world: world{guard: o.Guard, here: o.Here}, kick: make(chan struct{}, 1), workers: map[key]*worker{}}
+	return &Supervisor{o: o, world: world{guard: o.Guard, here: o.Here, rights: &o.Rights}, kick: make(chan struct{}, 1), workers: map[key]*worker{}}
 }
 
 // Run runs the wanted bridges until ctx ends, and waits for them.

@@ -93,7 +93,7 @@ func (w *worker) job() (job, error) {
 	if w.bridge.Component != ComponentShovel {
 		return readLink(&w.bridge)
 	}
-	s, err := readShovel(w.bridge.Name, []byte(w.bridge.Value))
+	s, err := readShovel(w.bridge.Name, []byte(w.bridge.CurrentValue()))
 	if err != nil {
 		return nil, err
 	}

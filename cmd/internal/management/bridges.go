@@ -17,9 +17,16 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
+// vhostParameters lists the parameters that users have set, each with its current value.
 func (c *Cluster) vhostParameters(p *pace, vhost string) (list []core.VhostParameterInfo) {
 	if home, ok := c.accounts.Vhost(vhost); ok {
-		c.look(p, home.Group, func(m *core.Machine) { list = m.VhostParameters(vhost) })
+		c.look(p, home.Group, func(m *core.Machine) {
+			list = slices.DeleteFunc(m.VhostParameters(vhost), func(x core.VhostParameterInfo) bool { return !bridge.Known(x.Component) })
+			for i := range list {
+				b := BridgeOf(m, list[i])
+				list[i].Value = b.CurrentValue()
+			}
+		})
 	}
 	return list
 }
@@ -36,7 +43,13 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		if err := checkName("parameter name", name); err != nil {
 			return err
 		}
-		if err := bridge.Check(component, name, value); err != nil {
+		var text bytes.Buffer
+		_ = json.Compact(&text, value) // Check reports invalid JSON
+		stored, same := c.storedParameter(home.Group, cmd, text.String())
+		if same && c.ownerExists(stored.User) {
+			return nil // nothing changes, so the bridge keeps its owner and its meaning
+		}
+		if err := bridge.Check(component, name, value); err != nil && !same {
 			//lint:ignore ST1005 RabbitMQ's form
 			return fmt.Errorf("Validation failed\n\n%w\n", err)
 		}
@@ -45,12 +58,13 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		if err != nil {
 			return err
 		}
-		var text bytes.Buffer
-		_ = json.Compact(&text, value) // it has been read
 		if text.Len() > parameterBytesMax {
 			return fmt.Errorf("parameter '%s' has %d bytes, at most %d are allowed", name, text.Len(), parameterBytesMax)
 		}
 		what.Event, cmd.Value = "parameter_set", text.String()
+		if same {
+			cmd.Value = stored.Value
+		}
 	}
 	defer c.o.Bridges.Look()
 	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {

@@ -16,17 +16,17 @@ const controlTimeout = 10 * time.Second
 
 // control has the group of a vhost carry out an idempotent command, and answers once this node's own state of it shows what
 // the command asks for. It works from any node. Of two that contradict each other at the same moment the later one counts;
-// one that had to be sent again, because its effect did not show, may be that later one.
-func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(m *core.Machine) bool) error {
+// one that had to be sent again, because its effect did not show, may be that later one. The commands in with are applied in the same step.
+func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
 	home, ok := c.o.VhostHome(vhost)
 	if !ok {
 		return noVhost(vhost)
 	}
-	return c.controlGroup(ctx, home.Group, cmd, shows)
+	return c.controlGroup(ctx, home.Group, cmd, shows, with...)
 }
 
 // controlGroup is control for a group.
-func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Command, shows func(m *core.Machine) bool) error {
+func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
 	if err := c.o.Frozen(); err != nil {
 		return err
 	}
@@ -36,7 +36,11 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	g := c.raft.Group(group)
-	err := g.Insist(ctx, g.Control, entry.Append(nil, cmd), func() bool { return c.shown(group, shows) })
+	batch := entry.Append(nil, cmd)
+	for _, other := range with {
+		batch = entry.Append(batch, other)
+	}
+	err := g.Insist(ctx, g.Control, batch, func() bool { return c.shown(group, shows) })
 	switch {
 	case err == nil:
 		return nil

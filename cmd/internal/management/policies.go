@@ -69,7 +69,8 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 	if !ok {
 		return noVhost(cmd.Vhost)
 	}
-	c.states[home.Group].View(func(m *core.Machine) { err = readable(core.PolicyLevel(cmd), m) })
+	var author []entry.Command
+	c.states[home.Group].View(func(m *core.Machine) { err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, by, cmd) })
 	if err != nil {
 		return err
 	}
@@ -77,8 +78,8 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
 		p, ok := policyOf(m, cmd.Operator, cmd.Vhost, cmd.Name)
 		return ok && p.Pattern == cmd.Pattern && p.ApplyTo == cmd.ApplyTo && p.Priority == cmd.Priority &&
-			bytes.Equal(p.Definition, cmd.Definition)
-	})
+			bytes.Equal(p.Definition, cmd.Definition) && authorRecorded(m, author)
+	}, author...)
 }
 
 // DeletePolicy removes one; one that is not there is no error.
@@ -88,7 +89,7 @@ func (c *Cluster) DeletePolicy(ctx context.Context, by string, operator bool, vh
 	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
 		_, there := policyOf(m, operator, vhost, name)
 		return !there
-	})
+	}, c.forgetPolicyAuthor(cmd)...)
 }
 
 func policyEvent(event string, operator bool) string {
@@ -99,8 +100,8 @@ func policyEvent(event string, operator bool) string {
 }
 
 // recorded is control with a line in the audit record once the change has come.
-func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Command, shows func(m *core.Machine) bool) error {
-	if err := c.control(ctx, what.Vhost, cmd, shows); err != nil {
+func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
+	if err := c.control(ctx, what.Vhost, cmd, shows, with...); err != nil {
 		return err
 	}
 	c.audit.Keep(what)

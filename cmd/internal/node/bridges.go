@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -39,7 +40,7 @@ func (n *Node) openBridges() error {
 		return err // config.Validate has looked
 	}
 	n.bridges = bridge.New(bridge.Options{
-		Guard: guard, Known: n.knownBridges, Look: n.bridgesLook(), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
+		Guard: guard, Rights: n.bridgeRights(), Known: n.knownBridges, Look: n.bridgesLook(), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
 		VhostID:  func(name string) string { home, _ := n.vhostHome(name); return home.ID },
 		Finished: func(ctx context.Context, b bridge.Bridge) error { return n.management.FinishBridge(ctx, b) },
 	})
@@ -53,26 +54,29 @@ func (n *Node) knownBridges() map[bridge.Bridge]bool {
 	}
 	known := map[bridge.Bridge]bool{}
 	for _, group := range n.groups[1:] {
-		var list []core.VhostParameterInfo
-		n.states[group].View(func(m *core.Machine) { list = m.AllVhostParameters() })
+		var list []bridge.Bridge
+		n.states[group].View(func(m *core.Machine) {
+			for _, p := range m.AllVhostParameters() {
+				list = append(list, management.BridgeOf(m, p))
+			}
+		})
 		if len(list) == 0 {
 			continue
 		}
 		leads := n.raft.Group(group).Status().Leader == n.cfg.NodeID
 		federates := map[string][]bridge.Bridge{}
-		for _, p := range list {
-			home, ok := n.vhostHome(p.Vhost)
-			b := bridge.Bridge{Vhost: p.Vhost, VhostID: home.ID, Component: p.Component, Name: p.Name, Value: p.Value, User: p.User}
-			switch {
+		for _, b := range list {
+			home, ok := n.vhostHome(b.Vhost)
+			switch b.VhostID = home.ID; {
 			case !ok:
-			case p.Component == bridge.ComponentShovel:
+			case b.Component == bridge.ComponentShovel:
 				known[b] = leads
 			default:
-				federates[p.Vhost] = append(federates[p.Vhost], b)
+				federates[b.Vhost] = append(federates[b.Vhost], b)
 			}
 		}
 		for vhost, parameters := range federates {
-			for _, link := range bridge.Links(parameters, n.federated(group, vhost)) {
+			for _, link := range bridge.Links(parameters, n.federated(group, vhost), n.isAdministrator) {
 				known[link] = leads
 			}
 		}
@@ -93,23 +97,18 @@ func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
 	if known := n.federates[vhost]; time.Now().Before(known.until) {
 		return known.list
 	}
-	state, list, policies := n.states[group], []bridge.Federated{}, map[string]map[string]string{}
+	state, list, policies := n.states[group], []bridge.Federated{}, map[string]bridge.Federated{}
 	state.View(func(m *core.Machine) {
 		for _, p := range m.Policies(vhost) {
-			keys, t := map[string]string{}, tableOf(p.Definition)
-			for _, key := range bridge.Upstreams {
-				if text, _ := t[key].(string); text != "" {
-					keys[key] = text
-				}
-			}
-			if len(keys) > 0 && !p.Operator {
-				policies[p.Name] = keys
+			if keys := management.FederationKeys(p); len(keys) > 0 {
+				policies[p.Name] = bridge.Federated{Keys: keys, Author: management.PolicyAuthor(m, p)}
 			}
 		}
 	})
 	add := func(name, policy string, queue bool) {
-		if keys := policies[policy]; keys != nil {
-			list = append(list, bridge.Federated{Name: name, Queue: queue, Keys: keys})
+		if x, federates := policies[policy]; federates {
+			x.Name, x.Queue = name, queue
+			list = append(list, x)
 		}
 	}
 	for at := (core.Place{}); len(policies) > 0 && !at.Ended(); {
@@ -137,12 +136,9 @@ func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
 // bridgesLook shows bridges what there is.
 func (n *Node) bridgesLook() bridge.Look {
 	return bridge.Look{
-		Queue: func(vhost, name string) (ready, consumers int) {
-			n.viewVhost(vhost, func(m *core.Machine) {
-				q, _ := m.Queue(vhost, name)
-				ready, consumers = q.Ready, q.Consumers
-			})
-			return ready, consumers
+		Queue: func(vhost, name string) (d bridge.Demand) {
+			n.viewVhost(vhost, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
+			return d
 		},
 		Exchange: func(vhost, name string) (x bridge.Exchange) {
 			n.viewVhost(vhost, func(m *core.Machine) {

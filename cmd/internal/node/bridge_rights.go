@@ -1,0 +1,26 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/management"
+)
+
+func (n *Node) bridgeRights() bridge.Rights {
+	return bridge.Rights{IsAdministrator: n.isAdministrator, LoopbackUsers: n.cfg.LoopbackUsers(), IsOwnPort: n.isOwnPort}
+}
+
+// isAdministrator reports whether a bridge's owner is an administrator.
+func (n *Node) isAdministrator(user string) bool {
+	u, known := n.accounts.Registry().User(user)
+	return user == loadedBy || known && slices.Contains(u.Tags, admin.TagAdministrator)
+}
+
+// isOwnPort reports whether this node listens on a port, or another member advertises it to clients.
+func (n *Node) isOwnPort(port int) bool {
+	return slices.ContainsFunc(n.Listeners(), func(l api.Listener) bool { return l.Port == port }) ||
+		slices.ContainsFunc(n.hosts(), func(address string) bool { _, advertised := management.HostPort(address); return advertised == port })
+}
