@@ -131,7 +131,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
 QUICK := amqp091go goamqp pika amqplib rhea page
-MORE := java aiopika kombu php bunny librabbitmq lapin proton javav10 tools differential release compose tracing bridges streams
+MORE := java aiopika kombu php bunny librabbitmq lapin proton javav10 tools differential release compose tracing bridges streams s3
 
 .PHONY: interop
 interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n

@@ -27,6 +27,7 @@ func (r *release) image(b build) error {
 		{name: "etc/passwd", text: "understudy:x:10001:10001::" + home + ":/\n", mode: 0o644},
 		{name: "etc/group", text: "understudy:x:10001:\n", mode: 0o644},
 		{name: "etc/ssl/certs/ca-certificates.crt", text: authorities(), mode: 0o644},
+		{name: "tmp/", mode: 0o1777},
 		{name: "var/lib/understudy/", mode: 0o700, owner: imageUser},
 	}
 	image := mutate.MediaType(empty.Image, "application/vnd.docker.distribution.manifest.v2+json")

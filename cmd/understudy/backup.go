@@ -56,6 +56,7 @@ The files hold messages and hashes of passwords as they are: keep them as you ke
 	f.BoolVar(&o.Follow, "follow", false, "go on with what is committed, until stopped")
 	f.IntVar(&o.Keep, "keep", 0, "once a backup is whole, remove older ones of the cluster beyond so many; 0 keeps all")
 	linkTLSFlags(cmd, &files)
+	open := placeFlags(cmd)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if o.Sources, err = config.ParseAddresses(*sources); err == nil && len(o.Sources) == 0 {
@@ -71,7 +72,7 @@ The files hold messages and hashes of passwords as they are: keep them as you ke
 		}
 		ctx, stop := interruptible(cmd)
 		defer stop()
-		if o.To, err = backup.Open(ctx, *to); err != nil {
+		if o.To, err = open(ctx, *to); err != nil {
 			return usageError{fmt.Errorf("--to: %w", err)}
 		}
 		level := "warn"
@@ -106,14 +107,42 @@ func linkTLSFlags(cmd *cobra.Command, files *certs.Files) {
 	f.StringVar(&files.Key, "link-tls-key", "", "key of --link-tls-cert (PEM)")
 }
 
+// placeFlags adds the flags for S3 stores, and returns the function that opens a place with them.
+func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (backup.Place, error) {
+	var o backup.PlaceOptions
+	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout, "retry an S3 request that moves no byte for this long")
+	return func(ctx context.Context, where string) (_ backup.Place, err error) {
+		if o.StallTimeout <= 0 || o.StallTimeout > stallTimeoutMax {
+			return nil, fmt.Errorf("--s3-stall-timeout must be above 0 and at most %v", stallTimeoutMax)
+		}
+		if o.Logger, err = telemetry.NewLogger(os.Stderr, "info", "text"); err != nil {
+			return nil, err
+		}
+		return o.Open(ctx, where)
+	}
+}
+
+// stallTimeoutMax keeps all retries of a part within the time after which other runs take its upload
+// for abandoned.
+const stallTimeoutMax = 5 * time.Minute
+
+// backupAge formats the age of the last good backup.
+func backupAge(seconds *float64) string {
+	if seconds == nil {
+		return "none known"
+	}
+	return fmt.Sprintf("%v ago", time.Duration(*seconds)*time.Second)
+}
+
 // fromFlag is where backups are read. It answers those that are there.
 func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
 	from := cmd.Flags().String("from", "", "folder that has the backups, or s3://BUCKET/PATH")
+	open := placeFlags(cmd)
 	return func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
 		if *from == "" {
 			return nil, nil, usageError{errors.New("--from must name the folder that has the backups, or s3://BUCKET/PATH")}
 		}
-		p, err := backup.Open(ctx, *from)
+		p, err := open(ctx, *from)
 		if err != nil {
 			return nil, nil, usageError{fmt.Errorf("--from: %w", err)}
 		}

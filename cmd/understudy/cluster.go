@@ -34,7 +34,8 @@ func statusCommand() *cobra.Command {
 		if !s.Cluster.Ready {
 			ready = "not ready: " + s.Cluster.Reason
 		}
-		fmt.Fprintf(c.out, "cluster %s, node %d, understudy %s, %s\n\n", s.Cluster.ID, s.Cluster.Node, s.Cluster.Version, ready)
+		fmt.Fprintf(c.out, "cluster %s, node %d, understudy %s, %s\n", s.Cluster.ID, s.Cluster.Node, s.Cluster.Version, ready)
+		fmt.Fprintf(c.out, "last good backup: %s\n\n", backupAge(s.Cluster.BackupAge))
 		if err := memberTable(c, s.Cluster.Members); err != nil {
 			return err
 		}

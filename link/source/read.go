@@ -156,6 +156,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	id, now := s.o.Identity(), time.Now().UnixMilli()
 	var proven map[uint64]uint64
+	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
+		notes.BackedUp(q.Restorable)
+	}
 	if q.Done && wire.IsBackup(q.Reader) { // no beat drops what is kept for a standby
 		s.done(q.Reader)
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
@@ -169,6 +172,12 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		a.Groups = append(a.Groups, wire.GroupBeat{Group: g, Applied: now.Applied, Leads: now.Leader == s.o.Node, Committed: proven[g]})
 	}
 	wire.WriteJSON(w, http.StatusOK, a)
+}
+
+// backupNotes is what Notes may implement in addition.
+type backupNotes interface {
+	// BackedUp says that a backup of this cluster can be restored up to a moment (Unix ms).
+	BackedUp(until int64)
 }
 
 // done forgets a reader, with what is kept for it.

@@ -66,6 +66,8 @@ type Beat struct {
 	Prove []uint64 `json:"prove,omitempty"`
 	// Done says that a backup needs nothing any more: what is kept for it may go.
 	Done bool `json:"done,omitempty"`
+	// Restorable is the moment (Unix ms) up to which a whole backup of Cluster can be restored.
+	Restorable int64 `json:"restorable,omitempty"`
 }
 
 // BeatAnswer is how far the source node is.

@@ -362,6 +362,8 @@ type Cluster struct {
 	Version  string   `json:"version"`
 	Members  []Member `json:"members"`
 	Removed  []uint64 `json:"removed,omitempty"` // ids of former members
+	// BackupAge is the age of the newest moment that a backup contains; absent if no backup is known.
+	BackupAge *float64 `json:"backup_age_seconds,omitempty"`
 }
 
 // Member is one node of the cluster.

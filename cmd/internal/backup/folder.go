@@ -130,7 +130,17 @@ func (f folder) List(ctx context.Context) (list []File, err error) {
 }
 
 // Remove implements Place. With the last file of a backup its folder goes too.
-func (f folder) Remove(_ context.Context, name string) error {
+func (f folder) Remove(ctx context.Context, names ...string) (err error) {
+	for _, name := range names {
+		if ctx.Err() != nil {
+			return errors.Join(err, ctx.Err())
+		}
+		err = errors.Join(err, f.remove(name))
+	}
+	return err
+}
+
+func (f folder) remove(name string) error {
 	if err := f.fs.Remove(f.at(name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

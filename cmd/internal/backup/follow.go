@@ -10,6 +10,7 @@ import (
 
 // follow keeps a backup up to date until ctx ends, and begins another one where that is due, or the only way to go on.
 func (r *run) follow(ctx context.Context) error {
+	defer r.startPruner(ctx)()
 	t, err := r.resume(ctx)
 	if t == nil && err == nil {
 		t, err = r.anew(ctx, 1) // what is wrong at the very start is told at once
@@ -29,7 +30,7 @@ func (r *run) follow(ctx context.Context) error {
 				t.retire()
 				t = fresh
 				r.o.Logger.Info("another backup is whole, and goes on", "backup", t.id, "until", t.until)
-				r.prune(ctx, t.m.Seed.Cluster)
+				r.pruneSoon(t.m.Seed.Cluster)
 			}
 		}
 		err := t.step(ctx)
@@ -129,7 +130,7 @@ func (r *run) anew(ctx context.Context, tries int) (*taking, error) {
 	t, err := r.begin(ctx, tries)
 	if err == nil {
 		r.o.Logger.Info("a backup is whole, and goes on", "backup", t.id, "cluster", t.m.Seed.Cluster, "until", t.until)
-		r.prune(ctx, t.m.Seed.Cluster)
+		r.pruneSoon(t.m.Seed.Cluster)
 	}
 	return t, err
 }
@@ -200,6 +201,9 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 		t := r.taking(b.ID)
 		t.m, t.number, t.until, t.written, t.newest = b.manifest, b.pieces[len(b.pieces)-1].number, b.Until, time.Now(), b.manifest.from()
 		t.begins(h.At)
+		t.whole = true
+		t.watch.restorable(t.until)
+		r.pruneSoon(b.Cluster) // the last run may have been stopped while it pruned
 		r.o.Logger.Info("a backup goes on", "backup", t.id, "cluster", b.Cluster, "until", t.until)
 		return t, nil
 	}

@@ -179,8 +179,12 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 // Errors: damaged, among others.
 func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter) error {
 	at := b.manifest.places()
-	for i, x := range b.pieces {
-		text, err := b.read(ctx, x.Name, pieceBytesMax)
+	pieces := b.pieces
+	if last := slices.IndexFunc(pieces, func(x pieceFile) bool { return !more(x) }); last >= 0 {
+		pieces = pieces[:last+1]
+	}
+	for x, read := range b.readPieces(ctx, pieces) {
+		text, err := read.text, read.err
 		if err != nil {
 			return err
 		}
@@ -206,9 +210,6 @@ func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(g
 			return err
 		}
 		_, _ = m.Write(text)
-		if i+1 < len(b.pieces) && !more(x) {
-			return nil
-		}
 	}
 	return nil
 }

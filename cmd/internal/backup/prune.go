@@ -9,14 +9,57 @@ import (
 // forsaken is for how long nothing may have been written of a backup without a manifest before it counts as broken off.
 const forsaken = 24 * time.Hour
 
-// prune removes usable backups of a cluster, and of those in whose place it was promoted, beyond the newest Keep; and what was broken off.
+// pruneEvery is the longest time between two rounds of the pruner.
+const pruneEvery = 6 * time.Hour
+
+// startPruner prunes beside a run that follows: on request, and regularly for uploads that were too
+// young before. It returns the function that stops it.
+func (r *run) startPruner(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	r.due = make(chan string, 1)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for cluster := ""; ; {
+			select {
+			case cluster = <-r.due:
+			case <-time.After(pruneEvery):
+			case <-ctx.Done():
+				return
+			}
+			r.prune(ctx, cluster)
+		}
+	}()
+	return func() { cancel(); <-done }
+}
+
+// pruneSoon asks the pruner for a round, in place of any request that still waits.
+func (r *run) pruneSoon(cluster string) {
+	select {
+	case <-r.due:
+	default:
+	}
+	r.due <- cluster
+}
+
+// prune removes abandoned uploads. With Keep it also removes the usable backups of a cluster, and of
+// those in whose place it was promoted, beyond the newest Keep, and backups that were broken off.
 func (r *run) prune(ctx context.Context, cluster string) {
-	if r.o.Keep <= 0 {
+	store, isStore := r.o.To.(*bucket)
+	if r.o.Keep <= 0 && !isStore {
 		return
 	}
 	list, err := List(ctx, r.o.To)
 	if err != nil {
 		r.o.Logger.Warn("older backups are kept: they cannot be listed", "error", err)
+		return
+	}
+	if isStore {
+		if err := store.abortAbandoned(ctx, list); err != nil {
+			r.o.Logger.Warn("abandoned uploads could not be removed", "error", err)
+		}
+	}
+	if r.o.Keep <= 0 {
 		return
 	}
 	for _, b := range surplus(list, cluster, r.o.Keep, time.Now()) {

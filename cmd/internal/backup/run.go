@@ -72,7 +72,8 @@ func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 // run is one of Run's.
 type run struct {
 	o     RunOptions
-	began time.Time // the newest beginning
+	began time.Time   // the newest beginning
+	due   chan string // the cluster whose backups the pruner is to prune next
 }
 
 // begin takes a whole backup, if need be in several tries; 0 is for no end of them. What a try leaves goes.

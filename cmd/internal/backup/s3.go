@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"os"
@@ -30,10 +31,11 @@ type bucket struct {
 	name   string
 	prefix string // "", or ends with a slash
 	where  string
+	log    *slog.Logger
 }
 
 // openBucket takes s3://BUCKET/PATH. The store, its region and who asks come from AWS' own variables and files.
-func openBucket(ctx context.Context, where string) (Place, error) {
+func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error) {
 	name, path, _ := strings.Cut(strings.TrimPrefix(where, s3Scheme), "/")
 	if name == "" {
 		return nil, fmt.Errorf("%s names no bucket: s3://BUCKET/PATH does", where)
@@ -46,13 +48,19 @@ func openBucket(ctx context.Context, where string) (Place, error) {
 	if v, err := who.GetWithContext(nil); err != nil || v.AccessKeyID == "" {
 		return nil, errors.New("who asks the S3 store is not known: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or have them in ~/.aws/credentials (AWS_PROFILE)")
 	}
+	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
+	if err != nil {
+		return nil, err
+	}
+	transport.MaxIdleConnsPerHost = aheadPieces
 	client, err := minio.New(endpoint.Host, &minio.Options{
-		Creds: who, Secure: endpoint.Scheme == "https", Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")), MaxRetries: s3Tries,
+		Transport: stallGuard{transport, o.StallTimeout, o.Logger},
+		Creds:     who, Secure: endpoint.Scheme == "https", Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")), MaxRetries: s3Tries,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", where, err)
 	}
-	b := &bucket{minio.Core{Client: client}, name, "", strings.TrimRight(where, "/")}
+	b := &bucket{minio.Core{Client: client}, name, "", strings.TrimRight(where, "/"), o.Logger}
 	if path = strings.Trim(path, "/"); path != "" {
 		b.prefix = path + "/"
 	}
@@ -85,7 +93,12 @@ func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int6
 	if size <= wholeBytes {
 		body = from // it can be read again
 	}
-	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, body, size, minio.PutObjectOptions{ContentType: "application/octet-stream"})
+	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, body, size, minio.PutObjectOptions{
+		ContentType: "application/octet-stream", SendContentMd5: true, // buckets with Object Lock require it
+	})
+	if err != nil && size > wholeBytes {
+		b.abortOwn(ctx, name)
+	}
 	if err != nil && came.err != nil {
 		return came.err
 	}
@@ -183,7 +196,17 @@ func (b *bucket) List(ctx context.Context) (list []File, err error) {
 	return list, ctx.Err()
 }
 
-// Remove implements Place.
-func (b *bucket) Remove(ctx context.Context, name string) error {
-	return b.client.Client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+// Remove implements Place, with one request for 1,000 files.
+func (b *bucket) Remove(ctx context.Context, names ...string) (err error) {
+	objects := make(chan minio.ObjectInfo, len(names))
+	for _, name := range names {
+		objects <- minio.ObjectInfo{Key: b.prefix + name}
+	}
+	close(objects)
+	for failed := range b.client.RemoveObjects(ctx, b.name, objects, minio.RemoveObjectsOptions{}) {
+		if err == nil {
+			err = fmt.Errorf("removing %s from %s: %w", failed.ObjectName, b.where, failed.Err)
+		}
+	}
+	return cmp.Or(err, ctx.Err())
 }

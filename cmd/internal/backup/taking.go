@@ -47,6 +47,7 @@ type taking struct {
 	unproven bool      // the source has no majority that could say what is committed
 	written  time.Time // when the last piece was
 	bytes    int64
+	whole    bool // the manifest is written
 	alone    bool // no node of the source can be read from
 }
 
@@ -96,7 +97,12 @@ func (t *taking) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.put(ctx, sealed(t.id+"/"+manifestName, manifestEnd, b), b)
+	if err := t.put(ctx, sealed(t.id+"/"+manifestName, manifestEnd, b), b); err != nil {
+		return err
+	}
+	t.whole = true
+	t.watch.restorable(t.until)
+	return nil
 }
 
 // begins has the log read from these places on.
@@ -245,6 +251,9 @@ func (t *taking) write(ctx context.Context) error {
 	t.number++
 	t.piece, t.written = piece{}, time.Now()
 	t.watch.keep(t.m.Seed.Cluster, t.at)
+	if t.whole {
+		t.watch.restorable(t.until)
+	}
 	return nil
 }
 
@@ -279,10 +288,14 @@ func remove(ctx context.Context, p Place, id string) error {
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(list, func(f File) bool { return !of(f, id) })
-	slices.SortFunc(list, func(a, b File) int { return rank(a) - rank(b) })
+	var names [2][]string // by rank
 	for _, f := range list {
-		err = errors.Join(err, p.Remove(ctx, f.Name))
+		if of(f, id) {
+			names[rank(f)] = append(names[rank(f)], f.Name)
+		}
 	}
-	return err
+	if err := p.Remove(ctx, names[0]...); err != nil {
+		return err
+	}
+	return p.Remove(ctx, names[1]...)
 }

@@ -30,6 +30,7 @@ type watch struct {
 	nodes   []sight         // by address
 	cluster string          // that is backed up, "" while that is open
 	kept    []wire.Position // what is on disk here, by group
+	until   int64           // Unix ms up to which the backup can be restored, 0 while it is not whole
 	proofs  map[uint64]proof
 	changed chan struct{} // closed at the next answer
 }
@@ -70,7 +71,7 @@ func (w *watch) beat(ctx context.Context, i int) {
 	var b wire.Beat
 	w.mu.Lock()
 	if n := w.nodes[i]; n.Backups && n.Cluster == w.cluster && len(w.kept) > 0 {
-		b.Cluster, b.Positions = w.cluster, w.kept
+		b.Cluster, b.Positions, b.Restorable = w.cluster, w.kept, w.until
 		for _, p := range w.kept {
 			b.Prove = append(b.Prove, p.Group)
 		}
@@ -95,10 +96,10 @@ func (w *watch) done(ctx context.Context) {
 	var wait sync.WaitGroup
 	for i, a := range w.addresses {
 		w.mu.Lock()
-		knows := w.nodes[i].Backups
+		knows, last := w.nodes[i].Backups, wire.Beat{Done: true, Cluster: w.cluster, Restorable: w.until}
 		w.mu.Unlock()
 		if knows {
-			wait.Go(func() { _, _ = w.tap.Beat(ctx, a, wire.Beat{Done: true}) }) // who does not hear of it keeps the log for as long as its hold says
+			wait.Go(func() { _, _ = w.tap.Beat(ctx, a, last) }) // who does not hear of it keeps the log for as long as its hold says
 		}
 	}
 	wait.Wait()
@@ -109,6 +110,13 @@ func (w *watch) keep(cluster string, at []wire.Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cluster, w.kept = cluster, slices.Clone(at)
+}
+
+// restorable notes the moment up to which the backup can be restored, for the source to show.
+func (w *watch) restorable(until time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.until = max(w.until, until.UnixMilli())
 }
 
 // unfit says why a node cannot be backed up from, "" if it can.

@@ -26,6 +26,9 @@ func (c *Cluster) Cluster() api.Cluster {
 		}
 	})
 	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups) - 1, Ready: true, Version: c.o.Version, Removed: all[0].Removed}
+	if c.o.BackupAge != nil {
+		about.BackupAge = c.o.BackupAge()
+	}
 	if err := c.o.Ready(); err != nil {
 		about.Ready, about.Reason = false, err.Error()
 	}

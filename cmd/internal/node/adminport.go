@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -22,7 +23,7 @@ func (n *Node) serveAdmin() error {
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
-	if err := n.metrics.WatchLink(n.linkMetrics); err != nil {
+	if err := errors.Join(n.metrics.WatchLink(n.linkMetrics), n.metrics.WatchBackup(n.lastBackupAge)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	m := n.management
@@ -45,7 +46,7 @@ func (n *Node) manage() {
 		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, States: n.states, Broker: n.broker,
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, Frozen: n.frozen, Listeners: n.Listeners,
 		Attempts: n.ownAttempts, Alarms: n.alarms.own, Gauges: n.alarmMetrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.Link,
-		AwaitStandby: n.gate.Await,
+		AwaitStandby: n.gate.Await, BackupAge: n.lastBackupAge,
 	})
 }
 

@@ -91,6 +91,7 @@ type Node struct {
 	accounts  *management.Accounts
 	alarms    *alarms
 	linkage   linkage
+	backedUp  lastBackup
 	seeded    bool // the groups began with a source's snapshot
 	gate      *gate.Gate
 
@@ -271,6 +272,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openBridges(); err != nil {
 		return err
 	}
+	n.loadLastBackup()
 	n.manage()
 	if err := n.startRaft(n.cfg.Peer); err != nil {
 		return err
@@ -296,6 +298,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.spawn(work, panics.Task, n.readLetters)
 	n.spawn(work, panics.Task, n.watchTraces)
 	n.spawn(work, panics.Task, n.fetchStreams)
+	n.spawn(work, panics.Task, n.shareLastBackup)
 	n.spawn(work, panics.Bridge, n.bridges.Run)
 	return nil
 }
@@ -425,6 +428,9 @@ func (n *Node) startRaft(listen string) error {
 		Wall:   n.o.Wall,
 		Answer: func(_ uint64, question []byte) []byte {
 			if answer, about := n.answerAboutStream(question); about {
+				return answer
+			}
+			if answer, about := n.answerAboutBackup(question); about {
 				return answer
 			}
 			return n.management.Answer(question)

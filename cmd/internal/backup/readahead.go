@@ -1,0 +1,47 @@
+package backup
+
+import (
+	"context"
+	"iter"
+	"sync"
+)
+
+// Limits of the pieces that are fetched ahead of their use. One piece is fetched whatever its size.
+const (
+	aheadPieces = 32
+	aheadBytes  = 64 << 20
+)
+
+type fetched struct {
+	text []byte
+	err  error
+}
+
+// readPieces yields the contents of pieces in order, while it fetches the following ones in parallel.
+func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[pieceFile, fetched] {
+	return func(yield func(pieceFile, fetched) bool) {
+		var fetching sync.WaitGroup
+		defer fetching.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var ahead []chan fetched // of pieces[i:]
+		var bytes int64
+		for i, x := range pieces {
+			for _, next := range pieces[i+len(ahead):] {
+				if len(ahead) == aheadPieces || len(ahead) > 0 && bytes+next.Bytes > aheadBytes {
+					break
+				}
+				done := make(chan fetched, 1)
+				ahead, bytes = append(ahead, done), bytes+next.Bytes
+				fetching.Go(func() {
+					text, err := b.read(ctx, next.Name, pieceBytesMax)
+					done <- fetched{text, err}
+				})
+			}
+			if !yield(x, <-ahead[0]) {
+				return
+			}
+			ahead, bytes = ahead[1:], bytes-x.Bytes
+		}
+	}
+}
