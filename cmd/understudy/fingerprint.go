@@ -129,3 +129,9 @@ func (x *past) fingerprints(data string) ([]api.Fingerprint, error) {
 	slices.SortFunc(rows, func(a, b api.Fingerprint) int { return cmp.Compare(a.Group, b.Group) })
 	return rows, nil
 }
+
+// study is a stopped node's machine of a group, with the last entry that its checkpoint had.
+type study struct {
+	m       *core.Machine
+	applied uint64
+}

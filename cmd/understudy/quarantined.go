@@ -48,6 +48,7 @@ func (p *lostPublish) publishing() (amqp.Publishing, error) {
 	m.Headers[lostPrefix+"vhost"] = p.vhost
 	m.Headers[lostPrefix+"exchange"] = string(p.Exchange)
 	m.Headers[lostPrefix+"routing-key"] = string(p.RoutingKey)
+	m.Headers[lostPrefix+"consumed"], m.Headers[lostPrefix+"surviving"] = p.consumed, p.surviving
 	m.Headers[lostPrefix+"entry"] = p.entry()
 	return m, nil
 }

@@ -16,7 +16,7 @@ func TestAMessageInQuarantineIsAsItWasButForWhatABrokerActsOn(t *testing.T) {
 		{Key: "at", Value: message.Timestamp(9)}, {Key: "none", Value: nil}, {Key: "bytes", Value: []byte{1}},
 		{Key: "BCC", Value: []any{"secret"}}, {Key: "x-pub-seq", Value: int64(4)},
 	}
-	p := lostPublish{group: 2, index: 30, place: 1, vhost: "orders", Record: message.Record{
+	p := lostPublish{group: 2, index: 30, place: 1, vhost: "orders", consumed: "no", surviving: "unknown", Record: message.Record{
 		Exchange: []byte("x"), RoutingKey: []byte("k"), Body: []byte("body"),
 		Properties: message.AppendProperties(nil, &message.Properties{
 			Set: message.PropHeaders | message.PropDeliveryMode | message.PropUserID | message.PropExpiration | message.PropMessageID |
@@ -32,6 +32,7 @@ func TestAMessageInQuarantineIsAsItWasButForWhatABrokerActsOn(t *testing.T) {
 		"table": amqp.Table{"n": uint16(3)}, "list": []any{int64(1), amqp.Decimal{Scale: 2, Value: 7}}, "at": time.Unix(9, 0), "none": nil,
 		"bytes": []byte{1}, "x-lost-BCC": []any{"secret"}, "x-lost-x-pub-seq": int64(4), "x-lost-user-id": "ann", "x-lost-expiration": "5",
 		"x-lost-vhost": "orders", "x-lost-exchange": "x", "x-lost-routing-key": "k", "x-lost-entry": "2/30/1",
+		"x-lost-consumed": "no", "x-lost-surviving": "unknown",
 	}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)

@@ -7,18 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -37,107 +32,103 @@ const (
 
 // lostPublish is a publish of the tail.
 type lostPublish struct {
-	group, index uint64
-	place        int // among the entry's messages, one for each queue
-	vhost        string
+	group, index        uint64
+	place               int // among the entry's messages, one for each queue
+	vhost               string
+	consumed, surviving string
 	message.Record
 }
 
-// study is a group of the former source as its state was when it stopped, on the way there.
-type study struct {
-	m       *core.Machine
-	applied uint64
+// replay says where the tail goes, and how much of it.
+type replay struct {
+	vhost, broker string
+	all           bool // also the messages that are not missing
 }
 
-// reinjector follows the tail through the former source's state and puts its publishes into the quarantine.
+// reinjector puts the tail's publishes into the quarantine.
 type reinjector struct {
-	groups      map[uint64]*study
-	cuts        map[uint64]uint64
+	fates       map[tailKey]*fate
+	all         bool
 	pieces      map[entry.Ref][]byte
 	piecesBytes int
 	to          *quarantine
+
+	leftOut, uncertain int // messages that are not missing; missing ones with an unknown answer
 }
 
-// reinject puts the tail's publishes into vhost into.
-func (c *client) reinject(t *tail, source, into, broker string) error {
-	x := reinjector{groups: map[uint64]*study{}, cuts: t.cuts, pieces: map[entry.Ref][]byte{}}
-	from := map[uint64]uint64{}
-	for group, cut := range t.cuts {
-		m, applied, err := store.Study(vfs.Default, filepath.Join(t.data, node.StoreDir), group)
-		if err != nil {
-			return err
-		}
-		x.groups[group], from[group] = &study{m, applied}, min(cut, applied)
-	}
-	if err := c.quarantineVhost(source, into); err != nil {
+// reinject puts the tail's publishes into a quarantine.
+func (c *client) reinject(t *tail, fates map[tailKey]*fate, source string, to replay) error {
+	x := reinjector{fates: fates, all: to.all, pieces: map[entry.Ref][]byte{}}
+	if err := c.quarantineVhost(source, to); err != nil {
 		return err
 	}
 	var err error
-	if x.to, err = openQuarantine(broker, source, into); err != nil {
+	if x.to, err = openQuarantine(to.broker, source, to.vhost); err != nil {
 		return err
 	}
 	defer x.to.conn.Close()
-	if err := t.each(from, x.entry); err != nil {
+	if err := t.each(t.from, x.entry); err != nil {
 		return err
 	}
 	if err := x.to.settle(0); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(c.out, "put %d messages into vhost %s; %d were there already\n", x.to.fresh, into, x.to.repeated)
+	report := fmt.Sprintf("put %d messages into vhost %s; %d were there already\n", x.to.fresh, to.vhost, x.to.repeated)
+	if x.uncertain > 0 {
+		report += fmt.Sprintf("%d of them may not be missing: their x-lost-consumed or x-lost-surviving is unknown\n", x.uncertain)
+	}
+	if x.leftOut > 0 {
+		report += fmt.Sprintf("left out %d messages that were consumed, that the promoted cluster has or had, or that repeat another; "+
+			"--all with another vhost includes them\n", x.leftOut)
+	}
+	_, err = fmt.Fprint(c.out, report)
 	return err
 }
 
-// quarantineVhost makes the vhost, or sees to it that the one of that name is such a quarantine.
-func (c *client) quarantineVhost(source, name string) error {
-	what := "publishes that only the former source " + source + " had"
-	b, err := c.do(http.MethodGet, vhostPath(name), nil)
+// quarantineVhost makes the vhost, or sees to it that the one of that name is such a quarantine. A
+// quarantine remembers only how far it is filled, so --all cannot add to one that was filled without.
+func (c *client) quarantineVhost(source string, to replay) error {
+	missing, all := "publishes that only the former source "+source+" had", "all publishes of the lost tail of "+source
+	what, other := missing, all
+	if to.all {
+		what, other = all, missing
+	}
+	b, err := c.do(http.MethodGet, vhostPath(to.vhost), nil)
 	if err != nil {
-		return put(c, vhostPath(name), api.NewVhost{Description: &what})
+		return put(c, vhostPath(to.vhost), api.NewVhost{Description: &what})
 	}
 	var v api.Vhost
 	if err := json.Unmarshal(b, &v); err != nil {
 		return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
 	}
-	if v.Description != what {
-		return usageError{fmt.Errorf("--into %s: that vhost is there for something else: name one for the quarantine alone", name)}
+	switch v.Description {
+	case what:
+		return nil
+	case other:
+		return usageError{fmt.Errorf("--into %s: that vhost was filled with another setting of --all: name a new one", to.vhost)}
 	}
-	return nil
+	return usageError{fmt.Errorf("--into %s: that vhost is there for something else: name one for the quarantine alone", to.vhost)}
 }
 
 // entry takes one entry of the log.
 func (x *reinjector) entry(r *log.Record) error {
-	var lost []*entry.Publish
-	var vhosts []string
-	s := x.groups[r.Group]
-	err := commandsOf(r, func(cmd entry.Command) error {
+	key, place := tailKey{group: r.Group, index: r.Index}, 0
+	return commandsOf(r, func(cmd entry.Command) error {
 		switch cmd := cmd.(type) {
 		case *entry.Fragment:
 			return x.piece(cmd)
 		case *entry.Publish:
-			if r.Index > x.cuts[r.Group] {
-				lost, vhosts = append(lost, cmd), append(vhosts, s.vhostOf(cmd.Session))
-			} else {
+			f := x.fates[key]
+			if f == nil { // it is before the cut
 				x.takePieces(cmd)
+				return nil
 			}
+			p := lostPublish{group: r.Group, index: r.Index, place: place, vhost: f.vhost, surviving: f.surviving}
+			key.number, place = key.number+1, place+len(f.copies)
+			return x.publish(&p, cmd, f)
 		}
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	if r.Index > s.applied {
-		if err := s.m.Apply(r.Index, r.Data, &core.Effects{}); err != nil {
-			return fmt.Errorf("the former source's state: %w", err)
-		}
-	}
-	place := 0
-	for i, cmd := range lost {
-		p := lostPublish{group: r.Group, index: r.Index, vhost: vhosts[i]}
-		if place, err = x.publish(&p, cmd, place); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // commandsOf visits the commands of an entry but for those that it replays: they were another source's, before the cut.
@@ -148,36 +139,27 @@ func commandsOf(r *log.Record, visit func(entry.Command) error) error {
 	return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error { return visit(cmd) })
 }
 
-// publish puts a publish into the quarantine, once for each queue. It answers the place of the next one.
-func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, place int) (int, error) {
+// publish puts a publish into the quarantine, once for each queue that misses it.
+func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, f *fate) error {
 	if err := message.ParseRecord(cmd.Record, &p.Record); err != nil {
-		return 0, fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
+		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
 	}
 	p.Body = append(x.takePieces(cmd), p.Body...)
-	queues, err := x.groups[p.group].m.Destinations(p.vhost, cmd.Record)
-	if err != nil || len(queues) == 0 {
-		queues = []string{unplaced}
-	}
-	for _, queue := range queues {
-		p.place = place
-		if err := x.to.put(p, queue); err != nil {
-			return 0, err
+	first := p.place
+	for i, c := range f.copies {
+		if !f.missing(c) && !x.all {
+			x.leftOut++
+			continue
 		}
-		place++
+		if f.missing(c) && (c.Consumed == api.Unknown || f.surviving == api.Unknown) {
+			x.uncertain++
+		}
+		p.place, p.consumed = first+i, c.Consumed
+		if err := x.to.put(p, c.Queue); err != nil {
+			return err
+		}
 	}
-	return place, nil
-}
-
-// vhostOf is the vhost of a session. Of one that the state does not know, since it ended before the newest checkpoint, the
-// group tells where it has one vhost only; "" if nothing does.
-func (s *study) vhostOf(session uint64) string {
-	if name := s.m.SessionVhost(session); name != "" {
-		return name
-	}
-	if all := s.m.Vhosts(); len(all) == 1 {
-		return all[0].Name
-	}
-	return ""
+	return nil
 }
 
 // piece keeps a piece of a large message until its publish comes.

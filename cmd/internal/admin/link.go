@@ -21,6 +21,8 @@ type Link interface {
 	LinkPlan() api.LinkPlan
 	// Promotion is the report; false if there was none.
 	Promotion() (api.Promotion, bool)
+	// HasPublish says whether this cluster has taken a publish of a lost tail: api.Yes, No or Unknown.
+	HasPublish(api.LostPublish) string
 	// Witness puts on record that somebody has asked for something.
 	Witness(by, event string)
 }
@@ -30,6 +32,7 @@ func (h *Handler) linkRoutes() router {
 		{"GET", "/api/link", h.monitors(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, h.o.Link.Link()) })},
 		{"GET", "/api/link/plan", h.monitors(h.linkPlan)},
 		{"GET", "/api/link/promotion", h.monitors(h.promotion)},
+		{"POST", "/api/link/publishes", h.monitors(h.lostPublishes)},
 		{"POST", "/api/link/promote", h.administrators(h.promote)},
 		{"POST", "/api/link/switchover", h.administrators(h.switchover)},
 		{"DELETE", "/api/link/switchover", h.administrators(h.cancelSwitchover)},

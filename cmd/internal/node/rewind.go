@@ -151,7 +151,7 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 	if err != nil {
 		return nil, err
 	}
-	for i, dir := range r.stores() {
+	for i, dir := range Stores(r.data) {
 		if len(from[dir]) == 0 {
 			continue
 		}
@@ -172,10 +172,10 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 	return files, nil
 }
 
-// stores are the folders with states of the node: the newest, and the images.
-func (r *rewind) stores() []string {
-	list := []string{filepath.Join(r.data, StoreDir)}
-	images, _ := filepath.Glob(filepath.Join(r.data, imagesDir, "*"))
+// Stores returns the directories with states of a node's data directory: the store and its images.
+func Stores(data string) []string {
+	list := []string{filepath.Join(data, StoreDir)}
+	images, _ := filepath.Glob(filepath.Join(data, imagesDir, "*"))
 	for _, i := range images {
 		if s, err := os.Stat(i); err == nil && s.IsDir() {
 			list = append(list, i)
@@ -194,7 +194,7 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 		return nil, fmt.Errorf("%w: the cluster that serves now has %d groups, this one %d", ErrNoRewind, len(ids), want)
 	}
 	states, damage := map[string]map[uint64]uint64{}, []error(nil)
-	for _, dir := range r.stores() {
+	for _, dir := range Stores(r.data) {
 		at, err := store.Checkpointed(vfs.Default, dir, ids)
 		if err = cmp.Or(r.spoiled[dir], err); err != nil {
 			damage = append(damage, err)
@@ -205,7 +205,7 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	from = map[string][]wire.Cut{}
 	for _, c := range r.cuts {
 		best, at := "", uint64(0)
-		for _, dir := range r.stores() {
+		for _, dir := range Stores(r.data) {
 			if x := states[dir][c.Former.Group]; x > at && x <= c.Former.Index {
 				best, at = dir, x
 			}

@@ -1,0 +1,25 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// lostPublishes answers, for each publish in the body, whether this cluster has taken it too.
+func (h *Handler) lostPublishes(w http.ResponseWriter, r *http.Request) {
+	var list []api.LostPublish
+	if !decode(w, r, &list) {
+		return
+	}
+	if len(list) > api.LostPublishesMax {
+		fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("a request may ask about at most %d publishes", api.LostPublishesMax))
+		return
+	}
+	answers := make([]string, len(list))
+	for i := range list {
+		answers[i] = h.o.Link.HasPublish(list[i])
+	}
+	answer(w, http.StatusOK, answers)
+}

@@ -1,0 +1,22 @@
+package api
+
+// The answers to a question about a message of a lost tail.
+const (
+	Yes     = "yes"
+	No      = "no"
+	Unknown = "unknown"
+)
+
+// LostPublishesMax is how many publishes one request to /api/link/publishes may ask about.
+const LostPublishesMax = 200
+
+// LostPublish identifies a publish that a named session made at the former source.
+type LostPublish struct {
+	Vhost     string `json:"vhost"`
+	User      string `json:"user"`
+	Key       string `json:"session_id"`
+	Session   uint64 `json:"session"` // the session's number at the former source
+	DedupID   []byte `json:"dedup_id,omitempty"`
+	Publisher []byte `json:"publisher,omitempty"`
+	Sequence  uint64 `json:"sequence,omitempty"`
+}

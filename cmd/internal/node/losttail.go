@@ -1,0 +1,28 @@
+package node
+
+import (
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// HasPublish implements admin.Link.
+func (n *Node) HasPublish(p api.LostPublish) string {
+	home, ok := n.vhostHome(p.Vhost)
+	if !ok {
+		return api.Unknown
+	}
+	var has, known bool
+	n.states[home.Group].View(func(m *core.Machine) {
+		has, known = m.HasPublish(
+			&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Key: p.Key},
+			&entry.Publish{DedupID: p.DedupID, Publisher: p.Publisher, Sequence: p.Sequence})
+	})
+	switch {
+	case has:
+		return api.Yes
+	case known:
+		return api.No
+	}
+	return api.Unknown
+}

@@ -1,0 +1,236 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"reflect"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// tailStudy replays a group of the former source to learn what became of the tail's publishes.
+type tailStudy struct {
+	m         *core.Machine
+	cut, base uint64 // base is the entry of the state that the replay starts from
+
+	fates      map[tailKey]*fate
+	identities map[string]bool
+	flying     map[tailChannel]map[uint64]tailDelivery // by tag
+	acked      map[tailCopy]bool
+	unsure     map[message.Loc]bool // delivered, and settled in a way that proves no consumption
+}
+
+type tailChannel struct {
+	session uint64
+	number  uint16
+}
+
+// tailCopy is a message in one queue.
+type tailCopy struct {
+	queue string
+	loc   message.Loc
+}
+
+type tailDelivery struct {
+	tailCopy
+	noAck bool
+}
+
+// fates replays the tail and returns what became of its publishes at the former source.
+func (t *tail) fates() (map[tailKey]*fate, error) {
+	fates, groups, from := map[tailKey]*fate{}, map[uint64]*tailStudy{}, map[uint64]uint64{}
+	for group, cut := range t.cuts {
+		m, base, err := t.stateBefore(group, cut)
+		if err != nil {
+			return nil, err
+		}
+		from[group] = min(cut, base)
+		groups[group] = &tailStudy{
+			m: m, cut: cut, base: base, fates: fates, identities: map[string]bool{},
+			flying: map[tailChannel]map[uint64]tailDelivery{}, acked: map[tailCopy]bool{}, unsure: map[message.Loc]bool{},
+		}
+	}
+	if err := t.each(from, func(r *log.Record) error { return groups[r.Group].entry(r) }); err != nil {
+		return nil, err
+	}
+	for group, s := range groups {
+		s.conclude(group)
+	}
+	t.from = from
+	return fates, nil
+}
+
+// stateBefore loads a group's newest state at or before the cut, from the store or an image of it.
+// If there is none it loads the store, which cannot show what happened before its checkpoint.
+func (t *tail) stateBefore(group, cut uint64) (*core.Machine, uint64, error) {
+	best, newest := filepath.Join(t.data, node.StoreDir), uint64(0)
+	for _, dir := range node.Stores(t.data) {
+		if at, err := store.Checkpointed(vfs.Default, dir, []uint64{group}); err == nil && newest < at[group] && at[group] <= cut {
+			best, newest = dir, at[group]
+		}
+	}
+	return store.Study(vfs.Default, best, group)
+}
+
+// entry notes the publishes and settlements of an entry, and applies it.
+func (s *tailStudy) entry(r *log.Record) error {
+	var publishes []*entry.Publish
+	err := commandsOf(r, func(cmd entry.Command) error {
+		switch x := cmd.(type) {
+		case *entry.Publish:
+			if r.Index > s.cut {
+				s.fates[tailKey{r.Group, r.Index, len(publishes)}] = s.begin(r, x)
+				publishes = append(publishes, x)
+			}
+		case *entry.Settle:
+			s.settle(x)
+		case *entry.Written:
+			s.eachFlying(x.Ref, 0, x.Tag, func(d tailDelivery) bool {
+				s.acked[d.tailCopy] = s.acked[d.tailCopy] || d.noAck
+				return d.noAck
+			})
+		}
+		return nil
+	})
+	if err == nil && r.Index > s.base {
+		err = s.apply(r)
+	}
+	for i, x := range publishes { // afterwards: the entry may have declared their queues
+		s.route(s.fates[tailKey{r.Group, r.Index, i}], x)
+	}
+	return err
+}
+
+// begin records where a publish lies and how to recognise it.
+func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *fate {
+	offset := reflect.ValueOf(x.Record).Pointer() - reflect.ValueOf(r.Data).Pointer() // commands point into the entry
+	f := &fate{surviving: api.Unknown, loc: message.NewLoc(r.Index, int(offset))}
+	session, known := s.m.SessionByID(x.Session)
+	if f.vhost = session.Vhost; !known {
+		if all := s.m.Vhosts(); len(all) == 1 {
+			f.vhost = all[0].Name
+		}
+	}
+	// An AMQP 1.0 link reuses its ids: First says that this one may have named another message.
+	if session.Key == "" || x.First || len(x.DedupID) == 0 && x.Sequence == 0 {
+		return f
+	}
+	f.identity = &api.LostPublish{
+		Vhost: f.vhost, User: session.User, Key: session.Key, Session: session.ID,
+		DedupID: append([]byte(nil), x.DedupID...), Publisher: append([]byte(nil), x.Publisher...), Sequence: x.Sequence,
+	}
+	id := fmt.Sprintf("%d %q %q %d", x.Session, x.DedupID, x.Publisher, x.Sequence)
+	f.repeats, s.identities[id] = s.identities[id], true
+	return f
+}
+
+// route finds the queues of a publish.
+func (s *tailStudy) route(f *fate, x *entry.Publish) {
+	queues, err := s.m.Destinations(f.vhost, x.Record)
+	switch {
+	case len(x.Queue) > 0:
+		queues = []string{string(x.Queue)}
+	case err != nil || len(queues) == 0:
+		queues = []string{unplaced}
+	}
+	for _, queue := range queues {
+		f.copies = append(f.copies, queued{Queue: queue})
+	}
+}
+
+// apply applies an entry and follows the deliveries that it makes of the tail's messages.
+func (s *tailStudy) apply(r *log.Record) error {
+	var fx core.Effects
+	if err := s.m.Apply(r.Index, r.Data, &fx); err != nil {
+		return fmt.Errorf("the former source's state: %w", err)
+	}
+	for i := range fx.List {
+		e := &fx.List[i]
+		if e.Kind != core.EffectDelivered && e.Kind != core.EffectGot {
+			continue
+		}
+		channel := tailChannel{e.Session, e.Channel}
+		delete(s.flying[channel], e.Tag) // a channel that is opened again reuses tags
+		if e.Loc.Index() <= s.cut {
+			continue
+		}
+		if s.flying[channel] == nil {
+			s.flying[channel] = map[uint64]tailDelivery{}
+		}
+		s.flying[channel][e.Tag] = tailDelivery{tailCopy{s.m.DeliveryQueue(e.Session, e.Channel, e.Tag), e.Loc}, e.NoAck}
+		s.unsure[e.Loc] = true
+	}
+	return nil
+}
+
+func (s *tailStudy) settle(x *entry.Settle) {
+	first, last := x.First, max(x.First, x.Last)
+	if x.Multiple {
+		if first, last = 0, x.Last; last == 0 {
+			last = ^uint64(0)
+		}
+	}
+	s.eachFlying(x.Ref, first, last, func(d tailDelivery) bool {
+		if !d.noAck {
+			s.acked[d.tailCopy] = x.Outcome.Fate() == entry.Accepted
+		}
+		return !d.noAck
+	})
+}
+
+// eachFlying visits a channel's deliveries in a range of tags, and forgets those that are done.
+func (s *tailStudy) eachFlying(ref entry.Ref, first, last uint64, visit func(tailDelivery) (done bool)) {
+	flying := s.flying[tailChannel{ref.Session, ref.Channel}]
+	if first == last {
+		if d, ok := flying[first]; ok && visit(d) {
+			delete(flying, first)
+		}
+		return
+	}
+	for tag, d := range flying {
+		if first <= tag && tag <= last && visit(d) {
+			delete(flying, tag)
+		}
+	}
+}
+
+// conclude decides, at the end of the log, which messages of a group were consumed. An
+// acknowledgement counts only if the message is gone: its transaction may have been rolled back.
+func (s *tailStudy) conclude(group uint64) {
+	remaining := map[tailCopy]bool{}
+	s.m.EachQueued(func(queue string, loc message.Loc) {
+		if loc.Index() > s.cut {
+			remaining[tailCopy{queue, loc}] = true
+		}
+	})
+	for _, flying := range s.flying {
+		for _, d := range flying {
+			if d.noAck { // nodes log that such a delivery was sent only later, so it may have been
+				delete(remaining, d.tailCopy)
+			}
+		}
+	}
+	for key, f := range s.fates {
+		for i := 0; key.group == group && i < len(f.copies); i++ {
+			c := &f.copies[i]
+			switch at := (tailCopy{c.Queue, f.loc}); {
+			case remaining[at]:
+				c.Consumed = api.No
+			case s.acked[at]:
+				c.Consumed = api.Yes
+			case key.index <= s.base || s.unsure[f.loc]:
+				c.Consumed = api.Unknown
+			default:
+				c.Consumed = api.No
+			}
+		}
+	}
+}

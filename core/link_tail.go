@@ -1,0 +1,82 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// This file has the queries that judge a lost tail. None of them changes the state.
+
+// SessionByID describes a session, and reports whether it exists.
+func (m *Machine) SessionByID(id uint64) (SessionInfo, bool) {
+	if s := m.session[id]; s != nil {
+		return s.info(), true
+	}
+	return SessionInfo{}, false
+}
+
+// DeliveryQueue returns the queue of a delivery in flight, or "" if either is gone.
+func (m *Machine) DeliveryQueue(session uint64, channel uint16, tag uint64) string {
+	s := m.session[session]
+	if s == nil {
+		return ""
+	}
+	if at, ok := s.searchChannel(channel); ok {
+		if r := s.channels[at].flight.Get(tag); r != nil && s.vhost.queue[r.Queue] != nil {
+			return s.vhost.queue[r.Queue].Name
+		}
+	}
+	return ""
+}
+
+// EachQueued visits every message that is ready in a queue or in flight from one, in no order. Its
+// work is not bounded, so it is for a machine that serves no clients.
+func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {
+	for _, v := range m.vhosts {
+		for _, q := range v.queues {
+			q.ready.each(func(r ready.Ref) { visit(q.Name, message.Loc(r.Loc)) })
+		}
+	}
+	m.sessions.each(func(s *session) {
+		for _, h := range s.channels {
+			for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
+				if r := h.flight.Get(tag); s.vhost.queue[r.Queue] != nil {
+					visit(s.vhost.queue[r.Queue].Name, message.Loc(r.Loc))
+				}
+			}
+		}
+	})
+}
+
+// HasPublish reports whether this promoted group has taken a publish with the dedup id or sequence
+// of x from the named session that former describes. known is false if the group cannot tell: the
+// session has ended, or its window may have dropped the id.
+func (m *Machine) HasPublish(former *SessionInfo, x *entry.Publish) (has, known bool) {
+	v := m.vhost[former.Vhost]
+	if v == nil {
+		return false, false
+	}
+	s := v.byKey[sessionKey{former.User, former.Key}]
+	if s == nil {
+		return false, false
+	}
+	t := m.tokenOf(s, x)
+	switch m.recognise(s, &t) {
+	case isRepeated:
+		return true, true
+	case isNew:
+		return false, s.ID == former.ID && (len(t.Digest) == 0 || m.windowSpansPromotion(s))
+	}
+	return false, false
+}
+
+// windowSpansPromotion reports whether a session still has every id that it has published since the
+// promotion. Windows lose their oldest ids first.
+func (m *Machine) windowSpansPromotion(s *session) bool {
+	if len(s.windows) > 0 && s.windows[0].Stamp < m.link.Stamp {
+		return true
+	}
+	young := m.header.Stamp < m.link.Stamp+int64(s.Expiry)*1000+windowAge
+	return young && (len(s.windows)+1)*chunkIDs < m.bounds.windowIDs && len(m.dedup.seen) < m.bounds.groupIDs/2
+}
