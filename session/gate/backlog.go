@@ -241,7 +241,7 @@ func (x *Gate) Contents(id uint64, visit func(loc message.Loc, size uint32)) {
 		for _, b := range held {
 			for i := range b.items {
 				e := &b.items[i].effect
-				if isDelivery(e) {
+				if e.Size > 0 && e.Record == nil {
 					visit(e.Loc, e.Size)
 				}
 				for _, p := range e.Parts {
