@@ -34,6 +34,7 @@ var told = map[string]string{
 	"/api/sessions/{vhost}/{id}":        "one session; `DELETE` ends it",
 	"/api/link":                         "the cluster's part in the standby link: lag, readers, holds",
 	"/api/link/promotion":               "the report of the last promotion",
+	"/api/link/publishes":               "whether this promoted cluster has taken publishes of a lost tail too",
 	"/api/link/promote":                 "the source is lost: this standby takes over",
 	"/api/link/switchover":              "a planned take-over by this standby; `DELETE` cancels it. With `?wait=false` it and `promote` answer 202 at once",
 	"/api/link/plan":                    "whether this standby can take over, what it lacks for that, and what would be lost",

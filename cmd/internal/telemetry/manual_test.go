@@ -21,6 +21,9 @@ var emptySources = Sources{
 func allMetrics(t *testing.T) *Metrics {
 	t.Helper()
 	m := NewMetrics(slog.New(slog.DiscardHandler))
+	if err := m.WatchBackup(func() *float64 { return nil }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.WatchLink(func() Link {
 		return Link{Groups: []LinkGroup{{}}, Readers: []LinkReader{{}}, Holds: []LinkHold{{}}, Confirms: []LinkConfirms{{}}}
 	}); err != nil {
