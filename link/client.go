@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/link/internal/tokenfile"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -80,10 +81,8 @@ func (c *client) bearer() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("link token: %w", err)
 	}
-	for _, line := range strings.Split(string(b), "\n") {
-		if line = strings.TrimSpace(line); line != "" {
-			return line, nil
-		}
+	if tokens := tokenfile.Parse(b); len(tokens) > 0 {
+		return tokens[0], nil
 	}
 	return "", fmt.Errorf("link token: %s holds none", c.token)
 }

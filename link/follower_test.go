@@ -322,12 +322,12 @@ func TestATokenThatIsReplacedOnBothSidesNeedsNoRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	put(there, "old\nnew one\n")
+	put(there, "old\na new one, long enough\n")
 	h.add(2, "a")
 	eventually(t, "both serve", func() bool { return same(r, h) })
-	put(there, "new one\n")
+	put(there, "a new one, long enough\n")
 	eventually(t, "the old one does not serve", func() bool { return l.only().State == Waiting })
-	put(here, "new one")
+	put(here, "# a comment\na new one, long enough")
 	h.add(2, "b")
 	eventually(t, "the new one serves", func() bool { return same(r, h) && l.only().State == Following })
 }

@@ -174,9 +174,8 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 	if s.trace != nil {
 		x.Trace = s.trace(s.vhost, s.home.Group, rec)
 	}
-	s.buf = entry.AppendPublishHead(s.buf, x, message.RecordBytes(rec))
-	s.buf = message.AppendRecord(s.buf, rec)
-	s.buf = append(s.buf, rec.Body...)
+	b := entry.AppendPublishHead(s.buf, x, message.RecordBytes(rec))
+	s.buf = append(message.AppendRecord(b, rec), rec.Body...) // at once: a panic must not leave half a command
 	s.encoded()
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 )
 
 const (
@@ -57,6 +58,7 @@ func (c *client) credentials(cmd *cobra.Command) {
 // fromEnvironment gives flags of the verbs that were not given the values of their variables: --admin-url that of UNDERSTUDY_ADMIN_URL.
 // A password in an argument can be seen by every user of the machine.
 func fromEnvironment(cmd *cobra.Command, _ []string) error {
+	protectOutput(cmd)
 	for _, name := range []string{"admin-url", "admin-ca", "user", "amqp-url"} {
 		variable := config.Variable(name)
 		f, value := cmd.Flags().Lookup(name), os.Getenv(variable)
@@ -210,7 +212,7 @@ func table(out io.Writer, titles []string, rows [][]any) error {
 func cell(v any) string {
 	text := fmt.Sprint(v)
 	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
+		if safetext.Unsafe(r) {
 			return '.'
 		}
 		return r

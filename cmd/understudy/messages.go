@@ -125,7 +125,7 @@ type received struct {
 // show prints a message: its body and a line end, or with --json one object a line.
 func show(out io.Writer, asJSON bool, d *amqp.Delivery) error {
 	if !asJSON {
-		_, err := fmt.Fprintf(out, "%s\n", d.Body)
+		_, err := fmt.Fprintf(forBodies(out), "%s\n", d.Body)
 		return err
 	}
 	r := received{

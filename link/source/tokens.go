@@ -6,13 +6,18 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/link/internal/tokenfile"
 )
 
 // tokensMax is how many tokens a file may hold: the present one and, while it is being replaced, its successor.
 const tokensMax = 2
+
+// tokenBytesMin is the length that a new token must have.
+const tokenBytesMin = 16
 
 // Tokens are the secrets of a file, one a line, read again when the file changes.
 type Tokens struct {
@@ -32,7 +37,7 @@ type stamp struct {
 // OpenTokens reads the file of tokens at path. Errors: a file that cannot be read, or holds more than two.
 func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
 	t := &Tokens{path: path, logger: logger}
-	seen, hashes, err := readTokens(path)
+	seen, hashes, err := t.read(true)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +45,9 @@ func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
 	return t, nil
 }
 
-func readTokens(path string) (seen stamp, hashes [][sha256.Size]byte, err error) {
+// read reads the file. A short token counts if the node started with it.
+func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, err error) {
+	path := t.path
 	info, err := os.Stat(path)
 	if err != nil {
 		return seen, nil, fmt.Errorf("link tokens: %w", err)
@@ -49,13 +56,24 @@ func readTokens(path string) (seen stamp, hashes [][sha256.Size]byte, err error)
 	if err != nil {
 		return seen, nil, fmt.Errorf("link tokens: %w", err)
 	}
-	for _, line := range strings.Split(string(b), "\n") {
-		if line = strings.TrimSpace(line); line != "" {
-			hashes = append(hashes, sha256.Sum256([]byte(line)))
-		}
+	tokens := tokenfile.Parse(b)
+	if len(tokens) > tokensMax {
+		return seen, nil, fmt.Errorf("link tokens: %s holds %d of them, %d are the most: one a line", path, len(tokens), tokensMax)
 	}
-	if len(hashes) > tokensMax {
-		return seen, nil, fmt.Errorf("link tokens: %s holds %d of them, %d are the most: one a line", path, len(hashes), tokensMax)
+	if len(tokens) == 0 && len(b) > 0 {
+		t.logger.Warn("a token file holds no token: lines that begin with # are comments", "file", path)
+	}
+	for _, token := range tokens {
+		hash := sha256.Sum256([]byte(token))
+		switch {
+		case len(token) >= tokenBytesMin:
+		case starting || slices.Contains(t.hashes, hash):
+			t.logger.Warn("a link token is short: replace it with one from openssl rand -hex 32", "file", path, "minimum", tokenBytesMin)
+		default:
+			t.logger.Error("a new link token is refused because it is too short: use openssl rand -hex 32", "file", path, "minimum", tokenBytesMin)
+			continue
+		}
+		hashes = append(hashes, hash)
 	}
 	return stamp{info.ModTime(), info.Size()}, hashes, nil
 }
@@ -84,7 +102,7 @@ func (t *Tokens) now() [][sha256.Size]byte {
 	if err == nil && (stamp{info.ModTime(), info.Size()}) == t.seen {
 		return t.hashes
 	}
-	seen, hashes, err := readTokens(t.path)
+	seen, hashes, err := t.read(false)
 	switch {
 	case err != nil && t.seen != (stamp{}):
 		t.logger.Error("the link's tokens cannot be read again; going on with the former ones", "error", err)

@@ -58,8 +58,8 @@ func TestTwoTokensAreGoodAtATimeAndTheFileMayChange(t *testing.T) {
 	if !x.has("new") {
 		t.Error("a file that is away ends the former tokens")
 	}
-	write(t, path, 3, "newest")
-	if x.has("new") || !x.has("newest") {
+	write(t, path, 3, "newest and long enough")
+	if x.has("new") || !x.has("newest and long enough") {
 		t.Error("a file that is back is not read")
 	}
 }

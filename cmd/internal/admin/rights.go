@@ -4,6 +4,7 @@ import (
 	"iter"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -59,7 +60,11 @@ func (h *Handler) monitors(next http.HandlerFunc) http.HandlerFunc {
 }
 
 func (h *Handler) forbidden(w http.ResponseWriter, r *http.Request, reason string) {
-	h.o.Logger.Warn("admin call refused", "user", caller(r).Name, "method", r.Method, "path", r.URL.Path, "reason", reason)
+	path := r.URL.Path
+	if before, _, found := strings.Cut(path, "/hash_password/"); found {
+		path = before + "/hash_password/***"
+	}
+	h.o.Logger.Warn("admin call refused", "user", caller(r).Name, "method", r.Method, "path", path, "reason", reason)
 	fail(w, http.StatusForbidden, "not_authorized", reason)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -161,11 +162,12 @@ func nudge(c chan struct{}) {
 func (l *Log) add(e Event) (over <-chan struct{}) {
 	e.Time = l.o.Now().UTC()
 	for _, text := range []*string{&e.User, &e.By, &e.Vhost, &e.Text} {
-		if len(*text) > textBytesMax {
+		if *text = safetext.Redact(*text); len(*text) > textBytesMax {
 			*text = (*text)[:textBytesMax]
 		}
 	}
 	line, err := json.Marshal(e)
+	line = []byte(safetext.Escape(string(line)))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	b := l.next

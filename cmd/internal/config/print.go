@@ -2,14 +2,12 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
-)
 
-// inURL is the password of a URL.
-var inURL = regexp.MustCompile(`(://[^/@:\s]*:)[^/@\s]+@`)
+	"github.com/understudy-mq/understudy/cmd/internal/safetext"
+)
 
 // YAML is c as a file that --config reads back. Without secrets it says in their place how to see them.
 func (c Config) YAML(secrets bool) ([]byte, error) {
@@ -27,7 +25,7 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 			note = "# " + passKey + " is set and not shown here: --show-secrets shows it"
 			continue
 		case !secrets:
-			value.Value = inURL.ReplaceAllString(value.Value, "${1}***@")
+			value.Value = safetext.Redact(value.Value)
 		}
 		key.HeadComment, note = note, ""
 		kept = append(kept, key, value)

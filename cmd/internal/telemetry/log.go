@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+
+	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 )
 
 // NewLogger writes lines of the level (debug, info, warn, error) and above to w, as text or json.
@@ -13,7 +15,7 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("log level: %w", err)
 	}
-	o.Level = l
+	o.Level, w = l, safetext.Writer{Raw: w}
 	switch format {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, &o)), nil
@@ -24,11 +26,15 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 }
 
 // plainly has errors say what is wrong, and not where in the program they were made, which some of a library's do.
+// It also removes the passwords of URLs.
 func plainly(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindAny {
 		if err, is := a.Value.Any().(error); is {
 			a.Value = slog.StringValue(err.Error())
 		}
+	}
+	if a.Value.Kind() == slog.KindString {
+		a.Value = slog.StringValue(safetext.Redact(a.Value.String()))
 	}
 	return a
 }

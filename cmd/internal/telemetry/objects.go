@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/common/expfmt"
 
+	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/pattern"
 )
@@ -121,7 +122,7 @@ func labelled(labels []string) string {
 	ahead := "{"
 	for i := 0; i < len(labels); i += 2 {
 		b.WriteString(ahead + labels[i] + `="`)
-		b.WriteString(escaped.Replace(strings.ToValidUTF8(labels[i+1], "\uFFFD")))
+		b.WriteString(escaped.Replace(safetext.Escape(labels[i+1])))
 		b.WriteByte('"')
 		ahead = ","
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -202,17 +203,23 @@ func (t *Tracer) work() {
 			stop = true
 		}
 		for len(t.told) > 0 { // nobody else takes them
-			n := 0
-			for spans = spans[:0]; n < most && len(t.told) > 0; {
-				x := <-t.told
-				if t.span(&spans, &x) {
-					n++
-				}
-			}
-			if n > 0 {
-				t.exporter.export(spans, n)
-			}
+			t.sendBatch(&spans, most)
 		}
+	}
+}
+
+// sendBatch exports up to most spans. A panic costs that batch alone.
+func (t *Tracer) sendBatch(spans *wire, most int) {
+	defer panics.Recover(t.exporter.log, panics.Exporter, nil)
+	n := 0
+	for *spans = (*spans)[:0]; n < most && len(t.told) > 0; {
+		x := <-t.told
+		if t.span(spans, &x) {
+			n++
+		}
+	}
+	if n > 0 {
+		t.exporter.export(*spans, n)
 	}
 }
 

@@ -1,0 +1,9 @@
+// Package safetext makes text from clients safe to show: in a terminal, a log or a metric's label.
+//
+// Guarantees: escaped text is valid UTF-8 and has no control or bidirectional formatting character
+// except newline and tab. Escaping valid JSON gives valid JSON with the same values.
+//
+// Not guaranteed: that Redact finds a secret outside of a URL.
+//
+// Concurrency: pure functions; a Writer is as safe as the writer that it wraps.
+package safetext
