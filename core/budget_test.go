@@ -256,10 +256,10 @@ func TestALongSettlementContinuesAfterARestart(t *testing.T) {
 func TestALongConnectionNameIsNotMatchedWithoutLimit(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	x.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "(?:.?){1000}[!?]", ApplyTo: "connections"})
-	if p := x.m.SessionPolicy("/", "u", "short!"); p.Policy != "p" || p.Refusal != "" {
+	if p := x.m.SessionPolicy("/", "u", "short!"); p.Policy != "p" || p.Session != "" {
 		t.Errorf("a short name: %+v", p)
 	}
-	if p := x.m.SessionPolicy("/", "u", strings.Repeat("n", 100_000)); !strings.Contains(p.Refusal, "work limit of") {
+	if p := x.m.SessionPolicy("/", "u", strings.Repeat("n", 100_000)); p.Session != core.SessionOverBudget {
 		t.Errorf("a long name: %+v", p)
 	}
 }

@@ -1,8 +1,6 @@
 package core
 
 import (
-	"fmt"
-
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/pattern"
 )
@@ -18,8 +16,11 @@ type SessionPolicy struct {
 	Dedup    string   // "off", "header", "message-id" or ""
 	InFlight string   // "redeliver", "keep" or ""
 	Headers  []string // that carry a dedup id, beside the broker's own
-	Refusal  string   // why it is not known what the policies say; the connection is to be refused
 }
+
+// SessionOverBudget is the Session of a SessionPolicy that is not known, because matching the
+// connection's name reached the work limit at that Policy. The connection is to be refused.
+const SessionOverBudget = "over-budget"
 
 // The keys of a session policy. KeyUser narrows it to users whose name matches its pattern.
 const (
@@ -85,8 +86,7 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	for _, p := range v.policies {
 		counts := p.ApplyTo == "connections" && matches(p.pattern, connection) && matches(p.users, user)
 		if left < 0 {
-			return SessionPolicy{Expiry: none, Refusal: fmt.Sprintf("matching the connection's name against the policies of vhost '%s' exceeds "+
-				"the work limit of %d steps: use a shorter name, or fewer or simpler patterns", vhost, m.budget.message)}
+			return SessionPolicy{Policy: p.Name, Session: SessionOverBudget, Expiry: none}
 		}
 		if !counts {
 			continue

@@ -2,7 +2,6 @@ package session
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -92,8 +91,8 @@ var NoPolicy = core.SessionPolicy{Expiry: -1}
 // name of a connection to which the client gives none. policy is what applies to the connection: what the client says itself comes
 // first. The error's text is for the client: it names the property, what is wrong and what is allowed.
 func ParseRequest(properties message.Table, clientID string, policy core.SessionPolicy) (Request, error) {
-	if policy.Refusal != "" {
-		return Request{}, errors.New(policy.Refusal)
+	if policy.Session == core.SessionOverBudget {
+		return Request{}, fmt.Errorf("matching the connection's name reaches the work limit at policy '%s': use a shorter name, or fewer or simpler patterns", policy.Policy)
 	}
 	w, err := wishesOf(properties)
 	if err != nil {
