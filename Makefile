@@ -140,13 +140,16 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
+failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
+ifeq ($(filter $(ONLY),bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
 	$(GO) test ./interop/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),transactions),transactions),)
 	$(GO) test ./interop/transactions -count=1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
+endif
+ifneq ($(filter $(or $(ONLY),bridges),bridges),)
+	$(GO) test -tags interop ./interop/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),cuts),cuts),)
 	$(GO) test ./interop/sessions -run TestACutConversation -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))

@@ -21,10 +21,11 @@ const rabbitMQBoot = 2 * time.Minute
 type RabbitMQ struct {
 	Admin, URL string // of its HTTP API and of its AMQP port
 
-	t   testing.TB
-	dir string
-	env []string
-	cmd *exec.Cmd // nil while it does not run
+	t    testing.TB
+	dir  string
+	sbin string // the directory of its programs
+	env  []string
+	cmd  *exec.Cmd // nil while it does not run
 }
 
 // StartRabbitMQ starts a RabbitMQ of one node, and answers the URLs of its HTTP API and of its AMQP port.
@@ -35,13 +36,40 @@ func StartRabbitMQ(t testing.TB, plugins ...string) (admin, amqp string) {
 }
 
 // StartRabbitMQs starts a cluster of so many nodes, with the management plugin and others that are named.
-func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) (all []*RabbitMQ) {
+func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
+	t.Helper()
+	found, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin")
+	if err != nil || len(found) == 0 {
+		t.Fatalf("no RabbitMQ to compare with (`make clients FOR=differential` installs it with apt-get): %v", err)
+	}
+	return startRabbitMQs(t, found[0], os.Getenv("PATH"), nodes, plugins)
+}
+
+// StartRabbitMQ4 starts one node of RabbitMQ 4.2.5. The first use installs conda-forge's package
+// in the user's cache directory, which needs micromamba.
+func StartRabbitMQ4(t testing.TB, plugins ...string) *RabbitMQ {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	home := filepath.Join(cache, "rabbitmq-4.2.5")
+	sbin := filepath.Join(home, "lib", "rabbitmq", "sbin")
+	if _, err := os.Stat(filepath.Join(sbin, "rabbitmq-server")); err != nil {
+		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", home, "-c", "conda-forge", "rabbitmq-server=4.2.5").CombinedOutput(); err != nil {
+			t.Fatalf("installing RabbitMQ 4.2.5 with micromamba: %v\n%s", err, out)
+		}
+	}
+	return startRabbitMQs(t, sbin, filepath.Join(home, "bin")+":"+os.Getenv("PATH"), 1, plugins)[0]
+}
+
+func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string) (all []*RabbitMQ) {
 	t.Helper()
 	home, epmd := t.TempDir(), port(loopback.Addresses(t, 1)[0])
-	t.Cleanup(func() { _ = exec.Command("epmd", "-port", epmd, "-kill").Run() })
+	t.Cleanup(func() { _ = exec.Command("env", "PATH="+path, "epmd", "-port", epmd, "-kill").Run() })
 	for i := range nodes {
 		dir, addresses, name := t.TempDir(), loopback.Addresses(t, 3), "tools"
-		settings := fmt.Sprintf("listeners.tcp.1 = %s\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %s\n", addresses[0], port(addresses[1]))
+		settings := fmt.Sprintf("listeners.tcp.1 = %s\ndistribution.listener.interface = 127.0.0.1\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %s\n", addresses[0], port(addresses[1]))
 		if i > 0 {
 			name = fmt.Sprint(name, i)
 			settings += "cluster_formation.peer_discovery_backend = classic_config\ncluster_formation.classic_config.nodes.1 = tools@localhost\n"
@@ -51,8 +79,8 @@ func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) (all []*RabbitMQ
 				t.Fatal(err)
 			}
 		}
-		r := &RabbitMQ{Admin: "http://" + addresses[1], URL: "amqp://guest:guest@" + addresses[0] + "/", t: t, dir: dir}
-		r.env = append(os.Environ(), "HOME="+home, "RABBITMQ_NODENAME="+name+"@localhost", "RABBITMQ_CONF_ENV_FILE=/dev/null",
+		r := &RabbitMQ{Admin: "http://" + addresses[1], URL: "amqp://guest:guest@" + addresses[0] + "/", t: t, dir: dir, sbin: sbin}
+		r.env = append(os.Environ(), "HOME="+home, "PATH="+path, "RABBITMQ_NODENAME="+name+"@localhost", "RABBITMQ_CONF_ENV_FILE=/dev/null",
 			"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
 			"RABBITMQ_DIST_PORT="+port(addresses[2]), "ERL_EPMD_PORT="+epmd, "ERL_EPMD_ADDRESS=127.0.0.1",
@@ -70,16 +98,12 @@ func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) (all []*RabbitMQ
 func (r *RabbitMQ) Start() {
 	t := r.t
 	t.Helper()
-	programs, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin/rabbitmq-server")
-	if err != nil || len(programs) == 0 {
-		t.Fatalf("no RabbitMQ to compare with (`make clients FOR=differential` installs it with apt-get): %v", err)
-	}
 	log, err := os.Create(filepath.Join(r.dir, "out"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command("sh", "-c", `ulimit -n "$(ulimit -Hn)"; exec "$0"`, programs[0]) // some loads have thousands of clients
+	cmd := exec.Command("sh", "-c", `ulimit -n "$(ulimit -Hn)"; exec "$0"`, filepath.Join(r.sbin, "rabbitmq-server")) // some loads have thousands of clients
 	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, r.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {
@@ -98,6 +122,22 @@ func (r *RabbitMQ) Start() {
 		}
 	}
 }
+
+// Ctl runs rabbitmqctl against the node.
+func (r *RabbitMQ) Ctl(args ...string) error {
+	cmd := exec.Command(filepath.Join(r.sbin, "rabbitmqctl"), args...)
+	cmd.Env = r.env
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("rabbitmqctl %s: %w\n%s", strings.Join(args, " "), err, out)
+	}
+	return nil
+}
+
+// Pause stops all its processes with SIGSTOP.
+func (r *RabbitMQ) Pause() error { return syscall.Kill(-r.Pid(), syscall.SIGSTOP) }
+
+// Resume continues them.
+func (r *RabbitMQ) Resume() error { return syscall.Kill(-r.Pid(), syscall.SIGCONT) }
 
 // Pid is the id of the process that all its others come from.
 func (r *RabbitMQ) Pid() int { return r.cmd.Process.Pid }
