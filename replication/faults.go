@@ -33,7 +33,7 @@ type Fault struct {
 
 // Cause describes the fault in a sentence.
 func (f Fault) Cause() string {
-	text := "and its peers refuse each other's connections"
+	text := "and another node refuse each other's connections"
 	switch f.Kind {
 	case FaultOutdated:
 		text = "lacks entries that it had acknowledged: its data directory was replaced by an older copy or snapshot"
@@ -51,7 +51,10 @@ func (f Fault) Cause() string {
 // Remedy tells the operator how to resolve the fault.
 func (f Fault) Remedy() string {
 	replace := fmt.Sprintf("run \"understudy members remove %d\" and join the node under a new id with an empty data directory", f.Node)
-	if f.Kind == FaultDiverged {
+	switch f.Kind {
+	case FaultRefused: // either side may be the wrong one
+		return "Check --data and --node-id of both nodes, and stop any node that was removed from the cluster"
+	case FaultDiverged:
 		return "Keep a copy of this node's data directory. To continue with its history, stop all nodes and run " +
 			"\"understudy recover --force-new-cluster\" on it. To give up its entries, " + replace
 	}

@@ -14,8 +14,10 @@ import (
 func (s *Sim) stampsAreTrue(t *testing.T, lateMax time.Duration) {
 	t.Helper()
 	s.settle(600)
-	sent := s.trueTime()
-	n := s.leader()
+	sent, n := s.trueTime(), s.leader()
+	if s.err != nil || n == nil {
+		t.Fatalf("the cluster does not settle: %v", s.err)
+	}
 	n.submit()
 	s.tick(0)
 	s.endsWell(t)
