@@ -2,9 +2,13 @@ package replication
 
 import (
 	"fmt"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // work is one item for a group's apply goroutine; exactly one of its parts is set, responses apart.
@@ -52,6 +56,10 @@ type applier struct {
 	held  int // items in the queue with held responses or an install
 	wake  chan struct{}
 
+	busy   atomic.Bool   // an item is being worked on
+	steps  atomic.Uint64 // counts the entries and items done
+	logger *slog.Logger
+
 	spare  []work
 	failed error
 }
@@ -88,6 +96,8 @@ func (a *applier) step() bool {
 		a.spare = items
 		return false
 	}
+	a.busy.Store(true)
+	defer a.busy.Store(false)
 	r := &report{}
 	var responses []*pb.Message
 	applied := false
@@ -98,7 +108,7 @@ func (a *applier) step() bool {
 		if w.install != nil || w.held {
 			a.flush(&responses)
 			if w.install != nil && r.err == nil {
-				a.machine.Round()
+				a.round()
 				a.finish(r) // ahead of the responses: what raft does next builds on the new membership
 				r, applied = &report{}, false
 			}
@@ -109,7 +119,7 @@ func (a *applier) step() bool {
 		responses = append(responses, w.responses...)
 	}
 	if applied {
-		a.machine.Round()
+		a.round()
 	}
 	a.flush(&responses)
 	if applied || r.err != nil {
@@ -119,6 +129,22 @@ func (a *applier) step() bool {
 	a.spare = items
 	return true
 }
+
+// contained runs f, unless the group has failed. A panic stops the group.
+func (a *applier) contained(f func()) {
+	if a.failed != nil {
+		return
+	}
+	if err := panics.Try(a.logger, panics.Apply, func() error { f(); return nil }); err != nil {
+		index, _ := a.machine.Applied()
+		a.failed = fmt.Errorf("after entry %d: %w", index, err)
+	}
+	a.steps.Add(1)
+}
+
+// round hands on the effects. A machine that has failed may be halfway through an entry, so neither
+// its effects nor its state go anywhere.
+func (a *applier) round() { a.contained(a.machine.Round) }
 
 func (a *applier) flush(responses *[]*pb.Message) {
 	if len(*responses) > 0 {
@@ -139,11 +165,11 @@ func (a *applier) do(w *work, r *report) {
 		w.task(nil)
 	case a.failed != nil:
 	case w.task != nil:
-		w.task(a.machine)
+		a.contained(func() { w.task(a.machine) })
 	case w.install != nil:
-		a.install(w, r)
+		a.contained(func() { a.install(w, r) })
 	case w.entries != nil:
-		a.apply(w, r)
+		a.contained(func() { a.apply(w, r) })
 	}
 	if a.failed != nil {
 		r.err = a.failed
@@ -176,6 +202,7 @@ func (a *applier) apply(w *work, r *report) {
 			a.failed = fmt.Errorf("apply entry %d of term %d: %w", index, term, err)
 			return
 		}
+		a.steps.Add(1)
 	}
 }
 
@@ -191,7 +218,8 @@ func (r *report) count(term uint64, size int) {
 }
 
 func (a *applier) finish(r *report) {
-	a.survey(r)
+	a.contained(func() { a.survey(r) })
+	r.err = a.failed
 	a.report(r)
 }
 

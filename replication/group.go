@@ -64,6 +64,7 @@ type Group struct {
 	standby bool   // the group originates nothing
 	hashes  hashes // safe from any goroutine
 
+	stall     stall
 	snapshots snapshots
 	waiters   []*waiter
 	inquiries inquiries
@@ -94,7 +95,7 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine) (*Group, error) {
 		in:     newInbox(), apply: newApplier(m),
 	}
 	g.submits = newSubmitter(g.in.signal)
-	g.apply.stored = g.stored
+	g.apply.stored, g.apply.logger = g.stored, g.logger
 	g.apply.report = func(r *report) { g.in.put(event{kind: eventReport, report: r}) }
 	g.apply.watch = g.watching
 	g.me.renew()
@@ -351,6 +352,7 @@ func (g *Group) tick() {
 	g.tickClock()
 	g.tickElection()
 	g.tickDisk()
+	g.tickStall()
 	g.tickRegistration()
 	g.tickSnapshots()
 	g.tickWaiters()
@@ -498,7 +500,13 @@ func (g *Group) fail(err error) {
 func (g *Group) stop(err error) {
 	g.err = err
 	g.stopLeading()
-	g.unregister("the group has stopped: "+err.Error(), fmt.Errorf("group %d has stopped: %w", g.id, err))
+	g.leader = 0 // nothing is proposed from a state that no longer follows the log
+	g.stall.entry.Store(0)
+	reason := "the group has stopped: " + err.Error()
+	if f := g.env.opts.Observer.Unregistered; f != nil && g.me.incarnation == 0 {
+		f(g.id, reason) // unregister reports only a lost registration, and clients need this reason
+	}
+	g.unregister(reason, fmt.Errorf("group %d has stopped: %w", g.id, err))
 	g.publish()
 }
 

@@ -442,15 +442,32 @@ func TestAppendedEntriesComeBackAsTheyWere(t *testing.T) {
 func FuzzWire(f *testing.F) {
 	f.Add(forward{incarnation: 1, seq: 2, commands: []byte("abc")}.encode())
 	f.Add(firstMembership(map[uint64]string{1: "a"}).encode())
-	f.Fuzz(func(_ *testing.T, b []byte) {
-		_, _ = decodeForward(b)
-		_, _ = decodeExpectation(b)
-		_, _ = decodeRequest(b)
-		_, _ = decodeResponse(b)
-		_, _ = decodeMembership(b)
-		_, _ = decodeAppend(b)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		checkWriteBack(t, b, decodeForward, forward.encode)
+		checkWriteBack(t, b, decodeExpectation, expectation.encode)
+		checkWriteBack(t, b, decodeRequest, request.encode)
+		checkWriteBack(t, b, decodeResponse, response.encode)
+		checkWriteBack(t, b, decodeCoverage, coverage.encode)
+		checkWriteBack(t, b, decodeNumbered, numbered.encode)
+		checkWriteBack(t, b, decodeMembership, membership.encode)
+		checkWriteBack(t, b, decodeAppend, func(m *pb.Message) []byte {
+			payload, rest, _ := encodeAppend(m)
+			return append(payload, slices.Concat(rest...)...)
+		})
 		_, _ = decodeNotice(b)
 	})
+}
+
+// checkWriteBack fails the test if b decodes to a value that does not survive being encoded.
+func checkWriteBack[T any](t *testing.T, b []byte, decode func([]byte) (T, error), encode func(T) []byte) {
+	t.Helper()
+	value, err := decode(b)
+	if err != nil {
+		return
+	}
+	if again, err := decode(encode(value)); err != nil || !slices.Equal(encode(again), encode(value)) {
+		t.Errorf("%T from %x does not come back: %v", value, b, err)
+	}
 }
 
 // shortLog is a log of which only the beginning is known.

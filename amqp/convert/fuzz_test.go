@@ -14,6 +14,7 @@ func FuzzProperties(f *testing.F) {
 	f.Add(sections(amqp10.SectionHeader, amqp10.List{true, uint8(7), uint32(60000)}, amqp10.SectionMessageAnnotations, symbols("x-mine", amqp10.Array{int32(1)}, "x-cc", amqp10.List{"a"}),
 		amqp10.SectionProperties, amqp10.List{amqp10.UUID{15: 1}, amqp10.Binary("guest"), "to", "subject", "/queues/a%20b", uint64(12)}))
 	f.Add(sections(amqp10.SectionApplicationProperties, texted("u8", uint8(1), "u16", uint16(1), "u32", uint32(1), "i8", int8(1), "f", float32(1), "n", nil, "b", true, "s", amqp10.Binary("\xff"))))
+	f.Add(sections(amqp10.SectionMessageAnnotations, symbols("x-a", amqp10.Array{amqp10.Described{Descriptor: uint64(1)}}, "x-b", amqp10.Array{nil})))
 	for deep, n := (amqp10.List{}), 0; n < 35; n++ {
 		f.Add(sections(amqp10.SectionApplicationProperties, texted("deep", deep)))
 		deep = amqp10.List{deep}

@@ -26,8 +26,11 @@ type job struct {
 
 // Checkpoint collects what has changed since the last one, in the caller's goroutine, and writes it in the background.
 // done is called, from the store's goroutine, when it is on disk or has failed. False, without effect, while one is
-// under way.
+// under way, and after Apply has failed.
 func (g *Group) Checkpoint(done func(error)) bool {
+	if g.partial {
+		return false
+	}
 	if g.job != nil {
 		select {
 		case <-g.job.finished:
@@ -70,7 +73,17 @@ func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsav
 	b = g.db.p.NewBatch()
 	generation := g.where.Load().generation
 	prefix := rowPrefix(g.id, generation)
+	g.collectRows(b, prefix)
+	gone = g.collectDeletions(b, generation)
+	state := stateMeta{generation: generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf}
+	b.Set(metaKey(g.id, metaState), state.encode(), nil)
+	return b, gone, g.collectFiles(b)
+}
+
+// collectRows puts the machine's changed rows into the batch.
+func (g *Group) collectRows(b *pebble.Batch, prefix []byte) {
 	g.machineMu.Lock()
+	defer g.machineMu.Unlock()
 	g.m.Checkpoint(
 		func(key, value []byte) {
 			op := b.SetDeferred(len(prefix)+len(key), len(value))
@@ -84,11 +97,6 @@ func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsav
 			op.Finish()
 		})
 	g.m.TakeReferences(g.refs.add, g.refs.drop)
-	g.machineMu.Unlock()
-	gone = g.collectDeletions(b, generation)
-	state := stateMeta{generation: generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf}
-	b.Set(metaKey(g.id, metaState), state.encode(), nil)
-	return b, gone, g.collectFiles(b)
 }
 
 // collectDeletions puts the contents that lost their last reference into the batch whose state has none.

@@ -52,20 +52,25 @@ type Group struct {
 	where   atomic.Pointer[place]
 	staging sync.Mutex // held by a Stage or an Install
 
-	marks   sync.Mutex // guards applied, durable, conf
+	marks   sync.Mutex // guards applied, durable, conf, link, stamp
 	applied mark
 	durable mark
 	conf    []byte
+	link    core.Link // before the entry that was begun last
+	stamp   int64     // likewise
 
 	machineMu sync.Mutex // guards m: held for an entry or less, and by View
 	m         machine
+	applying  atomic.Uint64 // the entry for which machineMu is held, 0 for none
+	stuckAt   atomic.Uint64 // the last entry that TryView gave up on
 
 	// The rest belongs to the apply goroutine.
-	fx   core.Effects
-	job  *job // the newest checkpoint; finished or under way
-	refs references
-	kept keeper
-	evac *evacuation // under way, or finished and not yet taken note of; nil if none
+	partial bool // an entry was applied in part
+	fx      core.Effects
+	job     *job // the newest checkpoint; finished or under way
+	refs    references
+	kept    keeper
+	evac    *evacuation // under way, or finished and not yet taken note of; nil if none
 }
 
 // Group opens group id: it loads the state of the newest checkpoint. Errors: a row that cannot be read, naming the group
@@ -142,10 +147,7 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
 	next := g.after(index, term, data) // first: where it sums the data, that brings them into the cache for the machine
-	g.machineMu.Lock()
-	err := g.m.Apply(index, data, &g.fx)
-	g.machineMu.Unlock()
-	if err != nil {
+	if err := g.applyContained(index, data); err != nil {
 		return fmt.Errorf("group %d: entry %d: %w", g.id, index, err)
 	}
 	if kept := g.m.Kept(); len(kept) > 0 {
@@ -185,6 +187,9 @@ const changedMost = 32 << 10
 
 // Round ends a run of Apply calls: what they gathered goes to OnEffects, and where much has changed a checkpoint begins.
 func (g *Group) Round() {
+	if g.partial {
+		return
+	}
 	if err := g.kept.set.Flush(); err != nil {
 		g.db.fail(err)
 	}

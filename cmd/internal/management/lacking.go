@@ -30,7 +30,7 @@ func (c *Cluster) lost() map[string]uint64 {
 	counts := map[string]uint64{}
 	for _, g := range c.groups {
 		for _, l := range c.o.States[g].Files().Nowhere() {
-			c.states[g].View(func(m *core.Machine) {
+			c.tryView(g, func(m *core.Machine) {
 				if name := m.StreamName(l.Stream); name != "" {
 					counts[name] += l.To - l.From
 				}

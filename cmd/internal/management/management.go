@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -116,7 +117,7 @@ func (c *Cluster) Begin(raft *replication.Node) {
 func (c *Cluster) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, work := range []func(context.Context){c.sampleQueues, c.shareLogins, c.keepHistory, c.estimateClocks, c.watchProblems} {
-		all.Go(func() { work(ctx) })
+		all.Go(func() { panics.Restart(ctx, c.log, panics.Task, work) })
 	}
 	all.Wait()
 }

@@ -22,12 +22,17 @@ func (c *Cluster) messages() telemetry.Messages {
 	defer c.tally.Unlock()
 	seen := map[source]counted{}
 	for _, s := range c.raft.Statuses()[1:] {
-		c.states[s.Group].View(func(m *core.Machine) {
+		read := c.tryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				counters, buried := m.Counters(v.Name)
 				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.cfg.NodeID, counters, buried)
 			}
 		})
+		for at, last := range c.tally.seen {
+			if !read && at.group == s.Group {
+				seen[at] = last
+			}
+		}
 	}
 	c.tally.seen = seen
 	out := c.tally.sum
@@ -40,7 +45,7 @@ func (c *Cluster) sessionCounts() telemetry.Sessions {
 	c.tally.Lock()
 	defer c.tally.Unlock()
 	for _, id := range c.groups {
-		c.states[id].View(func(m *core.Machine) { c.tally.group(id, m.SessionCounts()) })
+		c.tryView(id, func(m *core.Machine) { c.tally.group(id, m.SessionCounts()) })
 	}
 	return c.tally.sessions
 }
@@ -58,7 +63,7 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 		if s.Leader != c.cfg.NodeID {
 			continue
 		}
-		c.states[s.Group].View(func(m *core.Machine) {
+		c.tryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				t.Queues += uint64(v.Queues)
 				t.Ready += v.Ready
@@ -79,7 +84,10 @@ func (c *Cluster) ownClients() (sum core.Clients) {
 	p := newPace()
 	for _, id := range c.groups[1:] {
 		for at := (core.Place{}); !at.Ended(); {
-			c.look(p, id, func(m *core.Machine) { m.CountClients(c.cfg.NodeID, &sum, &at, rowsAtOnce) })
+			p.breathe()
+			if !c.tryView(id, func(m *core.Machine) { m.CountClients(c.cfg.NodeID, &sum, &at, rowsAtOnce) }) {
+				break
+			}
 		}
 	}
 	return sum
@@ -134,7 +142,7 @@ func (o objects) Connections() []telemetry.Connection {
 
 // led lists something of a vhost if this node leads its group.
 func led[T any](c *Cluster, vhost string, list func(*pace, string) []T) []T {
-	if home, ok := c.o.VhostHome(vhost); !ok || c.raft.Group(home.Group).Status().Leader != c.cfg.NodeID {
+	if home, ok := c.o.VhostHome(vhost); !ok || c.raft.Group(home.Group).Status().Leader != c.cfg.NodeID || c.stuck(vhost) {
 		return nil
 	}
 	return list(newPace(), vhost)

@@ -27,11 +27,16 @@ func newPace() *pace { return &pace{time.Now()} }
 
 // look reads a group's state.
 func (c *Cluster) look(p *pace, group uint64, read func(m *core.Machine)) {
+	p.breathe()
+	c.states[group].View(read)
+}
+
+// breathe pauses if the listing has worked for a stretch.
+func (p *pace) breathe() {
 	if time.Since(p.since) > stretch {
 		time.Sleep(pause)
 		p.since = time.Now()
 	}
-	c.states[group].View(read)
 }
 
 // all lists something of one vhost.
@@ -84,6 +89,9 @@ func (c *Cluster) consumers(p *pace, vhost string) []core.ConsumerInfo {
 }
 
 func (c *Cluster) channels(p *pace, vhost string) []core.ChannelInfo {
+	if c.stuck(vhost) { // the overview and the metrics count channels, and must answer
+		return nil
+	}
 	return all(c, p, vhost, (*core.Machine).Channels)
 }
 

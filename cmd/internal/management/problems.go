@@ -60,14 +60,15 @@ type view struct {
 	bridges      []bridge.Status   // that this node runs
 	lost         map[string]uint64 // messages that no node has, by the name of their stream
 	panics       map[panics.Scope]panics.Summary
-	guest        bool // the user guest has its first password, and is not alone on this machine
+	stalls       map[uint64]uint64 // by group: the entry
+	guest        bool              // the user guest has its first password, and is not alone on this machine
 }
 
 // judgements find problems, each of its kind.
 var judgements = []func(v *view) []api.Problem{
 	excludedNodes, misaddressedNode, skewedClocks, driftedTime,
 	shortages, groupsInTrouble, damagedStreams, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
-	recentPanics,
+	recentPanics, stalledGroups,
 }
 
 func shortages(v *view) (list []api.Problem) {
@@ -383,7 +384,7 @@ func (c *Cluster) view(now time.Time) *view {
 	v := &view{
 		now: now, node: c.Name(), cluster: c.Cluster(), groups: c.Groups(), alarms: c.o.Gauges(), process: telemetry.ReadProcess(c.cfg.Data), link: c.o.Link(),
 		holdSeconds: c.cfg.LinkHold().Seconds(), certificates: c.Certificates(), peerTLS: c.cfg.PeerTLSCert != "", bridges: c.o.Bridges.Status(), guest: c.hasGuest(),
-		lost: c.lost(), panics: panics.Recorded(c.log),
+		lost: c.lost(), panics: panics.Recorded(c.log), stalls: c.stalls(),
 	}
 	members, _ := c.cfg.Members() // the settings were validated
 	v.clocks, v.faults, v.listen, v.advertised = c.clockView(), c.raft.Faults(), c.cfg.Peer, members[c.cfg.NodeID]

@@ -315,7 +315,7 @@ func (c *Cluster) infos(vhosts []string) iter.Seq[core.VhostInfo] {
 				continue
 			}
 			var v core.VhostInfo
-			c.states[home.Group].View(func(m *core.Machine) { v, _ = m.Vhost(vhost) })
+			c.tryView(home.Group, func(m *core.Machine) { v, _ = m.Vhost(vhost) })
 			if !yield(v) {
 				return
 			}
@@ -358,7 +358,7 @@ func (c *Cluster) countersOf(vhosts []string) (all core.Counters) {
 	for _, vhost := range vhosts {
 		if home, ok := c.o.VhostHome(vhost); ok {
 			var list []core.Counters
-			c.states[home.Group].View(func(m *core.Machine) { list, _ = m.Counters(vhost) })
+			c.tryView(home.Group, func(m *core.Machine) { list, _ = m.Counters(vhost) })
 			for i := range list {
 				all.Add(&list[i])
 			}

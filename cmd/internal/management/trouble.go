@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -24,4 +26,42 @@ func recentPanics(v *view) (list []api.Problem) {
 		})
 	}
 	return list
+}
+
+// stalls returns the entry at which each stalled group is.
+func (c *Cluster) stalls() map[uint64]uint64 {
+	entries := map[uint64]uint64{}
+	for _, id := range c.groups {
+		if entry, stalled := c.raft.Group(id).Stalled(); stalled {
+			entries[id] = entry
+		}
+	}
+	return entries
+}
+
+func stalledGroups(v *view) (list []api.Problem) {
+	for group, entry := range v.stalls {
+		about := fmt.Sprintf("group %d", group)
+		list = append(list, api.Problem{
+			ID: api.ProblemGroupStalled, Severity: api.Critical, Node: v.node, About: about, What: about + " is stalled on " + v.node,
+			Why:    fmt.Sprintf("It has work, but has not finished entry %d for seconds. Clients of its vhosts wait.", entry),
+			Remedy: "Check the node's disk and processor. A restart applies the entry again: see docs/troubleshooting.md.",
+		})
+	}
+	return list
+}
+
+// tryView reads a group's state for monitoring. It returns false while the group is stuck in an entry.
+func (c *Cluster) tryView(group uint64, read func(*core.Machine)) bool {
+	if s, ok := c.states[group].(*store.Group); ok {
+		return s.TryView(read)
+	}
+	c.states[group].View(read)
+	return true
+}
+
+// stuck reports whether the group of a vhost is stuck in an entry.
+func (c *Cluster) stuck(vhost string) bool {
+	home, ok := c.accounts.Vhost(vhost)
+	return ok && c.o.States[home.Group] != nil && !c.o.States[home.Group].TryView(func(*core.Machine) {})
 }

@@ -72,7 +72,7 @@ func (c *Cluster) HasVhost(name string) bool {
 func (c *Cluster) Vhosts() []api.Vhost {
 	inside := map[string]core.VhostInfo{} // by ID
 	for _, id := range c.groups[1:] {
-		c.states[id].View(func(m *core.Machine) {
+		c.tryView(id, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				inside[v.ID] = v
 			}

@@ -38,6 +38,9 @@ const handingOver = "this cluster is handing over to another one"
 func (n *Node) slowPublishers(before map[string]string) (now map[string]string) {
 	now = n.gate.Slow()
 	for _, g := range n.groups[1:] {
+		if l := n.linkState(g); !l.Fence.Holds() { // without waiting for a group that is stuck
+			continue
+		}
 		n.states[g].View(func(m *core.Machine) {
 			if l := m.Link(); l.Fence.Holds() {
 				for _, v := range m.Vhosts() {

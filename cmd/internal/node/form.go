@@ -26,8 +26,8 @@ func (n *Node) form(ctx context.Context) {
 	tick := time.NewTicker(formInterval)
 	defer tick.Stop()
 	var proposed proposal
-	var since time.Time
-	n.young.Store(!n.standsBy() && n.unraised())
+	var since, waiting time.Time
+	n.young.Store(!n.standsBy() && n.levelOf(systemGroup) == 0 && n.unraised())
 	for {
 		var changed <-chan struct{} // what was proposed may have come; asked for before anybody looks
 		if !proposed.at.IsZero() {
@@ -44,13 +44,13 @@ func (n *Node) form(ctx context.Context) {
 			}
 		}
 		if n.Ready() == nil {
-			n.meetOnce.Do(func() { close(n.met) })
 			n.pending.Store(nil) // a standby has what its source has
-			n.served.Store(n.formed.Load())
 			n.tellUnmadeUser()
-			n.serveClients()
-			n.readyOnce.Do(func() { close(n.ready) })
+			n.admitClients()
 			return
+		}
+		if n.servesInPart(&waiting) {
+			n.admitClients()
 		}
 		switch {
 		case n.standsBy():
@@ -65,6 +65,16 @@ func (n *Node) form(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
+}
+
+// admitClients opens the node to clients, once.
+func (n *Node) admitClients() {
+	n.meetOnce.Do(func() { close(n.met) })
+	n.served.Store(n.formed.Load())
+	n.readyOnce.Do(func() {
+		n.serveClients()
+		close(n.ready)
+	})
 }
 
 // learn takes note of what the groups' states say by now. An error: the cluster's id is not the folder's. A state that is
@@ -92,7 +102,8 @@ func (n *Node) learn() error {
 // servesFirstVhost says whether the first vhost is there, or was: it may have been deleted.
 func (n *Node) servesFirstVhost() bool {
 	v, there, ever := n.registeredFirst()
-	return ever && (!there || n.holds(v))
+	_, late := n.registered.missing([]uint64{v.Group})
+	return ever && (!there || late && n.hasUsers() || n.holds(v)) // the first user is made after the vhost
 }
 
 // registeredFirst is the first vhost as the system group has it, and whether any vhost was ever registered.

@@ -45,7 +45,7 @@ func (n *Node) readLetters(ctx context.Context) {
 
 func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
 	var list []core.Unread
-	n.states[group].View(func(m *core.Machine) { list = m.Unread(lettersMost) })
+	n.states[group].TryView(func(m *core.Machine) { list = m.Unread(lettersMost) })
 	if len(list) == 0 || list[0] == told[group] || n.standsBy() || n.raft.Group(group).Status().Leader != n.cfg.NodeID {
 		return
 	}

@@ -182,7 +182,7 @@ func (n *Node) fencedForGood() bool { return n.linkState(systemGroup).Fence.Fenc
 
 // linkState is a group's part in the link as this node has applied it.
 func (n *Node) linkState(group uint64) (l core.Link) {
-	n.states[group].View(func(m *core.Machine) { l = m.Link() })
+	l, _ = n.states[group].Link()
 	return l
 }
 
@@ -242,7 +242,7 @@ func (r *replica) Standing() link.Standing { return r.n.standing(r.group) }
 func (n *Node) standing(group uint64) link.Standing {
 	var l core.Link
 	var stamp int64
-	n.states[group].View(func(m *core.Machine) { l, stamp = m.Link(), m.Stamp() })
+	l, stamp = n.states[group].Link()
 	s := link.Standing{
 		Role: link.Role(l.Role.String()), Leads: n.raft.Group(group).Status().Leader == n.cfg.NodeID, Generation: l.Generation,
 		Source: l.Source, SourceGeneration: l.SourceGeneration, Position: l.Position, Stamp: stamp,

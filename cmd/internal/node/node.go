@@ -489,6 +489,9 @@ func (n *Node) Ready() error {
 	if err := n.excluded(); err != nil {
 		return err
 	}
+	if err := n.troubled(); err != nil {
+		return err
+	}
 	if n.standsBy() {
 		return n.standbyReady()
 	}

@@ -1,0 +1,91 @@
+package store
+
+import (
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// applyContained has the machine apply an entry, and returns a panic as an error. After any error
+// the state is partial, and the group writes no more checkpoints.
+func (g *Group) applyContained(index uint64, data []byte) (err error) {
+	g.machineMu.Lock()
+	defer g.machineMu.Unlock()
+	g.noteEntry(index)
+	defer func() {
+		if value := recover(); value != nil {
+			err = panics.Report(g.db.o.Logger, panics.Apply, value)
+		}
+		g.partial = err != nil
+		g.applying.Store(0)
+	}()
+	return g.m.Apply(index, data, &g.fx)
+}
+
+func (g *Group) noteEntry(index uint64) {
+	if m, ok := g.m.(*core.Machine); ok {
+		g.marks.Lock()
+		g.link, g.stamp = m.Link(), m.Stamp()
+		g.marks.Unlock()
+	}
+	g.applying.Store(index)
+}
+
+// stuckAfter is how long TryView waits for one entry.
+const stuckAfter = 500 * time.Millisecond
+
+// TryView is View for monitoring. It returns false, without calling f, while the group is stuck in
+// one entry. Safe from any goroutine.
+func (g *Group) TryView(f func(*core.Machine)) bool {
+	if !g.machineMu.TryLock() && !g.awaitMachine() {
+		return false
+	}
+	defer g.machineMu.Unlock()
+	if m, ok := g.m.(*core.Machine); ok {
+		f(m)
+	}
+	return true
+}
+
+// awaitMachine locks machineMu, unless one entry holds it for stuckAfter. Only the first callers
+// wait for a stuck entry, so goroutines do not pile up behind it.
+func (g *Group) awaitMachine() bool {
+	index := g.applying.Load()
+	if index != 0 && index == g.stuckAt.Load() {
+		return false
+	}
+	locked, abandoned := make(chan struct{}), make(chan struct{})
+	go func() {
+		g.machineMu.Lock()
+		select {
+		case locked <- struct{}{}:
+		case <-abandoned:
+			g.machineMu.Unlock()
+		}
+	}()
+	for {
+		select {
+		case <-locked:
+			return true
+		case <-time.After(stuckAfter):
+		}
+		before := index
+		if index = g.applying.Load(); index != 0 && index == before {
+			g.stuckAt.Store(index)
+			close(abandoned)
+			return false
+		}
+	}
+}
+
+// Link returns the group's part in the standby link and its newest stamp. While the group is stuck
+// in an entry, they are those from before that entry. Safe from any goroutine.
+func (g *Group) Link() (link core.Link, stamp int64) {
+	if g.TryView(func(m *core.Machine) { link, stamp = m.Link(), m.Stamp() }) {
+		return link, stamp
+	}
+	g.marks.Lock()
+	defer g.marks.Unlock()
+	return g.link, g.stamp
+}

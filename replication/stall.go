@@ -1,0 +1,59 @@
+package replication
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// stalledAfter is how long a group with work may make no progress before it is stalled.
+	stalledAfter = 5 * time.Second
+	// recoveredAfter is how long it must then run without a pause of that length.
+	recoveredAfter = time.Second
+)
+
+// stall detects an apply goroutine that makes no progress. It counts ticks, not time, so a pause of
+// the whole process is no stall.
+type stall struct {
+	entry atomic.Uint64 // at which the group is stalled, 0 if it is not
+
+	steps   uint64 // the applier's at the last tick
+	waiting int    // ticks with work and without progress
+	calm    int    // ticks since waiting last reached recoveredAfter
+}
+
+// tick takes one sample and reports whether the group is stalled.
+func (s *stall) tick(steps uint64, hasWork bool, interval time.Duration) bool {
+	if s.waiting++; !hasWork || steps != s.steps {
+		s.waiting = 0
+	}
+	s.steps = steps
+	waited := time.Duration(s.waiting) * interval
+	if s.calm++; waited >= recoveredAfter {
+		s.calm = 0
+	}
+	return waited >= stalledAfter || s.entry.Load() != 0 && time.Duration(s.calm)*interval <= 2*recoveredAfter
+}
+
+func (g *Group) tickStall() {
+	applied, _ := g.machine.Applied()
+	was := g.stall.entry.Load()
+	is := g.stall.tick(g.apply.steps.Load(), g.apply.busy.Load() || g.commit > applied, g.env.opts.TickInterval)
+	switch {
+	case is && was == 0:
+		g.logger.Error("the group is stalled: it has work and applies nothing", "entry", applied+1, "for", stalledAfter)
+		g.stall.entry.Store(applied + 1)
+	case is && g.stall.calm == 0:
+		g.stall.entry.Store(applied + 1)
+	case !is && was != 0:
+		g.logger.Warn("the group applies entries again", "stalled_at", was)
+		g.stall.entry.Store(0)
+	}
+}
+
+// Stalled reports whether the group has applied nothing for seconds although it has work, and at
+// which entry. Safe from any goroutine.
+func (g *Group) Stalled() (entry uint64, stalled bool) {
+	entry = g.stall.entry.Load()
+	return entry, entry != 0
+}
