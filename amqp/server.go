@@ -20,6 +20,8 @@ type Options struct {
 	// V091, if it is not zero, takes the place of Endpoint; the server then speaks AMQP 0-9-1 only.
 	//
 	// Deprecated: Use Endpoint.
+	//
+	//lint:ignore SA1019 The field is deprecated together with its type.
 	V091 v091.Options
 
 	Endpoint            endpoint.Options

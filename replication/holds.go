@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -58,6 +59,7 @@ type Hold struct {
 
 // holds remembers, for each standby by name, how far it has read.
 type holds struct {
+	logger *slog.Logger
 	fs     vfs.FS
 	path   string // in dir
 	now    func() time.Time
@@ -89,7 +91,7 @@ type hold struct {
 
 func newHolds(o *Options) *holds {
 	h := &holds{
-		fs: o.FS, path: o.FS.PathJoin(o.Dir, holdsFile), now: o.Wall, list: map[string]*hold{}, left: -1,
+		logger: o.Logger, fs: o.FS, path: o.FS.PathJoin(o.Dir, holdsFile), now: o.Wall, list: map[string]*hold{}, left: -1,
 		usage:  func() (vfs.DiskUsage, error) { return o.FS.GetDiskUsage(o.Dir) },
 		silent: o.HoldSilence, fill: o.HoldDiskPercent,
 	}
@@ -223,6 +225,8 @@ func (h *holds) makeRoom() {
 			return cmp.Or(h.list[a].Seen.Compare(h.list[b].Seen), cmp.Compare(a, b))
 		})
 		delete(h.list, oldest)
+		h.logger.Warn("the limit of held standbys and backups is reached: log is no longer held for the longest silent one",
+			"limit", holdsMost, "name", oldest)
 	}
 }
 

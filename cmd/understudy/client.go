@@ -119,7 +119,10 @@ func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte
 		return nil, fmt.Errorf("no answer from %s: %w (%s)", c.url, err, cmp.Or(c.hint, "is the node running? --admin-url names another"))
 	}
 	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, answerBytesMax))
+	text, err := io.ReadAll(io.LimitReader(answer.Body, answerBytesMax+1))
+	if len(text) > answerBytesMax {
+		err = fmt.Errorf("it exceeds the limit of %d bytes: ask for less, such as one vhost", answerBytesMax)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("answer from %s: %w", c.url, err)
 	}

@@ -24,10 +24,18 @@ func TestPathsInDocumentsExist(t *testing.T) {
 		}
 		for _, m := range quoted.FindAllStringSubmatch(text, -1) {
 			if top, _, _ := strings.Cut(m[1], "/"); slices.Contains(topFolders, top) && !exists(filepath.Join(rootDir, m[1])) &&
-				!exists(filepath.Join(rootDir, filepath.Dir(path), m[1])) {
+				!exists(filepath.Join(rootDir, filepath.Dir(path), m[1])) && !declared(t, m[1]) {
 				t.Errorf("%s names %s, which does not exist", path, m[1])
 			}
 		}
+	})
+}
+
+// declared reports whether text is DIRECTORY.NAME, and the package in that directory mentions the name.
+func declared(t *testing.T, text string) bool {
+	dir, name, _ := strings.Cut(text, ".")
+	return name != "" && slices.ContainsFunc(allSources(t), func(f file) bool {
+		return f.dir == dir && (strings.Contains(f.text, " "+name) || strings.Contains(f.text, "\t"+name))
 	})
 }
 

@@ -1,0 +1,22 @@
+package replication
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAnEvictedHoldIsLogged(t *testing.T) {
+	var log strings.Builder
+	r := newHoldsRig(t)
+	r.logger = slog.New(slog.NewTextHandler(&log, nil))
+	for i := range holdsMost + 1 {
+		r.clock = r.clock.Add(time.Second)
+		r.note(fmt.Sprint("standby-", i), 0, 1, 1)
+	}
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "limit=16 name=standby-0") {
+		t.Errorf("the log has %q, want one warning that names the limit and standby-0", got)
+	}
+}
