@@ -154,7 +154,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, http.StatusConflict, reason)
 		return
 	}
-	id, now := s.o.Identity(), time.Now().UnixMilli()
+	id, now := s.o.Identity(), s.now().UnixMilli()
 	var proven map[uint64]uint64
 	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
 		notes.BackedUp(q.Restorable)

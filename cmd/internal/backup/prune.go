@@ -62,7 +62,7 @@ func (r *run) prune(ctx context.Context, cluster string) {
 	if r.o.Keep <= 0 {
 		return
 	}
-	for _, b := range surplus(list, cluster, r.o.Keep, time.Now()) {
+	for _, b := range surplus(list, cluster, r.o.Keep, lastWritten(list)) {
 		r.o.Logger.Info("a backup is removed", "backup", b.ID, "state", b.State, "keep", r.o.Keep)
 		if err := remove(ctx, r.o.To, b.ID); err != nil {
 			r.o.Logger.Warn("a backup could not be removed", "backup", b.ID, "error", err)
@@ -85,6 +85,15 @@ func surplus(list []*Backup, cluster string, keep int, now time.Time) (gone []*B
 		}
 	}
 	return gone
+}
+
+// lastWritten returns the time of the newest file. Ages are measured against it, because this
+// machine's clock may differ from the store's.
+func lastWritten(list []*Backup) (at time.Time) {
+	for _, b := range list {
+		at = latest(at, b.last())
+	}
+	return at
 }
 
 // last is when something was written of the backup.
