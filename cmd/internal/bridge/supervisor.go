@@ -57,6 +57,7 @@ type Supervisor struct {
 
 	mu      sync.Mutex
 	workers map[key]*worker
+	waiting int // bridges beyond bridgesMax
 	running sync.WaitGroup
 }
 
@@ -108,11 +109,20 @@ func (s *Supervisor) adjust(ctx context.Context) {
 		}
 		delete(s.workers, k)
 	}
+	waiting := 0
 	for b, here := range known {
-		if here && s.workers[b.key()] == nil && len(s.workers) < bridgesMax {
+		switch {
+		case !here || s.workers[b.key()] != nil:
+		case len(s.workers) < bridgesMax:
 			s.start(ctx, b)
+		default:
+			waiting++
 		}
 	}
+	if waiting > s.waiting {
+		s.o.Logger.Warn("the limit of bridges on a node is reached: delete some, or the others do not start", "limit", bridgesMax, "waiting", waiting)
+	}
+	s.waiting = waiting
 }
 
 // start starts a worker once its predecessor on this node, if there is one, has gone.
