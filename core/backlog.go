@@ -14,6 +14,10 @@ import (
 
 const tableBacklog table = 41
 
+// EffectBacklog says that commands of the session wait for its vhost's turn, or with Active unset that
+// they no longer do. It is for the session's node, not for its client: the node submits no more meanwhile.
+const EffectBacklog EffectKind = 128
+
 // policyLine is the line of a vhost's changes of policies. No session has the id.
 const policyLine = 0
 
@@ -111,7 +115,7 @@ func (m *Machine) loadBacklogged(c *rowCoder) {
 	m.addBacklogged(x)
 }
 
-// enterBacklog has a command of the batch at hand wait.
+// enterBacklog has a command of the batch at hand wait. The session's node is told to pause it.
 func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
 	row.Vhost, row.Node, row.Incarnation = v.Vhost, m.batch.Node, m.batch.Incarnation
 	if at, ok := v.searchLine(row.Session); ok {
@@ -120,12 +124,24 @@ func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
 	}
 	x := &backlogged{backlogRow: row, vhost: v}
 	m.addBacklogged(x)
+	const remindEvery = 64 // commands: the session may have been attached anew
+	if row.Place%remindEvery == 0 {
+		m.tellBacklog(row.Session, true)
+	}
 	if x.Size > 0 {
 		m.live.add(uint64(x.Loc), x.Size)
 	}
 	m.work.Deferred++
 	m.steps += stepsDecode + len(row.Command)/rowBytes
 	m.touch(x)
+}
+
+func (m *Machine) tellBacklog(session uint64, waits bool) {
+	if s := m.session[session]; s != nil && s.attached() {
+		if e := m.emit(s, EffectBacklog, 0); e != nil {
+			e.Active = waits
+		}
+	}
 }
 
 // admitNext is applyNext while some vhost is over its share: that vhost's commands wait.
@@ -229,6 +245,7 @@ func (m *Machine) leaveBacklog(x *backlogged) {
 	v.backlog[at][0] = nil
 	if v.backlog[at] = v.backlog[at][1:]; len(v.backlog[at]) == 0 {
 		v.backlog = slices.Delete(v.backlog, at, at+1)
+		m.tellBacklog(x.Session, false)
 	}
 	if len(v.backlog) == 0 {
 		at, _ := searchVhost(m.behind, v.Vhost)

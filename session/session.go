@@ -69,6 +69,8 @@ type Session struct {
 	later bool   // what was handed on last may be waiting for company
 	err   error  // why an earlier hand-over failed
 
+	pause pause
+
 	pending []Event // of the dispatch that is going on
 
 	written struct { // Written comes from the connection's writer
@@ -260,6 +262,7 @@ func (s *Session) handOn(submit func([]byte, int) error) error {
 	if s.err != nil {
 		return s.err
 	}
+	s.pause.await(s.endpoint)
 	s.err = submit(s.buf, s.n)
 	s.n = 0
 	if s.buf = s.buf[:0]; cap(s.buf) > 6*flushBytes {
@@ -329,6 +332,7 @@ func (s *Session) Detach() { s.leave(&entry.Detach{}) }
 func (s *Session) leave(cmd entry.Addressed) {
 	s.releaseWithheld(func(uint16) bool { return true })
 	registration, ok := s.group.forget(s)
+	s.pause.set(false) // no effect reaches it any more
 	if !ok {
 		return
 	}

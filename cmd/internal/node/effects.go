@@ -22,6 +22,7 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 		n.accounts.Applied(n.cfg.NodeID, fx)
 		return
 	}
+	n.broker.Pause(group, fx)
 	n.gate.Dispatch(group, fx)
 }
 

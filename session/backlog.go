@@ -1,0 +1,60 @@
+package session
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+)
+
+// endingEvery is how often a paused session checks whether its client has gone.
+const endingEvery = 50 * time.Millisecond
+
+// pause holds a session's further commands back while the machine has a backlog of them. The
+// submitter's window does not: to it, a command in the backlog counts as applied.
+type pause struct {
+	over atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
+}
+
+// set begins or ends the pause.
+func (p *pause) set(on bool) {
+	if on {
+		over := make(chan struct{})
+		p.over.CompareAndSwap(nil, &over)
+	} else if over := p.over.Swap(nil); over != nil {
+		close(*over)
+	}
+}
+
+// await returns once the pause is over, or the endpoint is ending.
+func (p *pause) await(e Endpoint) {
+	for over := p.over.Load(); over != nil && !e.Ending(); over = p.over.Load() {
+		select {
+		case <-*over:
+		case <-time.After(endingEvery):
+		}
+	}
+}
+
+// Pause pauses and resumes sessions as the core.EffectBacklog among a round's effects say, and takes
+// those out. It is called from the group's apply goroutine, ahead of anything that holds effects back.
+func (b *Broker) Pause(id uint64, fx *core.Effects) {
+	first := 0
+	for first < len(fx.List) && fx.List[first].Kind != core.EffectBacklog {
+		first++
+	}
+	g := b.groups[id]
+	if g == nil || first == len(fx.List) {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	rest := slices.DeleteFunc(fx.List[first:], func(e core.Effect) bool {
+		if s := g.sessions[e.Session]; s != nil && e.Kind == core.EffectBacklog {
+			s.pause.set(e.Active)
+		}
+		return e.Kind == core.EffectBacklog
+	})
+	fx.List = fx.List[:first+len(rest)]
+}
