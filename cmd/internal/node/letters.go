@@ -28,12 +28,14 @@ func (n *Node) lettersWait() {
 func (n *Node) readLetters(ctx context.Context) {
 	look := time.NewTicker(lettersLook)
 	defer look.Stop()
+	work := map[uint64]core.Work{}
 	told := map[uint64]core.Unread{} // the first of those that were read last, by group
 	for {
 		select {
 		case <-n.letters:
 		case <-look.C:
 			clear(told)
+			n.logOverruns(work)
 		case <-ctx.Done():
 			return
 		}
