@@ -47,7 +47,10 @@ func (h *Handler) definitionRoutes() router {
 
 func (h *Handler) exportDefinitions(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		answer(w, http.StatusOK, h.o.Definitions.Definitions(vhost))
+		begin(w, http.StatusOK)
+		e := json.NewEncoder(w)
+		e.SetEscapeHTML(false) // escapes could push a parameter's value over its limit at an import
+		_ = e.Encode(h.o.Definitions.Definitions(vhost))
 	}
 }
 

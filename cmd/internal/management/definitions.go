@@ -224,8 +224,12 @@ func (c *Cluster) carryOutWithin(ctx context.Context, by string, w *definitions.
 		return err
 	}
 	for _, p := range w.Parameters {
-		if err := c.SetParameter(ctx, definitions.OwnerOf(p, by), p.Component, w.Vhost, p.Name, p.Value); err != nil {
+		owner := definitions.OwnerOf(p, by)
+		if err := c.SetParameter(ctx, owner, p.Component, w.Vhost, p.Name, p.Value); err != nil {
 			return err
+		}
+		if owner != by { // the line before names the owner
+			c.audit.Keep(audit.Event{Event: "parameter_restored", By: by, User: owner, Vhost: w.Vhost, Text: p.Component + " " + p.Name})
 		}
 	}
 	for limit, value := range w.Limits {

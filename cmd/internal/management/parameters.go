@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -53,6 +55,10 @@ func parameterText(name string, value json.RawMessage) (string, error) {
 	if value != nil {
 		if err := json.Compact(&text, value); err != nil {
 			return "", err
+		}
+		// An export has the value three levels down.
+		if _, err := jsontext.Read(slices.Concat([]byte("[[["), validJSON(text.Bytes()), []byte("]]]"))); err != nil {
+			return "", fmt.Errorf("parameter '%s' could not be imported from an export: %w", name, err)
 		}
 	}
 	if text.Len() > parameterBytesMax {

@@ -136,9 +136,11 @@ func TestEverythingAcceptedSurvivesExportAndBackup(t *testing.T) {
 		t.Fatalf("operations were accepted only at %v", taken)
 	}
 	talk(t, n, []exchange{
-		{"PUT", "/api/parameters/shovel/v/s", `{"value":{"src-uri":"amqp://","src-queue":"from\n","src-queue-args":{"k":2.0},"dest-uri":"amqp://","dest-queue":"<to>"}}`, 201, ""},
+		{"PUT", "/api/parameters/shovel/v/s", `{"value":{"src-uri":"amqp:///v","src-queue":"from\n","src-queue-args":{"k":2.0},"dest-uri":"amqp:///v","dest-queue":"<to>"}}`, 201, ""},
 		{"PUT", "/api/policies/v/p%FF", `{"pattern":"^x","definition":{"max-length":1}}`, 400, "invalid UTF-8"},
 		{"PUT", "/api/policies/v/p%1B", `{"pattern":"^x","definition":{"ha-params":1e20}}`, 201, ""},
+		{"PUT", "/api/global-parameters/deep", `{"value":` + strings.Repeat("[", 199) + strings.Repeat("]", 199) + "}", 400, "could not be imported"},
+		{"PUT", "/api/global-parameters/long", `{"value":"` + strings.Repeat("&", 60_000) + `"}`, 201, ""},
 		{"PUT", "/api/global-parameters/g", "{\"value\":\"\xff\"}", 201, ""},
 	})
 	eventually(t, "the shovel declares its queues", func() bool {
