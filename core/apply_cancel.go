@@ -10,19 +10,23 @@ import (
 // one that would be quadratic. Older feature levels did so, and it shows in the queue's turns.
 func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consumer]) {
 	var queues []*queue
-	seen, channels := map[*queue]bool{}, map[*channel]bool{}
+	var channels []*channel
+	seen := map[object]bool{}
 	for _, c := range order {
 		m.removeConsumer(c)
 		if len(list) == 1 || c.queue.set.singleActive && !m.header.guarded() {
 			m.unlistConsumer(c)
 			continue
 		}
-		if channels[c.channel] = true; !seen[c.queue] {
+		if !seen[c.channel] {
+			seen[c.channel], channels = true, append(channels, c.channel)
+		}
+		if !seen[c.queue] {
 			seen[c.queue], queues = true, append(queues, c.queue)
 		}
 	}
 	gone := func(c *consumer) bool { return c.gone }
-	for h := range channels {
+	for _, h := range channels {
 		m.steps += len(h.consumers)
 		h.consumers = slices.DeleteFunc(h.consumers, gone)
 	}

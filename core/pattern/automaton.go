@@ -3,7 +3,6 @@ package pattern
 import (
 	"regexp/syntax"
 	"strings"
-	"sync"
 	"unicode/utf8"
 )
 
@@ -13,7 +12,6 @@ type automaton struct {
 	*syntax.Prog
 	literal  string // every match contains it
 	anchored bool   // a match begins at the beginning of the name
-	runs     sync.Pool
 }
 
 // stepsMatch is the cost of a match before its first instruction.
@@ -28,9 +26,7 @@ func newAutomaton(text string) (*automaton, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &automaton{Prog: prog, literal: requiredLiteral(re), anchored: prog.StartCond()&syntax.EmptyBeginText != 0}
-	a.runs.New = func() any { return &run{Prog: prog, seen: make([]uint64, len(prog.Inst))} }
-	return a, nil
+	return &automaton{Prog: prog, literal: requiredLiteral(re), anchored: prog.StartCond()&syntax.EmptyBeginText != 0}, nil
 }
 
 // requiredLiteral returns the longest text that the outermost sequence of an expression spells out.
@@ -54,8 +50,8 @@ func requiredLiteral(re *syntax.Regexp) (longest string) {
 // run is the memory of one match.
 type run struct {
 	*syntax.Prog
-	seen     []uint64 // by instruction: the last position at which it was reached
-	position uint64   // counts on from match to match
+	seen     []uint32 // by instruction: the last position at which it was reached
+	position uint32   // in the name, from 1
 	todo     []uint32 // instructions to follow at this position
 	waiting  []uint32 // instructions that wait for the next character
 	steps    int
@@ -66,9 +62,7 @@ func (a *automaton) match(name string, limit int) (matches bool, steps int) {
 	if !strings.Contains(name, a.literal) {
 		return false, steps
 	}
-	r := a.runs.Get().(*run)
-	defer a.runs.Put(r)
-	r.steps, r.todo = steps, r.todo[:0]
+	r := &run{Prog: a.Prog, seen: make([]uint32, len(a.Inst)), steps: steps + len(a.Inst)/64}
 	for at, before := 0, rune(-1); r.steps <= limit; {
 		next, size := utf8.DecodeRuneInString(name[at:])
 		if size == 0 {

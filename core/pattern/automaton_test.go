@@ -35,7 +35,7 @@ func TestEvaluateAgreesWithRegexp(t *testing.T) {
 			if got != want.MatchString(name) || got != p.MatchString(name) {
 				t.Fatalf("%q on %q: %v", text, name, got)
 			}
-			if _, again := p.Evaluate(name, math.MaxInt); again != steps || steps > stepsMatch+(p.Size()+1)*(len(name)+1) {
+			if _, again := p.Evaluate(name, math.MaxInt); again != steps || steps > stepsMatch+(p.Size()+1)*(len(name)+2) {
 				t.Fatalf("%q on %q: %d steps, then %d", text, name, steps, again)
 			}
 		}
