@@ -89,6 +89,9 @@ func (m *Machine) judgeConsume(h *channel, x *entry.Consume) (q *queue, claim *c
 	if code, text = checkConsumer(q, x.Arguments); code != CodeOK {
 		return nil, nil, code, text
 	}
+	if code, text = q.checkStreamArguments(x.Arguments); code != CodeOK {
+		return nil, nil, code, text
+	}
 	if q.stream != nil {
 		if code, text = q.checkReader(h, x); code != CodeOK {
 			return nil, nil, code, text

@@ -70,6 +70,9 @@ func (v *vhost) countQueue(q *queue, n int) {
 	if len(q.Arguments) > largeArguments {
 		v.argumentBytes += n * len(q.Arguments)
 	}
+	if q.set.noLocal != "" {
+		v.noLocal += n
+	}
 }
 
 // check answers the refusal for a session that may not use the queue, which belongs to another.

@@ -62,6 +62,10 @@ const (
 	// at Request (Unix ms) or later, and may have Count unsettled. Record is the consumer's arguments, Incarnation the stamp. Count is 0
 	// where it is over.
 	EffectReading
+	// EffectBrowsed: message Number is ready in lane Count of the queue that a Browse names. If it is
+	// not Active it has expired and has no content. The reply of the Browse follows the last one. The
+	// message is not held for the browser, so its content may be gone by the time it is read.
+	EffectBrowsed
 )
 
 // Effect is one thing that the outside must do because of an entry. One flat type for all kinds: they are made once per

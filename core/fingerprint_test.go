@@ -221,6 +221,8 @@ var derived = map[string]string{
 	"queue.exclusive":              "from consumers",
 	"queue.bindings":               "from bindings",
 	"vhost.sessions":               "count over the sessions",
+	"vhost.clients":                "index of sessions",
+	"vhost.noLocal":                "count over the queues",
 	"vhost.byKey":                  "index of sessions",
 	"vhost.namedOf":                "count over the sessions",
 	"session.windows":              "the objects themselves are rows",

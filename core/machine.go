@@ -320,7 +320,9 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.PolicyDelete:
 		m.applyPolicyChange(x.Vhost, x)
 	case *entry.Attach:
-		m.applyAttach(x)
+		m.applyAttach(x, client{})
+	case *entry.AttachClient:
+		m.applyAttach(&x.Attach, client{x.ClientID, x.Sole, x.Parent})
 	case *entry.Detach:
 		m.applyDetach(x)
 	case *entry.End:
@@ -386,6 +388,8 @@ func (m *Machine) applyOnChannel(cmd entry.Command) {
 		m.applyModify(x)
 	case *entry.Credit:
 		m.applyCredit(x)
+	case *entry.Browse:
+		m.applyBrowse(x)
 	case *entry.Get:
 		m.applyGet(x)
 	case *entry.Recover:

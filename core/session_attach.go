@@ -18,7 +18,7 @@ func compare[T uint16 | uint32 | uint64](a, b T) int {
 }
 
 // applyAttach opens an anonymous session, which ends with its attachment, or finds or makes the one of a key.
-func (m *Machine) applyAttach(x *entry.Attach) {
+func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	if m.batch.Incarnation == 0 {
 		return // only a registered node can hold a session
 	}
@@ -36,11 +36,16 @@ func (m *Machine) applyAttach(x *entry.Attach) {
 		m.refuseAttach(x, code, text)
 		return
 	}
+	if v.clientIDTaken(c, s) {
+		m.refuseAttach(x, CodePreconditionFailed, "another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
+		return
+	}
 	if s != nil && x.Expect != entry.ExpectNew {
 		m.resume(s, x)
 	} else {
 		s = m.newSession(v, s, x)
 	}
+	s.setClient(c)
 	m.counts.Attached++
 	s.counters().SessionsOpened++
 	m.touch(s)
@@ -106,6 +111,7 @@ func (m *Machine) addSession(s *session) {
 	v.sessions++
 	m.sessions.add(s)
 	m.session[s.ID] = s
+	s.countClient(1)
 	if s.named() {
 		v.byKey[sessionKey{s.User, s.Key}] = s
 		v.namedOf[s.User]++
@@ -154,6 +160,7 @@ func (m *Machine) detach(s *session, how ending) {
 		return
 	}
 	m.parkAll(s)
+	s.setClient(client{})
 	s.counters().SessionsClosed++
 	s.Node, s.Incarnation, s.Left, s.Adopt = 0, 0, m.header.Stamp, 0
 	s.Crashed = how == crashed && m.header.Level >= 2
@@ -207,6 +214,7 @@ func (m *Machine) end(s *session, how ending) {
 	}
 	v := s.vhost
 	v.sessions--
+	s.setClient(client{})
 	delete(m.session, s.ID)
 	if s.named() {
 		delete(v.byKey, sessionKey{s.User, s.Key})

@@ -51,6 +51,7 @@ type settings struct {
 	retry          retry
 	retryMin       int64
 	retryMax       int64
+	noLocal        string // ArgumentNoLocal
 }
 
 // retry is which deliveries that are given back return late.
@@ -103,6 +104,7 @@ func settingsOf(t message.Table) settings {
 	s.retryMin, s.retryMax = max(number("x-delayed-retry-min"), 0), number("x-delayed-retry-max")
 	single, _ := t.Get("x-single-active-consumer")
 	s.singleActive = single == true
+	s.noLocal = text(t, ArgumentNoLocal)
 	if kind == queueTypeStream {
 		s.ofStream(t)
 	}

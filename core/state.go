@@ -145,6 +145,8 @@ type vhost struct {
 	detached                 int                     // of the named ones
 	byKey                    map[sessionKey]*session // the named ones
 	namedOf                  map[string]uint32       // named sessions per user
+	clients                  map[string]clientUse    // by client id
+	noLocal                  int                     // queues that skip their own client's messages
 }
 
 func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }
@@ -400,6 +402,7 @@ type sessionRow struct {
 	Connection  string
 	Failed      bool // a command was refused with a hard code
 	terms            // of a named one
+	client
 }
 
 type session struct {
@@ -431,6 +434,7 @@ func (s *sessionRow) code(c *rowCoder) {
 	if s.Key != "" {
 		s.terms.code(c)
 	}
+	s.codeClient(c)
 }
 
 type channelRow struct {

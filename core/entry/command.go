@@ -360,6 +360,10 @@ func maker(k Kind) func() Command {
 		return func() Command { return new(VhostParameter) }
 	case k == KindNodeAddress:
 		return func() Command { return new(NodeAddress) }
+	case k == KindBrowse:
+		return func() Command { return new(Browse) }
+	case k == KindAttachClient:
+		return func() Command { return new(AttachClient) }
 	case k == KindMove:
 		return func() Command { return new(Move) }
 	case k == KindQueuePause:

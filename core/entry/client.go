@@ -1,0 +1,26 @@
+package entry
+
+// KindAttachClient is of feature level 3.
+const KindAttachClient = KindBrowse + 1
+
+// AttachClient is an Attach by a client that has an id: the container-id of AMQP 1.0. It is refused
+// with core.CodePreconditionFailed while another connection to the vhost has the same id and either
+// of the two asks to be the only one.
+type AttachClient struct {
+	Attach
+	ClientID string // a digest, so that its length is fixed; "" for none
+	Sole     bool   // no other connection may have the id
+	// Parent is the session of the connection that this session is a part of, or 0. A part is not
+	// counted as a connection with the id.
+	Parent uint64
+}
+
+// Kind implements Command.
+func (*AttachClient) Kind() Kind { return KindAttachClient }
+
+func (x *AttachClient) code(c *coder) {
+	x.Attach.code(c)
+	c.str(&x.ClientID)
+	c.boolean(&x.Sole)
+	c.u64(&x.Parent)
+}

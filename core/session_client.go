@@ -1,0 +1,108 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// ArgumentNoLocal is the queue argument of a subscription that skips its own client's messages. Its
+// value is the client's id as entry.AttachClient has it. An exclusive queue skips the messages of
+// the connection that owns it, any other queue those of every connection with that id.
+const ArgumentNoLocal = "x-no-local"
+
+// client is what entry.AttachClient says about an attached session; zero for all others.
+type client struct {
+	ClientID string
+	Sole     bool
+	Parent   uint64
+}
+
+// codeClient writes nothing for a session without a client, as feature level 2 has the row.
+func (s *sessionRow) codeClient(c *rowCoder) {
+	if c.encoding && s.client == (client{}) || !c.encoding && len(c.buf) == 0 {
+		return
+	}
+	if c.encoding && s.Key != "" && !s.Crashed {
+		c.boolean(&s.Crashed) // terms has left it out, but reads it when more follows
+	}
+	c.str(&s.ClientID)
+	c.boolean(&s.Sole)
+	c.u64(&s.Parent)
+}
+
+// isConnection reports whether the session counts as a connection with its client id.
+func (c *client) isConnection() bool { return c.ClientID != "" && c.Parent == 0 }
+
+// clientUse describes the connections to a vhost that have one client id.
+type clientUse struct {
+	connections int
+	sole        *session // the only one, if it asked for that
+}
+
+// countClient adds (n = 1) or removes (n = -1) a session in its vhost's index of client ids.
+func (s *session) countClient(n int) {
+	if !s.isConnection() {
+		return
+	}
+	v := s.vhost
+	use := v.clients[s.ClientID]
+	if use.connections += n; use.connections == 0 {
+		delete(v.clients, s.ClientID)
+		return
+	}
+	if s.Sole {
+		use.sole = s
+	}
+	if v.clients == nil {
+		v.clients = map[string]clientUse{}
+	}
+	v.clients[s.ClientID] = use
+}
+
+// setClient replaces a session's client. The caller touches the session.
+func (s *session) setClient(c client) {
+	s.countClient(-1)
+	s.client = c
+	s.countClient(1)
+}
+
+// clientIDTaken reports whether a connection cannot have its id. own is the named session that it
+// resumes or takes over, or nil: that session's former connection ends and is no obstacle.
+func (v *vhost) clientIDTaken(c client, own *session) bool {
+	if !c.isConnection() {
+		return false
+	}
+	use := v.clients[c.ClientID]
+	if own != nil && own.isConnection() && own.ClientID == c.ClientID {
+		use.connections--
+	}
+	return use.connections > 0 && (c.Sole || use.sole != nil)
+}
+
+// SoleClient returns the session that has a client id to itself, and its node, or zeros.
+func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
+	v := m.vhost[vhost]
+	if v == nil || v.clients[clientID].sole == nil {
+		return 0, 0
+	}
+	s := v.clients[clientID].sole
+	return s.ID, s.Node
+}
+
+// skipLocal removes from the routes of the publish at hand the queues that skip messages of s.
+func (m *Machine) skipLocal(s *session) {
+	if m.header.Level < entry.LevelGuards {
+		return
+	}
+	m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool {
+		q := s.vhost.queueByID(id)
+		if q.set.noLocal == "" {
+			return false
+		}
+		if q.Owner != 0 {
+			return q.Owner == s.ID || q.Owner == s.Parent
+		}
+		return q.set.noLocal == s.ClientID
+	})
+}
