@@ -198,17 +198,6 @@ func TestADynamicQueueIsOthersToSendTo(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#13196: who is told of a filter relies on it.
-func TestAFilterWithoutEffectIsNotAnswered(t *testing.T) {
-	c := dialRaw10(t, opened())
-	filter := pairs10(amqp10.Symbol("f"), amqp10.Described{Descriptor: amqp10.Symbol("rabbitmq:stream-filter"), Value: "n > 5"})
-	c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("q"), Filter: filter, DistributionMode: "copy"}), Target: terminus(&wire.Target{})})
-	var source wire.Source
-	if err := wire.Decode(expect[wire.Attach](c).Source, &source); err != nil || source.Filter != nil || source.DistributionMode != "move" {
-		t.Errorf("in effect are %v, %q, %v", source.Filter, source.DistributionMode, err)
-	}
-}
-
 // rabbitmq/rabbitmq-server#10623
 func TestAnEmptyTableOfHeadersStays(t *testing.T) {
 	_, _, address := serve(t, nil)

@@ -30,6 +30,8 @@ type Attach struct {
 	// Part asks for a named session for a part of a connection, whatever properties and policies say. It counts as no connection of
 	// the user's, but for the vhost's limit.
 	Part *Part
+	// Client has the machine know ClientID; may be nil.
+	Client *Client
 }
 
 // Part is a part of a connection that outlives it.
@@ -48,6 +50,7 @@ type Grant struct {
 	Address      string // of this session alone, the same on every attachment: to make names of
 	InFlight     int    // deliveries that it has
 	Released     int    // deliveries that were taken from it as failed once too often
+	Identified   bool   // the machine knows Attach.Client: the group has feature level 3; also of an anonymous session
 }
 
 // Submitter takes encoded commands for one group, in order; replication's Group is one.
@@ -222,7 +225,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	}
 	cmd, err := b.ask(a, s)
 	if err == nil {
-		err = g.attach(ctx, cmd, s)
+		err = g.attach(ctx, s.identify(a, cmd), s)
 	}
 	if err == nil {
 		if why := s.outlawed(); why != nil { // meanwhile, when Reauthorize may not have seen it yet
@@ -294,13 +297,13 @@ func (b *Broker) enter(s *Session, part bool) error {
 }
 
 // attach proposes the attachment and waits until it is applied.
-func (g *group) attach(ctx context.Context, cmd entry.Attach, s *Session) error {
+func (g *group) attach(ctx context.Context, cmd *entry.AttachClient, s *Session) error {
 	request, try, err := g.attempt(s)
 	if err != nil {
 		return err
 	}
 	cmd.Request = request
-	if err := g.submitter.Submit(entry.Append(nil, &cmd), 1); err != nil {
+	if err := g.submitter.Submit(encodeAttach(cmd), 1); err != nil {
 		g.abandon(request)
 		return &Error{Code: core.CodeConnectionForced, Text: "node cannot reach the vhost's leader: " + err.Error()}
 	}

@@ -50,6 +50,8 @@ func (s *Session) judge(cmd entry.Addressed) string {
 			return text
 		}
 		return a.May(auth.Write, auth.Queue, x.To)
+	case *entry.Browse:
+		return a.May(auth.Read, auth.Queue, x.Queue)
 	case *entry.Get:
 		return a.May(auth.Read, auth.Queue, x.Queue)
 	case *entry.ExchangeBind:

@@ -190,6 +190,9 @@ func (r *receiver) consume(ch *channel, m *wire.BasicConsume) *fault {
 	if fault := checkTable(m.ID(), m.Arguments); fault != nil {
 		return fault
 	}
+	if fault := checkConsumeArguments(m); fault != nil {
+		return fault
+	}
 	if m.ConsumerTag == "" {
 		m.ConsumerTag = "amq.ctag-" + r.random()
 	}

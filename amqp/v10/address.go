@@ -19,6 +19,8 @@ type place struct {
 	looked        bool   // the client only asks whether it is there
 	bySubject     bool   // each message's subject is its key
 	topic         bool   // of JMS: a message that nobody has subscribed to is accepted
+	temporary     bool   // key names a temporary topic
+	noLocal       bool   // the subscriber skips its own messages
 	byTo          bool   // each message says itself where it goes: the anonymous terminus
 	management    bool   // the broker itself
 	coordinator   bool   // of transactions
@@ -55,6 +57,8 @@ func targetOf(address string) (place, *fault) {
 		return place{exchange: unescape(exchange), key: unescape(key), bySubject: !keyed}, nil
 	case "topic":
 		return place{exchange: "amq.topic", key: unescape(rest)}, nil
+	case temporaryTopics:
+		return temporaryTopic(rest), nil
 	}
 	p, f := queueAt(address, kind, rest)
 	p.key = p.queue
@@ -73,6 +77,10 @@ func sourceOf(address string) (place, *fault) {
 		return ownQueue(unescape(exchange), unescape(key)), nil
 	case "topic":
 		return ownQueue("amq.topic", unescape(rest)), nil
+	case temporaryTopics:
+		p := ownQueue(temporaryExchange, rest)
+		p.temporary = true
+		return p, nil
 	case "exchanges":
 		return place{}, refuse(notImplemented, "address %q names no queue: bind one to the exchange and receive from /queues/NAME", address)
 	}

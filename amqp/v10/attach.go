@@ -2,7 +2,6 @@ package v10
 
 import (
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -22,22 +21,25 @@ type inLink struct {
 	attachBytes int                     // size of its attach
 	declared    map[string]*transaction // of a coordinator link: its open transactions, by id
 
-	at      place          // of a publisher: where its messages go
-	message assembly       // of a publisher: the one under way
-	last    inLikeness     // of a publisher: the one before it
-	mode    uint8          // snd-settle-mode
-	keeps   uint32         // seconds that its terminus outlives it
-	settled []entry.Modify // of a consumer that is back: what it has settled
-	closed  bool           // nothing of it stays
-	count   uint64         // of a consumer: deliveries that it has seen
-	hurried uint64         // of a consumer: the credit that the machine was told of at once
-	asks    message.Table  // of a stream's reader: its filters, as arguments of a consumer
+	at        place          // of a publisher: where its messages go
+	message   assembly       // of a publisher: the one under way
+	last      inLikeness     // of a publisher: the one before it
+	mode      uint8          // snd-settle-mode
+	keeps     uint32         // seconds that its terminus outlives it
+	settled   []entry.Modify // of a consumer that is back: what it has settled
+	closed    bool           // nothing of it stays
+	count     uint64         // of a consumer: deliveries that it has seen
+	hurried   uint64         // of a consumer: the credit that the machine was told of at once
+	asks      message.Table  // of a consumer: its properties and stream filters, as arguments
+	published uint64         // of a browser: receiver.published when it asked last
 }
 
 // Settle modes of a sender and a receiver.
 const (
 	modeUnsettled = 0
-	modeSettled   = 1 // 2 is either
+	modeSettled   = 1
+	modeMixed     = 2
+	modeSecond    = 1 // of a receiver
 )
 
 // consumerTag is the tag of the one consumer that a channel of ours has.
@@ -74,7 +76,10 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 		r.out.Notify(frameNotice{channel: s.channel, body: &wire.Detach{Handle: x.Handle, Closed: true, Error: encoded(f)}})
 		return nil
 	}
-	f := r.lead(s, l, x, answer)
+	f := l.readAttach(x)
+	if f == nil {
+		f = r.lead(l, x, answer)
+	}
 	if f == nil && l.keeps > 0 {
 		f = r.keep(l, x, answer)
 	}
@@ -86,7 +91,7 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 		r.refuseLink(s, l, f)
 		return nil
 	}
-	r.start(l, x)
+	r.start(l)
 	return nil
 }
 
@@ -105,7 +110,7 @@ func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
 }
 
 // lead finds out where a link leads, and has its answer say so.
-func (r *receiver) lead(s *inSession, l *inLink, x, answer *wire.Attach) *fault {
+func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	if l.publisher {
 		return l.leadTo(x, answer)
 	}
@@ -116,27 +121,7 @@ func (r *receiver) lead(s *inSession, l *inLink, x, answer *wire.Attach) *fault 
 	if err := wire.Decode(x.Source, &source); err != nil {
 		return malformed(err)
 	}
-	how, terminal, f := fateOf(source.DefaultOutcome)
-	if f != nil {
-		return f
-	}
-	if terminal && how != (fate{Outcome: entry.Released}) {
-		s.defaults[l.channel] = how
-	}
-	f = l.find(&source.Address, source.Dynamic, source.Capabilities, sourceOf)
-	if l.at.own && l.at.exchange != "" && (source.Durable > 0 || source.ExpiryPolicy == "never") {
-		l.at.own, l.at.subscription = false, true
-		l.at.queue, _ = r.subscriptionQueue(l)
-	}
-	l.keeps = l.outlives(source.Timeout, source.ExpiryPolicy)
-	if f == nil {
-		source.Filter, f = l.filter(source.Filter, r.mayBeStream(&l.at))
-	}
-	source.DistributionMode = "move" // a queue gives nobody copies
-	if q, _ := r.opts.Look.Queue(r.vhost, l.at.queue); q.Stream != nil {
-		source.DistributionMode = "copy"
-	}
-	source.Outcomes = []amqp10.Symbol{"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"}
+	f := r.readSource(l, &source)
 	answer.Source = wire.Append(nil, &source)
 	return f
 }
@@ -144,8 +129,7 @@ func (r *receiver) lead(s *inSession, l *inLink, x, answer *wire.Attach) *fault 
 func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 	if wire.Is(x.Target, wire.CodeCoordinator) {
 		l.at.coordinator = true
-		answer.Target = wire.Append(nil, &wire.Coordinator{Capabilities: []amqp10.Symbol{"amqp:local-transactions"}})
-		return nil
+		return readCoordinator(x.Target, answer)
 	}
 	if x.Target == nil {
 		return refuse(invalidField, "a sender without a target")
@@ -154,38 +138,52 @@ func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 	if err := wire.Decode(x.Target, &target); err != nil {
 		return malformed(err)
 	}
-	f := l.find(&target.Address, target.Dynamic, target.Capabilities, targetOf)
+	f := l.find(targetNode(&target), targetOf)
+	l.expire(targetNode(&target))
 	answer.Target = wire.Append(nil, &target)
 	l.queue = l.at.queue
-	l.keeps = l.outlives(target.Timeout, target.ExpiryPolicy)
 	return f
 }
 
-// find fills in where an address leads. A dynamic terminus gets the address of what is made for it.
-func (l *inLink) find(address *[]byte, dynamic bool, capabilities []amqp10.Symbol, read func(string) (place, *fault)) (f *fault) {
-	text, f := textOf(*address)
+// find fills in where a terminus leads. A dynamic one gets the address of what is made for it.
+func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
+	text, f := textOf(*n.address)
+	if f == nil {
+		f = n.check(text)
+	}
 	switch {
 	case f != nil:
-	case dynamic:
-		l.at = ownQueue("", "")
-		if slices.Contains(capabilities, "rabbitmq:volatile-queue") { // a direct reply-to, which needs no permission
-			l.at.queue = "amq.rabbitmq.reply-to." + endpoint.RandomName()
-		}
-		*address = amqp10.Append(nil, convert.Queue(l.at.queue))
+	case n.dynamic:
+		*n.address = amqp10.Append(nil, l.makeNode(n))
 	case text == "" && l.publisher:
 		l.at = place{byTo: true}
+	case n.has(capabilityTemporaryTopic) && !strings.HasPrefix(text, "/"):
+		f = refuse(notFound, "no temporary topic %.255q: use the address that the broker gave it", text)
+	case n.has(capabilityTopic):
+		l.at, f = read(topicAddress(text))
+		l.at.topic = true
 	default:
-		if slices.Contains(capabilities, "topic") && !strings.HasPrefix(text, "/") { // of JMS
-			text = "/topic/" + url.PathEscape(text)
-		}
 		l.at, f = read(text)
-		l.at.topic = slices.Contains(capabilities, "topic")
 	}
 	return f
 }
 
+// makeNode leads the link to a node of its own, and returns the address.
+func (l *inLink) makeNode(n node) string {
+	l.at = ownQueue("", "")
+	switch name := l.at.queue; {
+	case n.has(capabilityVolatile): // a direct reply-to, which needs no permission
+		l.at.queue = "amq.rabbitmq.reply-to." + endpoint.RandomName()
+	case n.has(capabilityTemporaryTopic):
+		l.at = temporaryTopic(name)
+		l.at.queue, l.at.own = name, true
+		return "/" + temporaryTopics + "/" + name
+	}
+	return convert.Queue(l.at.queue)
+}
+
 // start has the machine begin a link. Its answer to the last command is that of the attach.
-func (r *receiver) start(l *inLink, x *wire.Attach) {
+func (r *receiver) start(l *inLink) {
 	ref := entry.Ref{Channel: l.channel}
 	if !l.at.management && !l.at.coordinator {
 		r.require(l, ref)
@@ -194,11 +192,15 @@ func (r *receiver) start(l *inLink, x *wire.Attach) {
 		r.session.Do(&entry.ConfirmSelect{Ref: ref})
 		return
 	}
+	if l.browses {
+		r.session.Do(&entry.Browse{Ref: ref, Queue: l.at.queue})
+		return
+	}
 	if l.kept != nil {
 		r.restore(l, ref)
 	}
 	r.session.Do(&entry.Credit{Ref: ref})
-	r.session.Do(&entry.Consume{Ref: ref, Queue: l.at.queue, Tag: consumerTag, NoAck: x.SenderSettleMode == modeSettled, Arguments: l.arguments()})
+	r.session.Do(&entry.Consume{Ref: ref, Queue: l.at.queue, Tag: consumerTag, NoAck: l.presettled && !l.acknowledges, Arguments: l.arguments()})
 	if grant := r.session.Grant(); l.kept == nil && grant.KeepInFlight && grant.State != core.StateNew { // only its unsettled map could tell what it has
 		r.session.Do(&entry.Recover{Ref: ref, NoWait: true})
 	}
@@ -209,8 +211,17 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 	at := &l.at
 	switch {
 	case at.own:
-		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Exclusive: true, Generated: true, NoWait: true})
-		r.bind(at, ref)
+		if at.temporary && at.key != at.queue { // refused unless this connection has made the topic
+			r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.key, Passive: true, NoWait: true})
+		}
+		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Exclusive: true, Generated: true, NoWait: true, Arguments: r.queueArguments(l)})
+		if !l.publisher {
+			r.bind(at, ref)
+		}
+	case at.temporary:
+		if r.checkTemporary(at.key) != nil { // this node may not have heard of it yet
+			r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.key, Passive: true, NoWait: true})
+		}
 	case at.subscription && !at.looked:
 		r.subscribe(l, ref)
 	case at.queue != "":
@@ -240,7 +251,9 @@ func (r *receiver) detachedByClient(s *inSession, list []byte) *fault {
 	l := s.links[x.Handle]
 	switch {
 	case l != nil:
-		l.at.own = l.at.own || l.at.subscription && x.Closed // it ends with the link
+		if l.at.subscription && x.Closed {
+			r.unsubscribe(l)
+		}
 		l.closed = x.Closed
 		r.out.Notify(detachNotice{l.link, x.Closed, nil})
 		r.drop(s, l)

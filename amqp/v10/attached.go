@@ -33,6 +33,14 @@ func (a *attached) remove(l *inLink) {
 	a.bytes -= l.attachBytes
 }
 
+// find returns the receiver's part of a link, or nil if the link has ended.
+func (a *attached) find(l *link) *inLink {
+	if in := a.byChannel[l.channel]; in != nil && in.link == l {
+		return in
+	}
+	return nil
+}
+
 // reserve gives a new link its channel, or returns the limit that the connection has reached.
 func (r *receiver) reserve(l *inLink, name string) *fault {
 	if r.attached.bytes+l.attachBytes > attachedBytesMax {

@@ -59,17 +59,28 @@ func (s *sender) pump(x *outSession) {
 			s.transferFrame(x, o)
 			s.room()
 		}
-		s.sent(o.link, &o.event)
+		l := o.link
+		o.link = nil
+		s.sent(l, &o.event)
 		*o = outgoing{}
 	}
 }
 
 // sent takes note of a message whose last frame has gone.
 func (s *sender) sent(l *outLink, e *session.Event) {
-	if l.reading != nil {
+	switch {
+	case l.reading != nil:
 		l.reading.sent()
-	} else if e.Kind == core.EffectDelivered && (e.NoAck || e.Windowed) {
-		s.reports.Add(e)
+	case l.browsing != nil:
+		l.browsing.given++
+		l.browsing.advance()
+	case e.Kind == core.EffectDelivered:
+		if e.NoAck || e.Windowed {
+			s.reports.Add(e)
+		}
+		if l.acknowledges {
+			s.acknowledge(l.link, e.Tag)
+		}
 	}
 }
 
@@ -78,7 +89,7 @@ func (s *sender) frameRoom() int { return int(s.shared.FrameMax.Load()) - perfor
 
 // next takes up the first message that waits.
 func (s *sender) next(x *outSession) bool {
-	for x.first < len(x.waiting) {
+	for x.first < len(x.waiting) && !s.closed {
 		if h := &x.waiting[x.first]; h.question == nil && x.window <= 0 && !h.link.ended {
 			return false
 		}
@@ -90,29 +101,41 @@ func (s *sender) next(x *outSession) bool {
 			s.credited(h.link, h.question, &h.Event)
 			continue
 		}
-		return s.start(x, h.link, &h.Event)
+		if h.Kind == core.EffectBrowsed {
+			if h.link.browsing.turn() {
+				return true
+			}
+		} else if s.start(x, h.link, &h.Event) {
+			return true
+		}
 	}
 	return false
 }
 
-// start makes a message the one that is being sent; false if it cannot be read.
+// start makes a message the one that is being sent; false if it cannot be read, or is too large.
 func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 	o := &x.current
 	o.event, o.resumed = *e, e.Resent && l.holds[e.Tag]
 	if o.pieces = append(o.store[:0], e.Record); e.Kind == core.EffectDelivered && !s.content(o, &l.last) {
 		return false
 	}
-	o.id, o.link, o.settled = l.number(e), l, e.NoAck
+	if !s.fits(l, o.pieces) {
+		*o = outgoing{}
+		return false
+	}
+	o.id, o.link, o.settled = l.number(e), l, e.NoAck || l.acknowledges
 	return true
 }
 
 // number counts a delivery and gives it its id, before the client can settle it.
 func (l *outLink) number(e *session.Event) uint32 {
-	channel := e.Channel
-	if l.count++; e.NoAck {
+	channel, tag := e.Channel, e.Tag
+	if l.count++; e.NoAck || l.acknowledges {
 		channel = 0
+	} else if l.browses {
+		tag = browsedTag
 	}
-	return l.session.deliveries.add(channel, e.Tag)
+	return l.session.deliveries.add(channel, tag)
 }
 
 // content makes the pieces of a message as the client is to see it. Where it cannot be read the connection is closed: its

@@ -12,6 +12,9 @@ type delivery struct {
 	tag     uint64
 }
 
+// browsedTag is the tag of a browsed copy. The machine has no such delivery: its outcome does nothing.
+const browsedTag = 0
+
 // pageSize is how many deliveries are kept, and forgotten, together.
 const pageSize = 256
 
@@ -91,6 +94,13 @@ func (d *deliveries) use(channel uint16, number int64) {
 // find returns the index of the first page with at least this number, and whether it is equal.
 func (d *deliveries) find(number int64) (at int, there bool) {
 	return slices.BinarySearchFunc(d.pages, number, func(p *page, n int64) int { return cmp.Compare(p.number, n) })
+}
+
+// atLeast reports whether the pages have room for n deliveries or more.
+func (d *deliveries) atLeast(n int) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.pages)*pageSize >= n
 }
 
 // number is the one nearest to the next whose id this is.

@@ -52,7 +52,8 @@ var conditions = map[core.Code]amqp10.Symbol{
 type fault struct {
 	condition amqp10.Symbol
 	text      string
-	tag       []byte // of the delivery at fault, where nothing else tells it
+	tag       []byte        // of the delivery at fault, where nothing else tells it
+	field     amqp10.Symbol // that is invalid, where clients look for its name
 }
 
 func (f *fault) Error() string { return string(f.condition) + ": " + f.text }
@@ -87,6 +88,9 @@ func errorOf(f *fault) *wire.Error {
 	x := &wire.Error{Condition: f.condition, Description: f.text}
 	if f.tag != nil {
 		x.Info = amqp10.Map{{Key: amqp10.Symbol("delivery-tag"), Value: amqp10.Binary(f.tag)}}
+	}
+	if f.field != "" {
+		x.Info = amqp10.Map{{Key: amqp10.Symbol("invalid-field"), Value: f.field}}
 	}
 	return x
 }

@@ -18,6 +18,9 @@ type fate struct {
 	remarks string // what its client says of it, a table of AMQP 0-9-1
 }
 
+// releasedFate is that of deliveries whose source has no default-outcome.
+var releasedFate = fate{Outcome: entry.Released}
+
 // keyDeliveryTime is the annotation that says when a message is to come again.
 const keyDeliveryTime = "x-opt-delivery-time"
 
@@ -35,6 +38,9 @@ func (x fate) command(d delivery) entry.Modify {
 
 // settle gives a delivery its fate.
 func (r *receiver) settle(d delivery, how fate) {
+	if d.tag == browsedTag {
+		return
+	}
 	if endpoint.OfStream(d.tag) { // which keeps it, whatever its reader says
 		r.shared.readers.Settle(d.channel, d.tag, false, false)
 		return

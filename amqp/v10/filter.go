@@ -1,18 +1,14 @@
 package v10
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/core/selector"
-)
-
-// The descriptors of a selector of JMS among the filters of a source.
-const (
-	selectorSymbol amqp10.Symbol = "apache.org:selector-filter:string"
-	selectorCode   uint64        = 0x468C00000004
 )
 
 // streamFilters are RabbitMQ's filters of streams, and the arguments by which a consumer of AMQP 0-9-1 says the same.
@@ -32,7 +28,7 @@ var expressions = []any{
 // mayBeStream says whether a source is a stream, or a queue that this node may not have heard of yet.
 func (r *receiver) mayBeStream(at *place) bool {
 	q, there := r.opts.Look.Queue(r.vhost, at.queue)
-	return q.Stream != nil || !there && !at.declare && !at.own && !at.subscription
+	return q.Stream != nil || !there && at.queue != "" && !at.declare && !at.own && !at.subscription
 }
 
 // arguments are those of the link's consumer.
@@ -43,36 +39,72 @@ func (l *inLink) arguments() []byte {
 	return message.AppendTable(nil, l.asks)
 }
 
-// filter takes what a source asks for, and answers what of it is in effect: those of streams, and a selector where a queue is bound for
-// the link. Clients do not look whether it is, so where it cannot be the link is refused.
-func (l *inLink) filter(asked amqp10.Map, stream bool) (effective amqp10.Map, f *fault) {
-	for _, p := range asked {
+// filter takes the filters of a source. Clients do not check which ones our answer lists, so a
+// filter that would have no effect refuses the link.
+func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
+	seen := map[string]bool{}
+	for _, p := range source.Filter {
+		if p.Value == nil {
+			continue
+		}
 		x, _ := p.Value.(amqp10.Described)
-		if name, _ := x.Descriptor.(amqp10.Symbol); stream && streamFilters[name] != "" {
-			l.asks = append(l.asks, convert.Table(amqp10.Map{{Key: streamFilters[name], Value: x.Value}})...)
-			effective = append(effective, p)
-			continue
+		kind, f := r.applyFilter(l, x)
+		if f == nil && seen[kind] {
+			f = refuse(invalidField, "the source has more than one %s: combine them", kind)
 		}
-		if stream && slices.ContainsFunc(expressions, func(d any) bool { return d == x.Descriptor }) {
-			return nil, refuse(notImplemented, "a stream has no filter expressions: publish with the annotation x-stream-filter-value, and ask for rabbitmq:stream-filter")
+		if seen[kind] = true; f != nil {
+			f.text = fmt.Sprintf("filter %.64q: %s", fmt.Sprint(p.Key), f.text)
+			return f
 		}
-		text, isText := x.Value.(string)
-		if x.Descriptor != any(selectorSymbol) && x.Descriptor != any(selectorCode) || isText && text == "" {
-			continue
-		}
-		switch {
-		case !isText:
-			return nil, refuse(invalidField, "a selector that is no string")
-		case l.at.exchange == "":
-			return nil, refuse(notImplemented, "a queue has no selectors for its consumers: receive from a topic, or bind a queue of your own to an exchange with the argument %s", selector.Argument)
-		}
-		if _, err := selector.Parse(text); err != nil {
-			return nil, refuse(invalidField, "%v", err)
-		}
-		l.at.selector = text
-		effective = append(effective, p)
 	}
-	return effective, nil
+	return nil
+}
+
+// applyFilter puts one filter into effect and returns its kind.
+func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *fault) {
+	name, _ := x.Descriptor.(amqp10.Symbol)
+	switch {
+	case describedAs(x, "apache.org:selector-filter:string", 0x468C00000004):
+		return "selector", l.readSelector(x.Value)
+	case describedAs(x, "apache.org:no-local-filter:list", 0x468C00000003):
+		if l.at.noLocal = true; l.at.exchange == "" || l.at.subscription && r.container == "" {
+			return "", refuse(notImplemented, "no-local is only for subscribers of a topic, and durable ones need a container-id")
+		}
+		return "no-local filter", r.needsLevel3("no-local")
+	case streamFilters[name] != "":
+		argument := convert.Table(amqp10.Map{{Key: streamFilters[name], Value: x.Value}})
+		if l.browses || !r.mayBeStream(&l.at) {
+			return "", refuse(notImplemented, "only a stream has this filter: leave it out, or receive from a stream")
+		} else if len(argument) == 0 {
+			return "", refuse(invalidField, "its value has the wrong type")
+		}
+		l.asks = append(l.asks, argument...)
+		return string(name), nil
+	case slices.ContainsFunc(expressions, func(d any) bool { return d == x.Descriptor }):
+		return "", refuse(notImplemented, "there are no filter expressions: on a topic use a JMS selector; on a stream publish with the annotation x-stream-filter-value, and ask for rabbitmq:stream-filter")
+	}
+	return "", refuse(notImplemented, "it is not implemented: the filters are JMS selectors, no-local and those of streams")
+}
+
+// readSelector takes a JMS selector: for the binding of a subscriber, or for a browser.
+func (l *inLink) readSelector(value any) *fault {
+	text, isText := value.(string)
+	switch {
+	case !isText:
+		return refuse(invalidField, "a selector that is no string")
+	case text == "":
+		return nil
+	case l.at.exchange == "" && !l.browses:
+		return refuse(notImplemented, "a queue has no selectors for its consumers: receive from a topic, or bind a queue of your own to an exchange with the argument %s", selector.Argument)
+	}
+	s, err := selector.Parse(text)
+	if err != nil {
+		return refuse(invalidField, "%v", err)
+	}
+	if l.at.selector = text; l.browses {
+		l.selector = s
+	}
+	return nil
 }
 
 // bindingArguments are those with which a link's queue is bound.

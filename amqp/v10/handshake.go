@@ -2,6 +2,7 @@ package v10
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -119,10 +120,12 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	r.shared.FrameMax.Store(min(x.MaxFrameSize, frameMax))
 	properties := convert.Table(x.Properties)
 	about := endpoint.Info{Title: x.ContainerID, Container: x.ContainerID, Properties: message.AppendTable(nil, session.Presentable(properties)), ChannelMax: min(x.ChannelMax, channelMax)}
-	s, err := r.world.Attach(session.Attach{Vhost: r.vhost, User: r.user, Properties: properties, ClientID: x.ContainerID, Level: feature}, about)
-	if err != nil {
-		return refusal(err)
+	client := &session.Client{Sole: slices.Contains(x.DesiredCapabilities, soleConnection)}
+	s, f := r.attachConnection(session.Attach{Vhost: r.vhost, User: r.user, Properties: properties, ClientID: x.ContainerID, Client: client, Level: feature}, about)
+	if f != nil {
+		return f
 	}
+	r.sole = client.Sole && s.Grant().Identified
 	r.session = newCommands(r.shared.Commands(s))
 	r.world.Heartbeats(idleTimeOut, idle)
 	r.phase = running
@@ -158,6 +161,9 @@ func (r *receiver) opened(failed bool) *wire.Open {
 	}
 	if r.session != nil {
 		x.Properties = append(x.Properties, about(r.session.Grant())...)
+	}
+	if r.sole {
+		x.OfferedCapabilities = append(x.OfferedCapabilities, soleConnection)
 	}
 	if failed {
 		x.Properties = append(x.Properties, symbol("amqp:connection-establishment-failed", true))

@@ -20,6 +20,7 @@ const likenessMax = 1 << 10
 // inLikeness is of what a publisher sends.
 type inLikeness struct {
 	known      bool
+	toTopic    bool   // as in assembly
 	sections   []byte // up to the body
 	properties []byte // of them, nil for none
 	list       []byte // the property list of AMQP 0-9-1
@@ -41,21 +42,25 @@ func (r *receiver) takeAlike(l *inLink, x *wire.Transfer, b []byte) bool {
 		return false
 	}
 	at, ok := l.last.body(b)
-	if !ok || r.address(l, l.last.properties) != nil {
+	if !ok {
+		return false
+	}
+	topic, f := r.address(l, l.last.properties, l.last.toTopic)
+	if f != nil {
 		return false
 	}
 	l.received.Add(1)
 	l.unsettled.add(x.DeliveryID.Value, x.Settled)
 	rec := &r.record
 	rec.Form, rec.Properties, rec.Sections, rec.BodySize, rec.Body = message.FormData, l.last.list, b[:at], uint64(len(b)-at), b[at:]
-	r.session.Publish(l.channel, !l.at.topic, false, rec)
+	r.session.Publish(l.channel, !topic, false, rec)
 	rec.Sections, rec.Body = nil, nil
 	return true
 }
 
 // usual says whether a transfer is a whole delivery outside of transactions, with nothing wrong.
 func (l *inLink) usual(x *wire.Transfer) bool {
-	return x.DeliveryID.Set && len(x.DeliveryTag) <= tagMax && x.State == nil && !x.More && !x.Aborted && !x.Resume && l.allows(x.Settled)
+	return x.DeliveryID.Set && len(x.DeliveryTag) <= tagMax && x.MessageFormat.Value == 0 && x.State == nil && !x.More && !x.Aborted && !x.Resume && l.allows(x.Settled)
 }
 
 // allows says whether the link's snd-settle-mode lets a message be settled, or not be.
@@ -69,6 +74,7 @@ func (k *inLikeness) learn(a *assembly, list []byte) {
 	if k.known = at <= likenessMax; !k.known {
 		return
 	}
+	k.toTopic = a.toTopic
 	k.sections, k.list = append(k.sections[:0], a.sections[:at]...), append(k.list[:0], list...)
 	if k.properties = nil; a.head.Properties != nil {
 		k.properties = k.sections[a.from : a.from+len(a.head.Properties)]
@@ -91,14 +97,14 @@ func (k *outLikeness) body(e *session.Event, record []byte) (body []byte, ok boo
 
 // sendAlike sends such a delivery where one frame takes it; nothing is ahead of it. False: it is not sent, and may have its record now.
 func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
-	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.reading != nil {
+	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.reading != nil || l.acknowledges {
 		return false
 	}
 	if e.Record == nil {
 		e.Record, _, _ = s.get().Content(e) // what fails is tried again, and told then
 	}
 	body, ok := l.last.body(e, e.Record)
-	if !ok || len(l.last.head)+len(body) > s.frameRoom() {
+	if !ok || len(l.last.head)+len(body) > s.frameRoom() || l.sizeMax > 0 && len(l.last.head)+len(body) > l.sizeMax {
 		return false
 	}
 	x := l.session

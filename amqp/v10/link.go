@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/core/selector"
 )
 
 // shared is what receiver and sender tell each other.
@@ -39,12 +40,20 @@ type link struct {
 	publisher bool   // the client sends on it
 	initial   uint32 // delivery-count of a publisher's first message
 	queue     string // that a publisher sends to, "" for an exchange
+	second    bool   // a publisher settles first (rcv-settle-mode second)
+	// Of a consumer:
+	presettled   bool               // its deliveries are sent settled
+	acknowledges bool               // and this side acknowledges them to the machine (size.go)
+	sizeMax      int                // its max-message-size, 0 for none
+	browses      bool               // it gets copies of a queue's messages
+	selector     *selector.Selector // of a browser; may be nil
 	// Of one whose terminus is kept:
 	kept   endpoint.Session // that of the terminus; nil for other links
 	mapped bool             // the client has said what is unsettled, and wants to hear it too
 	holds  map[uint64]bool  // deliveries that a consumer still has
 
 	credit    atomic.Uint64 // of a consumer: deliveries that its client takes in all
+	sentUpTo  atomic.Uint64 // tag of the last delivery that is to be acknowledged, or 0
 	reads     atomic.Bool   // a stream
 	received  atomic.Uint64 // messages of a publisher
 	granted   atomic.Uint64 // messages that it may have sent in all

@@ -144,6 +144,9 @@ func (n incomingNotice) send(s *sender) {
 
 func (n attachNotice) send(s *sender) {
 	l := &outLink{link: n.link, session: s.sessions[n.session], answer: n.answer}
+	if l.browses {
+		l.browsing = &browsing{linkCredit: linkCredit{s: s, l: l}}
+	}
 	s.links[n.channel], l.session.links[n.channel] = l, l
 }
 

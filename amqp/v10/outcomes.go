@@ -38,6 +38,7 @@ type outcomes struct {
 	session     *outSession
 	first, last uint32
 	state       []byte
+	second      bool // the publisher settles first
 }
 
 // answer takes the machine's word for the next n messages of a publisher.
@@ -63,20 +64,20 @@ func (s *sender) settle(l *outLink, n uint32, state []byte) {
 			return
 		}
 		if n -= r.count; !r.settled {
-			s.outcome(l.session, r.first, r.first+r.count-1, state)
+			s.outcome(l, r.first, r.first+r.count-1, state)
 		}
 	}
 }
 
 // outcome joins what follows what is not told yet.
-func (s *sender) outcome(x *outSession, first, last uint32, state []byte) {
+func (s *sender) outcome(l *outLink, first, last uint32, state []byte) {
 	o := &s.outcomes
-	if o.session == x && &o.state[0] == &state[0] && first == o.last+1 && first != 0 { // some clients do not count over the end
+	if o.session == l.session && o.second == l.second && &o.state[0] == &state[0] && first == o.last+1 && first != 0 { // some clients do not count over the end
 		o.last = last
 		return
 	}
 	s.tellOutcomes()
-	*o = outcomes{x, first, last, state}
+	*o = outcomes{l.session, first, last, state, l.second}
 }
 
 // tellOutcomes tells the client. Callers go on to encode something that must not overtake it.
@@ -86,7 +87,7 @@ func (s *sender) tellOutcomes() {
 		return
 	}
 	s.outcomes = outcomes{}
-	s.frame(wire.TypeAMQP, o.session.channel, &wire.Disposition{Receiver: true, First: o.first, Last: wire.Some(o.last), Settled: true, State: o.state})
+	s.frame(wire.TypeAMQP, o.session.channel, &wire.Disposition{Receiver: true, First: o.first, Last: wire.Some(o.last), Settled: !o.second, State: o.state})
 }
 
 // grant gives a publisher credit: when a tenth of it is used up, or at once. While publishers have to wait it gets none.

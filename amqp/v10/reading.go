@@ -10,7 +10,10 @@ import (
 
 // reading is the sender's end of a link that reads a stream. The machine says where it begins and counts none of its deliveries: its credit
 // is reckoned here.
-type reading struct {
+type reading struct{ linkCredit }
+
+// linkCredit is the credit of a link whose deliveries the machine does not count.
+type linkCredit struct {
 	s        *sender
 	l        *outLink
 	given    uint64 // deliveries so far, and credit that drains have given up
@@ -22,14 +25,14 @@ var _ endpoint.Taker = (*reading)(nil)
 // read takes the machine's word that a link's queue is a stream, or that its reader is no more.
 func (s *sender) read(l *outLink, e *session.Event) {
 	if l.reading == nil {
-		l.reading = &reading{s: s, l: l}
+		l.reading = &reading{linkCredit{s: s, l: l}}
 		l.reads.Store(true)
 	}
 	s.shared.readers.Change(e, s.get(), 0, l.reading)
 }
 
 // left is the credit that is not used.
-func (r *reading) left() uint64 {
+func (r *linkCredit) left() uint64 {
 	credit := r.l.credit.Load()
 	return min(credit-min(r.given, credit), math.MaxInt32)
 }
@@ -78,12 +81,12 @@ func (r *reading) asked(drain bool) {
 	}
 }
 
-func (r *reading) drained() {
+func (r *linkCredit) drained() {
 	r.given, r.draining = max(r.given, r.l.credit.Load()), false
 	r.tell(true)
 }
 
-func (r *reading) tell(drain bool) {
+func (r *linkCredit) tell(drain bool) {
 	r.s.flow(r.l.session, &wire.Flow{
 		Handle: wire.Some(r.l.handle), DeliveryCount: wire.Some(uint32(r.given)), LinkCredit: wire.Some(uint32(r.left())), Drain: drain,
 	})

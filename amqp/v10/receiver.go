@@ -50,6 +50,9 @@ type receiver struct {
 	blocked      bool                    // publishers get no more credit
 	gathered     int                     // octets of unfinished messages
 	exchange     string                  // that was seen to be there, in this read burst
+	temporary    string                  // a temporary topic, likewise
+	sole         bool                    // no other connection has the container-id
+	watched      []*link                 // browsers that wait for new messages
 
 	record message.Record // scratch: a local one would escape
 	list   []byte         // scratch: a property list
@@ -102,7 +105,7 @@ func (r *receiver) Input(b []byte) (n int) {
 
 // Flush implements endpoint.Receiver.
 func (r *receiver) Flush() error {
-	if r.exchange = ""; r.session == nil {
+	if r.exchange, r.temporary = "", ""; r.session == nil {
 		return nil
 	}
 	return r.session.Flush()
@@ -132,6 +135,11 @@ func (r *receiver) Leave() {
 	if r.session == nil {
 		return
 	}
+	r.watched = nil
+	for _, l := range r.attached.byChannel {
+		r.acknowledgeSent(l)
+	}
+	_ = r.session.Flush() // a session that is gone has returned its deliveries
 	for _, t := range r.session.termini {
 		t.Detach()
 	}

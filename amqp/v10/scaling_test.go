@@ -107,11 +107,12 @@ type workload struct {
 // flushable is deaf, also as the session of a terminus.
 type flushable struct{ deaf }
 
-func (flushable) Flush() error         { return nil }
-func (flushable) FlushLater() error    { return nil }
-func (flushable) Detach()              {}
-func (flushable) Grant() session.Grant { return session.Grant{State: core.StateResumed} }
-func (flushable) End()                 {}
+func (flushable) Attachment() entry.Ref { return entry.Ref{Session: 1} }
+func (flushable) Flush() error          { return nil }
+func (flushable) FlushLater() error     { return nil }
+func (flushable) Detach()               {}
+func (flushable) Grant() session.Grant  { return session.Grant{State: core.StateResumed} }
+func (flushable) End()                  {}
 func (flushable) Attach(session.Attach, endpoint.Info) (endpoint.Session, error) {
 	return flushable{}, nil
 }

@@ -42,6 +42,7 @@ type outLink struct {
 	questions []creditQuestion // about a consumer's credit, that the machine has not answered
 	last      outLikeness      // what a consumer got last
 	reading   *reading         // nil unless it reads a stream
+	browsing  *browsing        // nil unless it browses a queue
 	waiting   load             // its part of outSession.waiting
 	undrained bool             // it is in sender.undrained
 
@@ -209,6 +210,11 @@ func (s *sender) event(e *session.Event) {
 	case core.EffectReply:
 		s.attached(l, e)
 		s.asked(l, e)
+		if e.Command == entry.KindBrowse {
+			l.browsing.answered()
+		}
+	case core.EffectBrowsed:
+		l.browsing.page = append(l.browsing.page, *e)
 	case core.EffectActive:
 		s.hold(l, &creditQuestion{link: l.link, active: activity(e.Active)}, e)
 	case core.EffectRefused:
@@ -228,7 +234,7 @@ func cancelled(l *outLink, e *session.Event) *fault {
 
 // attached takes the machine's answer to the last command that a link begins with.
 func (s *sender) attached(l *outLink, e *session.Event) {
-	if l.answer == nil || e.Command != entry.KindConfirmSelect && e.Command != entry.KindConsume {
+	if l.answer == nil || e.Command != entry.KindConfirmSelect && e.Command != entry.KindConsume && e.Command != entry.KindBrowse {
 		return
 	}
 	s.frame(wire.TypeAMQP, l.session.channel, l.answer)

@@ -160,11 +160,12 @@ func (s *inSession) untold(channel uint16) fate {
 	if how, ok := s.defaults[channel]; ok {
 		return how
 	}
-	return fate{Outcome: entry.Released}
+	return releasedFate
 }
 
 // settleUntold gives what a client has not settled of a link's deliveries the outcome that its source has for them.
 func (r *receiver) settleUntold(s *inSession, l *inLink) {
+	r.acknowledgeSent(l)
 	if l.reads.Load() {
 		delete(s.defaults, l.channel)
 	}
@@ -201,6 +202,10 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	before := l.credit.Swap(credit)
 	if l.at.management {
 		r.out.Notify(limitNotice{l.link, credit, x.Drain, x.Echo})
+		return nil
+	}
+	if l.browses {
+		r.out.Notify(browseNotice{l.link, true, x.Drain, x.Echo})
 		return nil
 	}
 	if x.Drain {
@@ -260,7 +265,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 		if !x.Settled {
 			second.add(id, d.channel)
 		}
-		if t != nil && !endpoint.OfStream(d.tag) {
+		if t != nil && !endpoint.OfStream(d.tag) && d.tag != browsedTag {
 			t.settle(d, how)
 			return
 		}
@@ -277,7 +282,7 @@ func (r *receiver) settleRuns(s *inSession, x *wire.Disposition, o entry.Outcome
 	var first delivery
 	var n uint64
 	flush := func() {
-		if n > 0 {
+		if n > 0 && first.tag != browsedTag {
 			r.session.Settle(first.channel, o, false, first.tag, first.tag+n-1)
 		}
 	}

@@ -2,6 +2,7 @@ package v10
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // A durable subscription is a durable queue that is named after a container-id and a link name.
@@ -92,16 +94,46 @@ func (r *receiver) lookUp(l *inLink, answer *wire.Attach) *fault {
 func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 	at := &l.at
 	if r.isOther(at) {
-		r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, NoWait: true})
+		r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, IfUnused: !r.sole, NoWait: true})
 	}
-	arguments := message.Table{{Key: argumentSubscription, Value: digest(r.container, l.name)}}
-	r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true, Arguments: message.AppendTable(nil, arguments)})
+	r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true, Arguments: r.queueArguments(l)})
 	r.bind(at, ref)
 }
 
-// isOther says whether a subscription of that name is to another topic, or with another selector. JMS has it that to subscribe anew then ends it, and
+// unsubscribe deletes the subscription of a link that its client closes. The machine refuses that,
+// as it refuses to replace one, while another connection with the same container-id receives from
+// it. A sole connection has no such other, but its named session may still hold a former consumer.
+func (r *receiver) unsubscribe(l *inLink) {
+	ref := entry.Ref{Channel: l.channel}
+	r.settleUntold(l.session, l)
+	r.session.Do(&entry.Cancel{Ref: ref, Tag: consumerTag, NoWait: true})
+	r.session.Do(&entry.QueueDelete{Ref: ref, Name: l.at.queue, IfUnused: !r.sole, NoWait: true})
+}
+
+// queueArguments returns the arguments of the queue that is made for a link. A named session's has a
+// unique one, or the machine would take the declaration for that of a queue of an earlier connection.
+func (r *receiver) queueArguments(l *inLink) []byte {
+	var t message.Table
+	if l.at.subscription {
+		t = append(t, message.Field{Key: argumentSubscription, Value: digest(r.container, l.name)})
+	} else if r.session.Grant().Named {
+		t = append(t, message.Field{Key: argumentSubscription, Value: digest(l.at.queue)})
+	}
+	if l.at.noLocal {
+		t = append(t, message.Field{Key: core.ArgumentNoLocal, Value: cmp.Or(session.ClientDigest(r.container), "connection")})
+	}
+	if t == nil {
+		return nil
+	}
+	return message.AppendTable(nil, t)
+}
+
+// isOther says whether a subscription of that name is to another topic, or has another selector or noLocal. JMS has it that to subscribe anew then ends it, and
 // begins another one.
 func (r *receiver) isOther(at *place) bool {
+	if q, ok := r.opts.Look.Queue(r.vhost, at.queue); ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
+		return true
+	}
 	bindings := r.opts.Look.BindingsTo(r.vhost, at.queue)
 	return len(bindings) > 0 && !slices.ContainsFunc(bindings, func(b core.BindingInfo) bool {
 		return b.Source == at.exchange && b.Key == at.key && bytes.Equal(b.Arguments, at.bindingArguments())

@@ -127,7 +127,7 @@ func (c *commands) Flush() error {
 func (l *inLink) outlives(timeout uint32, policy amqp10.Symbol) uint32 {
 	at := &l.at
 	switch {
-	case at.management || at.coordinator || at.own || at.subscription || at.looked || !l.publisher && l.mode == modeSettled:
+	case at.management || at.coordinator || at.own || at.subscription || at.looked || l.browses || !l.publisher && l.mode == modeSettled:
 		return 0
 	case policy == "never" && l.publisher:
 		return math.MaxUint32
@@ -148,7 +148,8 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	}
 	t := &terminus{channel: l.channel, of: r}
 	key := fmt.Sprintf("%s\u00a0%q of %q", role, l.name, r.container) // no client can say that character
-	s, err := r.world.Join(session.Attach{Vhost: r.vhost, User: r.user, Level: feature, Part: &session.Part{Key: key, Expiry: l.keeps}}, t)
+	client := &session.Client{Parent: r.session.Attachment().Session}
+	s, err := r.world.Join(session.Attach{Vhost: r.vhost, User: r.user, ClientID: r.container, Client: client, Level: feature, Part: &session.Part{Key: key, Expiry: l.keeps}}, t)
 	if err != nil {
 		return refusal(err)
 	}

@@ -52,6 +52,10 @@ func (r *receiver) control(l *inLink, body []byte) *fault {
 	value, _ := section.(amqp10.Described)
 	b := amqp10.Append(nil, value.Value)
 	if wire.Is(b, wire.CodeDeclare) {
+		var x wire.Declare
+		if wire.Decode(b, &x) == nil && x.GlobalID != nil {
+			return refuse(notImplemented, "distributed transactions are not implemented: declare without a global-id")
+		}
 		return r.declare(l, id)
 	}
 	var x wire.Discharge
@@ -182,7 +186,7 @@ type (
 func (n outcomeNotice) send(s *sender) {
 	if l := s.links[n.channel]; l != nil && l.link == n.link && !l.ended {
 		if l.answered++; !n.settled {
-			s.outcome(l.session, n.delivery, n.delivery, n.state)
+			s.outcome(l, n.delivery, n.delivery, n.state)
 		}
 		s.grant(l, false)
 	}

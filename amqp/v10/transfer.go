@@ -27,6 +27,7 @@ type assembly struct {
 	tag      []byte // on a link without a target, or whose terminus is kept
 	resumed  bool   // it may have come before
 	settled  bool
+	toTopic  bool        // its `to` is the name of a JMS topic
 	octets   uint64      // received
 	sections []byte      // what stands before the body's octets, once that is known
 	head     amqp10.Head // of the sections
@@ -161,6 +162,8 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 		return refuse(invalidField, "the first transfer of a message has no delivery-id")
 	case len(x.DeliveryTag) > tagMax:
 		return refuse(invalidField, "a delivery-tag of %d octets; %d are taken at most", len(x.DeliveryTag), tagMax)
+	case x.MessageFormat.Value != 0:
+		return refuse(notImplemented, "message-format %#x is not implemented: send each message by itself, in format 0", x.MessageFormat.Value)
 	case l.received.Add(1) > l.granted.Load():
 		return refuse(transferLimit, "a transfer without credit")
 	}
@@ -248,7 +251,7 @@ func (r *receiver) finish(s *inSession, l *inLink, b []byte) *fault {
 	case err != nil:
 		return refuse(invalidField, "%v", err)
 	}
-	r.record.Properties = r.list
+	r.record.Properties, a.toTopic = r.list, l.at.byTo && toTopic(a.head.MessageAnnotations)
 	switch {
 	case l.at.management:
 		defer r.forget(a)
@@ -265,7 +268,8 @@ func (r *receiver) finish(s *inSession, l *inLink, b []byte) *fault {
 // publish hands the record of a whole message to the session.
 func (r *receiver) publish(l *inLink) *fault {
 	a := &l.message
-	if f := r.address(l, a.head.Properties); f != nil {
+	topic, f := r.address(l, a.head.Properties, a.toTopic)
+	if f != nil {
 		if !l.at.byTo || a.settled {
 			return f
 		}
@@ -280,7 +284,7 @@ func (r *receiver) publish(l *inLink) *fault {
 	if a.sum != nil {
 		r.session.of(l.channel).PublishKnown(terminusChannel, a.pieces, &r.record, a.identity(), !a.resumed)
 	} else {
-		r.session.Publish(l.on(), !l.at.topic, a.pieces, &r.record)
+		r.session.Publish(l.on(), !topic, a.pieces, &r.record)
 	}
 	r.record = message.Record{}
 	r.forget(a)
@@ -288,10 +292,14 @@ func (r *receiver) publish(l *inLink) *fault {
 }
 
 // destination is where a message goes that says it itself.
-func (r *receiver) destination(to []byte) (at place, f *fault) {
+func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 	address, f := textOf(to)
 	if f == nil && address != "" {
+		if topic {
+			address = topicAddress(address)
+		}
 		at, f = targetOf(address)
+		at.topic = at.topic || topic
 	}
 	switch {
 	case f != nil:
@@ -306,7 +314,8 @@ func (r *receiver) destination(to []byte) (at place, f *fault) {
 }
 
 // address fills in where a message goes, and looks whether its sender may say what it says of itself.
-func (r *receiver) address(l *inLink, properties []byte) *fault {
+// topic reports whether the message is accepted without a subscriber.
+func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bool, f *fault) {
 	var user, to, subject []byte
 	if properties != nil {
 		f := amqp10.FieldsOf(properties)
@@ -315,30 +324,35 @@ func (r *receiver) address(l *inLink, properties []byte) *fault {
 	if user != nil {
 		name, _ := amqp10.Parse(user)
 		if b, _ := name.(amqp10.Binary); string(b) != r.user && !r.session.Impersonates() {
-			return refuse(unauthorized, "user-id '%s' of a message from user '%s'", b, r.user)
+			return false, refuse(unauthorized, "user-id '%s' of a message from user '%s'", b, r.user)
 		}
 	}
-	exchange, key, bySubject := l.at.exchange, l.at.key, l.at.bySubject
+	at := &l.at
 	if l.at.byTo {
-		at, wrong := r.destination(to)
-		if wrong != nil {
-			wrong.tag = l.message.tag
-			return wrong
-		}
-		exchange, key, bySubject = at.exchange, at.key, at.bySubject
+		var named place
+		named, f = r.destination(to, toTopic)
+		at = &named
 	}
-	if bySubject {
+	if f == nil && at.temporary {
+		f = r.checkTemporary(at.key)
+	}
+	if f != nil {
+		f.tag = l.message.tag
+		return false, f
+	}
+	exchange, key := at.exchange, at.key
+	if at.bySubject {
 		key, _ = textOf(subject)
 	}
 	if len(exchange) > 255 || len(key) > 255 {
-		return refuse(invalidField, "an exchange's name and a routing key have 255 octets at most")
+		return false, refuse(invalidField, "an exchange's name and a routing key have 255 octets at most")
 	}
 	r.names = append(append(r.names[:0], exchange...), key...)
 	r.record.Exchange, r.record.RoutingKey = r.names[:len(exchange)], r.names[len(exchange):]
 	if l.at.byTo { // other messages may go where it is allowed
 		if text := r.session.Forbids(&r.record); text != "" {
-			return &fault{condition: unauthorized, text: text, tag: l.message.tag}
+			return false, &fault{condition: unauthorized, text: text, tag: l.message.tag}
 		}
 	}
-	return nil
+	return at.topic, nil
 }

@@ -42,17 +42,23 @@ func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 		}
 		return
 	}
+	s.enqueue(l, question, e)
+	if question != nil && s.answers > answersMax {
+		s.refuse(l, refuse(limitExceeded, "%d questions about credit wait for the client's window", answersMax))
+		return
+	}
+	s.pump(x)
+}
+
+// enqueue puts something behind all that waits in its session.
+func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event) {
+	x := l.session
 	x.waiting = append(x.waiting, held{*e, l, question})
 	h := &x.waiting[len(x.waiting)-1]
 	if question == nil && e.Kind == core.EffectDelivered && l.reading == nil && s.held+len(e.Record) > heldBytes {
 		h.Record = nil
 	}
 	s.count(l, h.load(), 1)
-	if question != nil && s.answers > answersMax {
-		s.refuse(l, refuse(limitExceeded, "%d questions about credit wait for the client's window", answersMax))
-		return
-	}
-	s.pump(x)
 }
 
 // load measures entries of outSession.waiting.

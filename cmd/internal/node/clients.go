@@ -41,6 +41,7 @@ func (n *Node) openClients() error {
 			Hosts:           n.hosts,
 			Announce:        n.sayToQueue,
 			Occupied:        n.occupied,
+			AwaitClientID:   n.awaitClientID,
 			Look:            n.look(),
 			Delivered:       delivered,
 			Context:         injected,

@@ -41,6 +41,23 @@ func (n *Node) occupied(vhost, queue string) (wait func(context.Context)) {
 	}
 }
 
+// awaitClientID waits until a client id is free, or the node of the connection that has it confirms
+// that connection.
+func (n *Node) awaitClientID(ctx context.Context, vhost, digest string) {
+	holder := func() (at uint64, s management.SessionRef, ok bool) {
+		home, ok := n.vhostHome(vhost)
+		if !ok {
+			return 0, s, false
+		}
+		s.Group = home.Group
+		n.states[home.Group].View(func(m *core.Machine) { s.Session, at = m.SoleClient(vhost, digest) })
+		return at, s, at != 0 && at != n.cfg.NodeID
+	}
+	if at, s, ok := holder(); ok {
+		n.roll.await(ctx, at, s, holder)
+	}
+}
+
 // roll asks other nodes which sessions are attached to them. One question to a node is under way at a time; those who ask meanwhile
 // share the next, for an answer to a question that was asked before says nothing of now.
 type roll struct {

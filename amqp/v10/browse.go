@@ -1,0 +1,193 @@
+package v10
+
+import (
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+const (
+	// browsedMax is how many unsettled deliveries a session may have when a browser gets another.
+	// They hold no message in the machine, so nothing else bounds them.
+	browsedMax = 1 << 20
+	// watchInterval is the time between checks for new messages for browsers at the end of their
+	// queue, and watchBatch how many of a connection's are checked each time.
+	watchInterval = 100 * time.Millisecond
+	watchBatch    = 100
+)
+
+// browsing is the sender's end of a link that gets copies of a queue's ready messages (DESIGN.md).
+type browsing struct {
+	linkCredit
+	cursor     entry.Cursor
+	page       []session.Event // not sent yet
+	asked      int             // size of the page that was asked for and is not complete; 0 for none
+	more       bool            // the queue may have messages behind the page
+	sparse     bool            // the last page had messages that were skipped
+	queued     bool            // its turn is in outSession.waiting
+	watched    bool            // the receiver checks the queue for new messages
+	unreadable uint64          // number of the last message that could not be read
+}
+
+// browseNotice has a browser look for messages: its client has sent a flow, or its queue has changed.
+type browseNotice struct {
+	*link
+	flow, drain, echo bool
+}
+
+func (n browseNotice) send(s *sender) {
+	l := s.links[n.channel]
+	if l == nil || l.link != n.link || l.ended {
+		return
+	}
+	b := l.browsing
+	if n.flow {
+		b.draining = n.drain
+	} else {
+		b.watched = false
+	}
+	if n.echo && !n.drain && l.answer == nil {
+		b.tell(false)
+	}
+	b.more = b.more || n.drain || !n.flow
+	b.advance()
+	s.pump(l.session)
+}
+
+// answered takes the reply that ends a page, or the first, which completes the attach.
+func (b *browsing) answered() {
+	b.more, b.asked = b.more || len(b.page) == b.asked, 0
+	b.advance()
+	b.s.pump(b.l.session)
+}
+
+// advance takes the next step that credit allows. The caller pumps the session.
+func (b *browsing) advance() {
+	switch {
+	case b.l.ended || b.l.answer != nil || b.asked > 0 || b.queued || b.l.session.current.link == b.l:
+	case b.left() == 0:
+		b.dropPage() // it would be out of date when credit comes
+		if b.draining {
+			b.drained()
+		}
+	case len(b.page) > 0:
+		b.queued = true
+		b.s.enqueue(b.l, nil, &session.Event{Kind: core.EffectBrowsed})
+	case b.more:
+		b.ask()
+	case b.draining:
+		b.drained()
+	case !b.watched:
+		b.watched = true
+		b.s.call(func(r *receiver) { r.watch(b.l.link) })
+	}
+}
+
+func (b *browsing) dropPage() { b.more, b.page = b.more || len(b.page) > 0, nil }
+
+// ask requests the next page.
+func (b *browsing) ask() {
+	b.asked = core.BrowsePageMax
+	if !b.sparse {
+		b.asked = min(b.asked, int(b.left()))
+	}
+	b.more, b.sparse, b.page = false, false, nil
+	l, cmd := b.l.link, &entry.Browse{Ref: entry.Ref{Channel: b.l.channel}, After: slices.Clone(b.cursor), Count: uint32(b.asked)}
+	b.s.call(func(r *receiver) {
+		if in := r.attached.find(l); in != nil {
+			cmd.Queue, in.published = in.at.queue, r.published(in)
+			r.session.Do(cmd)
+		}
+	})
+}
+
+// turn starts the next message of the page that the client wants, and reports whether there is one.
+func (b *browsing) turn() bool {
+	for b.queued = false; len(b.page) > 0 && b.left() > 0; {
+		e := b.page[0]
+		wanted, err := b.load(&e)
+		if err != nil {
+			b.cannotRead(e.Number, err)
+			break
+		}
+		b.page = b.page[1:]
+		b.cursor.Advance(int(e.Count), e.Number)
+		if b.sparse = b.sparse || !wanted; !wanted {
+			continue
+		}
+		if !b.l.presettled && b.l.session.deliveries.atLeast(browsedMax) {
+			b.s.refuse(b.l, refuse(limitExceeded, "the session has about %d unsettled deliveries: settle the browsed messages", browsedMax))
+			return false
+		}
+		e.Kind, e.Tag, e.NoAck = core.EffectDelivered, b.given+1, b.l.presettled
+		return b.s.start(b.l.session, b.l, &e)
+	}
+	b.advance()
+	return false
+}
+
+// load reads a message's record and reports whether it is to be sent.
+func (b *browsing) load(e *session.Event) (wanted bool, err error) {
+	if !e.Active {
+		return false, nil
+	}
+	head := *e
+	head.Parts = nil
+	if e.Record, _, err = b.s.get().Content(&head); err != nil || b.l.selector == nil {
+		return true, err
+	}
+	var r message.Record
+	if err := message.ParseRecord(e.Record, &r); err != nil {
+		return false, err
+	}
+	return core.Selects(b.l.selector, &r), nil
+}
+
+// cannotRead asks for the page again, since a message that was consumed meanwhile may be gone from
+// the disk. If the machine names the message a second time, it is damaged.
+func (b *browsing) cannotRead(number uint64, err error) {
+	if b.dropPage(); b.unreadable == number {
+		b.s.log.Error("cannot read a message", "channel", b.l.channel, "number", number, "error", err)
+		b.s.refuse(b.l, refuse(internalError, "cannot read message %d: the node's log says why", number))
+	}
+	b.unreadable = number
+}
+
+// published returns how many messages have entered a browser's queue, plus one; 0 if it is gone.
+func (r *receiver) published(l *inLink) uint64 {
+	if q, ok := r.opts.Look.Queue(r.vhost, l.at.queue); ok {
+		return q.Counters.Published + 1
+	}
+	return 0
+}
+
+// watch has a browser told when its queue changes. Checks read this node's state and write no entry.
+func (r *receiver) watch(l *link) {
+	if r.watched = append(r.watched, l); len(r.watched) == 1 {
+		r.checkLater()
+	}
+}
+
+func (r *receiver) checkLater() {
+	time.AfterFunc(watchInterval, func() { r.call((*receiver).checkWatched) })
+}
+
+func (r *receiver) checkWatched() {
+	for range min(len(r.watched), watchBatch) {
+		l := r.attached.find(r.watched[0])
+		switch r.watched = r.watched[1:]; {
+		case l == nil:
+		case r.published(l) == l.published:
+			r.watched = append(r.watched, l.link)
+		default:
+			r.out.Notify(browseNotice{link: l.link})
+		}
+	}
+	if len(r.watched) > 0 {
+		r.checkLater()
+	}
+}

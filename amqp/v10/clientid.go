@@ -1,0 +1,57 @@
+package v10
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// soleConnection is the capability by which a client, such as Qpid JMS, asks to be the only
+// connection with its container-id.
+const soleConnection amqp10.Symbol = "sole-connection-for-container"
+
+// reconnectGrace is the time that the end of a client's former connection gets to reach the log.
+const reconnectGrace = 250 * time.Millisecond
+
+func clientIDTaken(err error) bool {
+	var e *session.Error
+	return errors.As(err, &e) && e.Code == core.CodePreconditionFailed
+}
+
+// attachConnection attaches the connection to its session. If its client id is taken, the holder
+// may be the client's own lost connection. So it tries once more, when the id is free or the
+// holder's node has confirmed that the holder is connected.
+func (r *receiver) attachConnection(a session.Attach, about endpoint.Info) (endpoint.Session, *fault) {
+	s, err := r.world.Attach(a, about)
+	if clientIDTaken(err) {
+		ctx, cancel := context.WithTimeout(context.Background(), r.opts.HandshakeTimeout*3/4)
+		defer cancel()
+		time.Sleep(reconnectGrace)
+		if r.opts.AwaitClientID != nil {
+			r.opts.AwaitClientID(ctx, a.Vhost, session.ClientDigest(a.ClientID))
+		}
+		s, err = r.world.Attach(a, about)
+	}
+	switch {
+	case clientIDTaken(err):
+		f := refuse(invalidField, "container-id %.255q: %v", a.ClientID, err)
+		f.field = "container-id"
+		return nil, f
+	case err != nil:
+		return nil, refusal(err)
+	}
+	return s, nil
+}
+
+// needsLevel3 refuses a feature that the cluster did not have yet when the connection was opened.
+func (r *receiver) needsLevel3(feature string) *fault {
+	if r.session.Grant().Identified {
+		return nil
+	}
+	return refuse(notImplemented, "%s needs feature level 3: finish the cluster's upgrade, then connect again", feature)
+}

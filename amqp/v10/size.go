@@ -1,0 +1,44 @@
+package v10
+
+import "github.com/understudy-mq/understudy/core/entry"
+
+// A receiver's max-message-size is checked when a message has been encoded, since only then its
+// size is known. The machine would have dropped a pre-settled delivery by then, so such a link
+// consumes with acknowledgements, and this side acknowledges what it has sent.
+
+// sizeUnlimited is larger than any message; some clients write "no limit" as a huge number.
+const sizeUnlimited = 1 << 30
+
+// fits reports whether the client takes a message. If not the link ends, which returns the
+// delivery to its queue without counting it as failed.
+func (s *sender) fits(l *outLink, pieces [][]byte) bool {
+	if l.sizeMax == 0 {
+		return true
+	}
+	size := 0
+	for _, p := range pieces {
+		size += len(p)
+	}
+	if size > l.sizeMax {
+		s.refuse(l, refuse(messageSize, "a message of %d bytes exceeds the link's max-message-size of %d and stays in its queue: attach with a higher limit", size, l.sizeMax))
+	}
+	return size <= l.sizeMax
+}
+
+// acknowledge has the deliveries of a link up to a tag accepted, soon.
+func (s *sender) acknowledge(l *link, tag uint64) {
+	if l.sentUpTo.Swap(tag) != 0 {
+		return // a call is pending
+	}
+	s.call(func(r *receiver) {
+		if in := r.attached.find(l); in != nil {
+			r.acknowledgeSent(in)
+		}
+	})
+}
+
+func (r *receiver) acknowledgeSent(l *inLink) {
+	if tag := l.sentUpTo.Swap(0); tag != 0 {
+		r.session.Settle(l.channel, entry.Accepted|entry.Settled, true, 0, tag)
+	}
+}
