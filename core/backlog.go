@@ -187,6 +187,8 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.vhost[x.Vhost], policyLine
 	case *entry.PolicyDelete:
 		return m.vhost[x.Vhost], policyLine
+	case *entry.AttachClient:
+		return m.lineOf(&x.Attach)
 	case *entry.Attach: // it must not overtake the End or the settlements of the attachment before it
 		if v := m.vhost[x.Vhost]; v != nil && x.Key != "" && m.batch.Incarnation != 0 {
 			s = v.byKey[sessionKey{x.User, x.Key}]

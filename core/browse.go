@@ -27,7 +27,9 @@ func (m *Machine) applyBrowse(x *entry.Browse) {
 		m.refuse(h, entry.KindBrowse, code, text)
 		return
 	}
-	for _, r := range q.ready.after(x.After, int(min(x.Count, BrowsePageMax))) {
+	page := q.ready.after(x.After, int(min(x.Count, BrowsePageMax)))
+	m.steps += len(page)*stepsDelivery + len(q.ready.more)*stepsVisit
+	for _, r := range page {
 		e := m.emit(h.session, EffectBrowsed, h.Number)
 		if e == nil {
 			return

@@ -95,6 +95,7 @@ func (m *Machine) skipLocal(s *session) {
 	if m.header.Level < entry.LevelGuards {
 		return
 	}
+	m.steps += len(m.routes) * stepsVisit
 	m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool {
 		q := s.vhost.queueByID(id)
 		if q.set.noLocal == "" {

@@ -56,6 +56,7 @@ func TestEveryCommandNeedsItsPermission(t *testing.T) {
 		{&entry.QueueDeclare{Ref: ref, Name: "q", Arguments: table("x-dead-letter-exchange", "")}, "^q$", "^amq.default$", "^q$"},
 		{&entry.QueueDelete{Ref: ref, Name: "q"}, "^q$", "", ""},
 		{&entry.QueuePurge{Ref: ref, Name: "q"}, "", "", "^q$"},
+		{&entry.Browse{Ref: ref, Queue: "q"}, "", "", "^q$"},
 		{&entry.QueuePause{Ref: ref, Name: "q"}, "^q$", "", ""},
 		{&entry.Move{Ref: ref, Queue: "q", To: "to"}, "", "^to$", "^q$"},
 		{&entry.Consume{Ref: ref, Queue: "q", Tag: "t"}, "", "", "^q$"},

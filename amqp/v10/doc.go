@@ -22,7 +22,9 @@
 // A transaction is seen whole or not at all, over all links of the connection; it comes to nothing where one of its messages
 // would reach no queue.
 //
-// Not guaranteed: filters but for the selectors of subscriptions; our answer to an attach has those that count.
+// Every field of an attach is honoured or refuses the link, except hints that change no result.
+//
+// Not guaranteed: a browser sees no snapshot. It misses messages that consumers hold as it passes.
 //
 // Concurrency: a Protocol is driven by its endpoint.Conn.
 //

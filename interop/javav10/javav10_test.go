@@ -34,6 +34,12 @@ func TestSelectorsOfQpidJMSHaveEffect(t *testing.T) {
 		"cheap: book for 8, book for 9", "red: book for 8, book for 11", "more: null, null", "a queue refuses one: true")
 }
 
+func TestQpidJMSBrowsesAndHasNoLocalTemporaryTopicsAndUniqueClientIDs(t *testing.T) {
+	client(t, "jms").Prints(t, harness.Start(t, harness.Options{}).Node(1).URL(), "rules",
+		"browsed: 1500, 1500", "selected: [7, 1498, 1499]", "left: 1500", "noLocal: [other], durable [other]",
+		"temporary topic: [a, b], [a, b]", "it ends with its connection", "duplicate id: refused", "after close: accepted")
+}
+
 func TestNodeKilledUnderQpidJMSsSession(t *testing.T) { client(t, "jms").SessionFailover10(t) }
 
 func TestQpidJMSGoesOverToTheStandby(t *testing.T) { client(t, "jms").TakeOver10(t) }
