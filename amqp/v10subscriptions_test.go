@@ -143,6 +143,11 @@ func TestASubscriptionOfAnEarlierReleaseKeepsItsLongQueue(t *testing.T) {
 	if got, names := c.drains(0), m.queueNames(); got != "kept" || len(names) != 1 {
 		t.Errorf("the subscriber gets %q, and the queues are %q", got, names)
 	}
+	c.detaches(0, false)
+	c.receivesFrom(0, name, durableTopic("sport"))
+	if names := m.queueNames(); len(names) != 1 || len(names[0]) > 255 {
+		t.Errorf("after a change of topic the queues are %q", names)
+	}
 	if c.detaches(0, true); len(m.queueNames()) != 0 {
 		t.Error("unsubscribing leaves the queue")
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -173,7 +174,10 @@ func (r *receiver) watch(l *link) {
 }
 
 func (r *receiver) checkLater() {
-	time.AfterFunc(watchInterval, func() { r.call((*receiver).checkWatched) })
+	time.AfterFunc(watchInterval, func() {
+		defer panics.Recover(r.log, panics.Connection, nil)
+		r.call((*receiver).checkWatched)
+	})
 }
 
 func (r *receiver) checkWatched() {

@@ -51,10 +51,14 @@ func (r *receiver) subscriptionQueue(l *inLink) (name string, exists bool) {
 		}
 		return hashed, false
 	}
-	if len(plain) > queueNameMax || strings.ContainsFunc(plain, unprintable) {
+	if !validName(plain) {
 		return hashed, false
 	}
 	return plain, false
+}
+
+func validName(name string) bool {
+	return len(name) <= queueNameMax && !strings.ContainsFunc(name, unprintable)
 }
 
 func unprintable(r rune) bool { return !unicode.IsPrint(r) }
@@ -95,8 +99,13 @@ func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 	at := &l.at
 	if r.isOther(at) {
 		r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, IfUnused: !r.sole, NoWait: true})
+		if !validName(at.queue) {
+			at.queue = hashedName(at.queue, digest(r.container, l.name))
+		}
 	}
-	r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true, Arguments: r.queueArguments(l)})
+	if validName(at.queue) { // else an earlier release has made the queue, and a declare is refused
+		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Durable: true, NoWait: true, Arguments: r.queueArguments(l)})
+	}
 	r.bind(at, ref)
 }
 
