@@ -198,6 +198,8 @@ func objectsOf(cmd entry.Addressed) [2]object {
 		return [2]object{{auth.Queue, x.Name}}
 	case *entry.QueuePause:
 		return [2]object{{auth.Queue, x.Name}}
+	case *entry.Browse:
+		return [2]object{{auth.Queue, x.Queue}}
 	case *entry.Get:
 		return [2]object{{auth.Queue, x.Queue}}
 	case *entry.Consume:
