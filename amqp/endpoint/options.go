@@ -93,9 +93,6 @@ type Options struct {
 	// nil.
 	Occupied func(vhost, queue string) (wait func(ctx context.Context))
 
-	// AwaitClientID returns once a client id (session.ClientDigest) is free, the connection that has it
-	// is known to be alive, or ctx has ended. May be nil.
-	AwaitClientID func(ctx context.Context, vhost, digest string)
 	// Look tells clients of queues, exchanges and bindings.
 	Look Look
 

@@ -1,7 +1,6 @@
 package v10
 
 import (
-	"context"
 	"errors"
 	"time"
 
@@ -24,17 +23,11 @@ func clientIDTaken(err error) bool {
 }
 
 // attachConnection attaches the connection to its session. If its client id is taken, the holder
-// may be the client's own lost connection. So it tries once more, when the id is free or the
-// holder's node has confirmed that the holder is connected.
+// may be the client's own lost connection. So it tries once more after a moment.
 func (r *receiver) attachConnection(a session.Attach, about endpoint.Info) (endpoint.Session, *fault) {
 	s, err := r.world.Attach(a, about)
 	if clientIDTaken(err) {
-		ctx, cancel := context.WithTimeout(context.Background(), r.opts.HandshakeTimeout*3/4)
-		defer cancel()
 		time.Sleep(reconnectGrace)
-		if r.opts.AwaitClientID != nil {
-			r.opts.AwaitClientID(ctx, a.Vhost, session.ClientDigest(a.ClientID))
-		}
 		s, err = r.world.Attach(a, about)
 	}
 	switch {

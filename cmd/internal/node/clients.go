@@ -31,7 +31,7 @@ func (n *Node) openClients() error {
 	}
 	n.clients = amqp.New(amqp.Options{
 		Endpoint: endpoint.Options{
-			Attach:          endpoint.Sessions(n.broker),
+			Attach:          n.attachClient,
 			Authenticate:    n.clientLogin,
 			Certified:       n.certifiedLogin,
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
@@ -41,7 +41,6 @@ func (n *Node) openClients() error {
 			Hosts:           n.hosts,
 			Announce:        n.sayToQueue,
 			Occupied:        n.occupied,
-			AwaitClientID:   n.awaitClientID,
 			Look:            n.look(),
 			Delivered:       delivered,
 			Context:         injected,

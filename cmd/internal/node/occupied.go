@@ -2,11 +2,14 @@ package node
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // A queue that is another connection's is refused to a client with 405, which many take for the last word. When the other
@@ -39,6 +42,24 @@ func (n *Node) occupied(vhost, queue string) (wait func(context.Context)) {
 	return func(ctx context.Context) {
 		n.roll.await(ctx, at, s, func() (uint64, management.SessionRef, bool) { return n.occupant(vhost, queue) })
 	}
+}
+
+// clientIDWait bounds one wait for the holder of a client id.
+const clientIDWait = 4 * time.Second
+
+// attachClient attaches a connection. If its client id is taken, the holder may be on a node that
+// has died, so it waits for the holder's node and tries once more.
+func (n *Node) attachClient(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
+	attach := endpoint.Sessions(n.broker)
+	s, err := attach(ctx, a, e)
+	var refusal *session.Error
+	if a.Client == nil || !errors.As(err, &refusal) || refusal.Code != core.CodePreconditionFailed {
+		return s, err
+	}
+	wait, cancel := context.WithTimeout(ctx, clientIDWait)
+	defer cancel()
+	n.awaitClientID(wait, a.Vhost, session.ClientDigest(a.ClientID))
+	return attach(ctx, a, e)
 }
 
 // awaitClientID waits until a client id is free, or the node of the connection that has it confirms
