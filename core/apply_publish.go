@@ -35,6 +35,10 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		m.routes = m.routes[:0]
 	}
 	full := m.refuses(v, marks.body)
+	if m.marked && m.halts(h, x, full, marks.body, len(held) > 0) {
+		m.live.removeParts(parts)
+		return
+	}
 	var traced *tracing
 	if len(x.Trace) > 0 {
 		traced = m.tracingOf(v, x, len(held) > 0)

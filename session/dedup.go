@@ -27,6 +27,7 @@ const dedupIDMax = 1024
 type recogniser struct {
 	names     [][]byte // of headers with a dedup id
 	byMessage bool     // the message-id property is one
+	bridge    bool     // other headers are the message's own, and publishes are ordered
 	scratch   []byte   // of the properties without those headers
 
 	// Of the publish at hand:
@@ -39,6 +40,9 @@ type recogniser struct {
 }
 
 func newRecogniser(r *Request) *recogniser {
+	if r.bridge {
+		return &recogniser{bridge: true, names: [][]byte{[]byte(annotationDedup)}}
+	}
 	if r.Dedup == DedupOff {
 		return nil
 	}
@@ -59,10 +63,15 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 	if d.mentioned(rec.Properties) {
 		if cut := message.CutHeaders(rec.Properties, d.scratch, d.take); len(cut) != len(rec.Properties) {
 			rec.Properties, d.scratch = cut, cut
+			if d.bridge {
+				rec.Properties = withoutEmptyHeaders(cut)
+			}
 		}
 	}
 	switch {
 	case d.wrong != "":
+	case d.bridge && len(d.id) > 0:
+		d.publisher = append(d.publisher, entry.PublisherOrdered...)
 	case len(d.publisher) > 0 != d.numbered:
 		d.wrong = fmt.Sprintf("%s and %s need each other", headerPublisher, headerSequence)
 	case d.byMessage && len(d.id) == 0 && !d.numbered:
@@ -71,6 +80,16 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 		}
 	}
 	return d.wrong
+}
+
+// withoutEmptyHeaders removes a table that held only a bridge's own headers.
+func withoutEmptyHeaders(properties []byte) []byte {
+	p, err := message.ParseProperties(properties)
+	if err != nil || len(p.Headers) > 0 {
+		return properties
+	}
+	p.Set &^= message.PropHeaders
+	return message.AppendProperties(nil, &p)
 }
 
 // mentioned is a quick look whether one of the headers may be there.
@@ -85,15 +104,16 @@ func (d *recogniser) mentioned(properties []byte) bool {
 
 // take takes one header, if it is one of ours.
 func (d *recogniser) take(key, value []byte) bool {
-	switch string(key) {
-	case headerPublisher:
+	switch name := string(key); {
+	case d.bridge:
+	case name == headerPublisher:
 		name, ok := message.Value(value).(string)
 		if !ok || name == "" || len(name) > entry.PublisherBytesMax {
 			d.fail("%s must be text of 1 to %d bytes", headerPublisher, entry.PublisherBytesMax)
 		}
 		d.publisher = append(d.publisher[:0], name...)
 		return true
-	case headerSequence:
+	case name == headerSequence:
 		n, ok := positive(message.Value(value))
 		if !ok {
 			d.fail("%s must be a whole number from 1 to 9223372036854775807", headerSequence)

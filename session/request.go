@@ -54,6 +54,7 @@ type Request struct {
 	KeepInFlight   bool   // what is in flight is not sent again: the client settles it by its old tags
 	KeepOnClose    bool   // an orderly close does not end it
 	KeepNumbers    bool   // deliveries carry x-message-number
+	bridge         bool   // see IsBridge
 	Expect         Expect
 	Dedup          Dedup
 	DedupHeaders   []string // further names of the header with the dedup id
@@ -117,8 +118,15 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	if err := printable(what, id, 1, most); err != nil {
 		return Request{}, err
 	}
-	r.Key, r.DedupHeaders = id, policy.Headers
+	r.Key, r.DedupHeaders, r.bridge = id, policy.Headers, IsBridge(properties)
 	return r, r.read(w, name)
+}
+
+// IsBridge reports whether a client's properties are those of a shovel or another bridge. Its
+// publishes are ordered and known by x-opt-dedup-id alone, and its deliveries name their origin.
+func IsBridge(properties message.Table) bool {
+	v, _ := properties.Get("x-session-bridge")
+	return v == true
 }
 
 // ConnectionName is the name that a client gives its connection, without the session id that it may carry: that is for

@@ -73,7 +73,7 @@ func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), c.due)
 	defer cancel()
-	s, err := c.attachTo(ctx, a, c)
+	s, err := c.attachTo(ctx, a, c.endpointFor(&a))
 	if err != nil {
 		return nil, err
 	}

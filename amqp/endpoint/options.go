@@ -66,6 +66,8 @@ type Look struct {
 	Bindings func(vhost, source, destination string, toQueue bool) []core.BindingInfo
 	// BindingsTo are those to a queue, a hundred at most.
 	BindingsTo func(vhost, queue string) []core.BindingInfo
+	// Lineage is core.Machine.Lineage; may be nil.
+	Lineage func(vhost string, stream uint64) (core.Lineage, bool)
 }
 
 // Queue is what clients are told of one.

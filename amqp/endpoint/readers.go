@@ -30,6 +30,8 @@ func tagsFrom(stamp uint64) uint64 { return streamTags + stamp%(1<<40)*tagsMilli
 type Readers struct {
 	wake func()
 	some atomic.Bool // there was one
+	// lineage is set for a bridge, before it has a reader.
+	lineage func(stream uint64) (core.Lineage, bool)
 
 	list   []*reader // changed by the writing goroutine, under mu
 	turn   int
@@ -56,7 +58,8 @@ type reader struct {
 	noAck   bool
 	channel uint16
 	name    string
-	waits   atomic.Bool // for messages
+	waits   atomic.Bool   // for messages
+	lineage *core.Lineage // nil unless the client is a bridge
 
 	credit int
 	next   uint64 // offset behind the last message that it was sent
@@ -87,6 +90,11 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		return
 	}
 	x := &reader{from: s.Read(e), to: to, noAck: e.NoAck, channel: e.Channel, name: e.Name, credit: int(e.Count), next: e.Number, told: e.Number}
+	if r.lineage != nil {
+		if l, known := r.lineage(e.Tag); known {
+			x.lineage = &l
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.list = append(r.list, x)
@@ -204,6 +212,9 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			e := session.Event{Kind: core.EffectDelivered, Channel: x.channel, Name: x.name, NoAck: x.noAck, Tag: last - uint64(len(list)-1-i)}
 			e.Number, e.Size, e.Record = list[i].Offset, uint32(len(list[i].Record)), list[i].Record
 			r.events = append(r.events, e)
+		}
+		if x.lineage != nil {
+			stampOrigins(r.events, *x.lineage)
 		}
 		return r.events, true, nil, nil
 	}

@@ -49,6 +49,15 @@ func (x *Publish) head(c *coder) {
 	}
 }
 
+// PublisherOrdered is the Publisher of an ordered publish. Beside a DedupID a Publisher has no other
+// meaning, so versions before LevelGuards ignore it.
+const PublisherOrdered = "\x00"
+
+// Ordered reports whether the channel is to be refused instead of nacking or returning the publish.
+func (x *Publish) Ordered() bool {
+	return len(x.DedupID) > 0 && string(x.Publisher) == PublisherOrdered
+}
+
 // Marked says whether the publish tells how to recognise it.
 func (x *Publish) Marked() bool { return len(x.DedupID) > 0 || len(x.Publisher) > 0 || x.Sequence > 0 }
 

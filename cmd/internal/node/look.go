@@ -9,6 +9,10 @@ import (
 // look is what clients are told of a vhost's things over AMQP 1.0.
 func (n *Node) look() endpoint.Look {
 	return endpoint.Look{
+		Lineage: func(vhost string, stream uint64) (l core.Lineage, known bool) {
+			n.viewVhost(vhost, func(m *core.Machine) { l, known = m.Lineage(vhost, stream) })
+			return l, known
+		},
 		Queue: func(vhost, name string) (q endpoint.Queue, there bool) {
 			home, _ := n.vhostHome(vhost)
 			n.viewVhost(vhost, func(m *core.Machine) { q.QueueInfo, there = m.Queue(vhost, name) })

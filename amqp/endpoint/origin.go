@@ -1,0 +1,53 @@
+package endpoint
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// HeaderOrigin is the header or annotation in which a bridge gets a message's core.Lineage name.
+const HeaderOrigin = "x-bridge-origin"
+
+// originStamper gives the deliveries of a bridge's connection their origins.
+type originStamper struct {
+	session.Endpoint
+	lineage core.Lineage
+}
+
+// Events implements session.Endpoint.
+func (o originStamper) Events(events []session.Event) {
+	events = slices.Clone(events)
+	stampOrigins(events, o.lineage)
+	o.Endpoint.Events(events)
+}
+
+func stampOrigins(events []session.Event, lineage core.Lineage) {
+	for i := range events {
+		e := &events[i]
+		if e.Kind != core.EffectDelivered {
+			continue
+		}
+		var extra core.Extra
+		if e.Extra != nil {
+			extra = *e.Extra
+		}
+		extra.Remarks = message.AppendTable(slices.Clip(extra.Remarks), message.Table{{Key: HeaderOrigin, Value: lineage.Origin(e.Number)}})
+		e.Extra = &extra
+	}
+}
+
+// endpointFor returns the connection's side of its session, which for a bridge adds origins.
+func (c *Conn) endpointFor(a *session.Attach) session.Endpoint {
+	look, vhost := c.opts.Look.Lineage, a.Vhost
+	if look == nil || !session.IsBridge(a.Properties) {
+		return c
+	}
+	c.readers.lineage = func(stream uint64) (core.Lineage, bool) { return look(vhost, stream) }
+	if lineage, known := look(vhost, 0); known {
+		return originStamper{c, lineage}
+	}
+	return c
+}

@@ -1,0 +1,66 @@
+package core
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// unknownHistory begins the history of a message that is older than the generations a group knows.
+const unknownHistory = "?"
+
+// Lineage names the messages of a vhost or a stream across restores and promotions. Numbers alone
+// do not: two restores of one backup assign the same ones. Every promotion moves the counters on by
+// gapWide, so a number's distance from the counter tells which generation assigned it.
+type Lineage struct {
+	name              string
+	next              uint64
+	present, previous entry.Generation
+}
+
+// Lineage returns that of a stream (Kept.Stream), or with stream 0 that of a vhost's queues. It
+// reports false if there is no such vhost or stream. It is valid until the next promotion.
+func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
+	v := m.vhost[vhost]
+	if v == nil {
+		return Lineage{}, false
+	}
+	l := Lineage{v.ID + "/" + strconv.FormatUint(stream, 36), v.Messages + 1, m.link.Generation, m.link.SourceGeneration}
+	if stream == 0 {
+		return l, true
+	}
+	q := v.queue[uint32(stream)]
+	if q == nil || q.stream == nil {
+		return Lineage{}, false
+	}
+	l.next = q.stream.Next
+	return l, true
+}
+
+// Origin returns the name of the message with a number or an offset. No other message of any
+// history has that name. A promotion keeps it, unless the message was stored in a promoted cluster
+// and has outlived a promotion already.
+func (l Lineage) Origin(number uint64) string {
+	history := ""
+	switch age := (l.next - min(number, l.next)) / gapWide; age {
+	case l.present.Number: // of the first generation
+	case 0:
+		history = l.present.Cluster
+	case 1:
+		history = l.previous.Cluster
+	default:
+		history = unknownHistory + l.present.Cluster
+	}
+	return l.name + " " + history + " " + strconv.FormatUint(number, 10)
+}
+
+// CompareOrigins reports whether two results of Origin are of one stream, and whether they may have
+// been stored in one generation.
+func CompareOrigins(a, b string) (sameStream, sameHistory bool) {
+	streamA, a, _ := strings.Cut(a, " ")
+	streamB, b, _ := strings.Cut(b, " ")
+	a, _, _ = strings.Cut(a, " ")
+	b, _, _ = strings.Cut(b, " ")
+	return streamA == streamB, a == b || strings.HasPrefix(a, unknownHistory) || strings.HasPrefix(b, unknownHistory)
+}

@@ -1,0 +1,28 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// halts refuses the channel of an ordered publish that would be nacked or returned, so that no
+// publish behind it overtakes it. full is the queue that has no room, if any. The message is not
+// dead-lettered, since its publisher sends it again.
+func (m *Machine) halts(h *channel, x *entry.Publish, full *queue, body uint64, delayed bool) bool {
+	if !x.Ordered() || m.header.Level < entry.LevelGuards {
+		return false
+	}
+	switch v := h.session.vhost; {
+	case full != nil && full.set.maxBytes > 0 && body > uint64(full.set.maxBytes):
+		m.refuse(h, entry.KindPublish, CodeContentTooLarge,
+			fmt.Sprintf("the body has %d bytes, and %s holds at most %d", body, v.named("queue", full.Name), full.set.maxBytes))
+	case full != nil:
+		m.refuse(h, entry.KindPublish, CodeResourceLocked, v.named("queue", full.Name)+" is full")
+	case len(m.routes) == 0 && !delayed && x.Mandatory && !m.toReplies():
+		m.refuse(h, entry.KindPublish, CodeNoRoute, fmt.Sprintf("no queue for exchange '%s' and key '%s'", m.record.Exchange, m.record.RoutingKey))
+	default:
+		return false
+	}
+	return true
+}
