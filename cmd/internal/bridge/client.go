@@ -6,11 +6,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 const (
@@ -61,11 +61,11 @@ func (w *world) dial(ctx context.Context, p place, by who) (net.Conn, error) {
 	return secure, nil
 }
 
-// client is a connection of AMQP 0-9-1 with one channel.
+// client is an AMQP 0-9-1 connection for declarations and questions. Messages use client091.
 type client struct {
 	*amqp.Channel
 	conn   *amqp.Connection
-	socket *bounded
+	socket net.Conn
 
 	gone   chan struct{} // closed with the channel or the connection, whichever goes first
 	reason error         // once gone
@@ -85,12 +85,13 @@ type session struct {
 	expect string
 }
 
-func (s session) properties(title string) amqp.Table {
-	t := amqp.Table{"product": "Understudy", "connection_name": title}
-	if s.id != "" {
-		t["x-session-id"], t["x-session-expiry"], t["x-session-expect"], t["x-session-numbers"] = s.id, s.expiry, s.expect, true
+// properties returns the connection's client properties.
+func (by who) properties() message.Table {
+	t := amqp.Table{"product": "Understudy", "connection_name": by.title}
+	if s := by.session; s.id != "" {
+		t["x-session-id"], t["x-session-expiry"], t["x-session-expect"], t["x-session-bridge"] = s.id, s.expiry, s.expect, true
 	}
-	return t
+	return fields(t)
 }
 
 func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
@@ -104,15 +105,17 @@ func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
 	defer stop()
 	config := amqp.Config{
 		SASL: p.sasl091(by.user), Vhost: p.vhostOr(by.vhost), Heartbeat: p.heartbeatOr(heartbeat), ChannelMax: p.channelMax,
-		FrameSize: cmp.Or(p.frameBytes, frameBytesMax), Locale: "en_US", Properties: by.session.properties(by.title),
+		FrameSize: cmp.Or(p.frameBytes, frameBytesMax), Locale: "en_US", Properties: amqp.Table{},
 	}
-	b := &bounded{Conn: socket, over: make(chan struct{})}
-	conn, err := amqp.Open(b, config)
+	for _, f := range by.properties() {
+		config.Properties[f.Key] = f.Value
+	}
+	conn, err := amqp.Open(socket, config)
 	if err != nil {
-		_ = b.Close()
+		_ = socket.Close()
 		return nil, errors.Join(err, ctx.Err())
 	}
-	c := &client{conn: conn, socket: b, gone: make(chan struct{})}
+	c := &client{conn: conn, socket: socket, gone: make(chan struct{})}
 	if c.Channel, err = conn.Channel(); err != nil {
 		c.cut()
 		return nil, err
@@ -133,18 +136,6 @@ func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
 	return c, nil
 }
 
-var errClosed = errors.New("the connection is closed")
-
-// why says why the connection has ended, nil while it has not.
-func (c *client) why() error {
-	select {
-	case <-c.gone:
-		return c.reason
-	default:
-		return nil
-	}
-}
-
 // cut ends the connection as if it were lost: what a named session has stays for its successor.
 func (c *client) cut() {
 	_ = c.socket.Close()
@@ -153,72 +144,6 @@ func (c *client) cut() {
 
 // leave ends it in good order, and the session with it.
 func (c *client) leave() {
-	c.socket.open() // the answer is behind what is held
 	_ = c.conn.CloseDeadline(time.Now().Add(partingTimeout))
 	c.cut()
-}
-
-// resumes says whether the broker has sessions, and recognises what it is sent again.
-func (c *client) resumes() bool {
-	capabilities, _ := c.conn.Properties["capabilities"].(amqp.Table)
-	can, _ := capabilities["session_resumption"].(bool)
-	return can
-}
-
-// ensure declares a queue unless it is there; one that others declare must be. A channel of its own takes the refusals.
-func (c *client) ensure(queue string, arguments amqp.Table, predeclared bool) error {
-	ch, err := c.conn.Channel()
-	if err != nil {
-		return err
-	}
-	_, err = ch.QueueDeclarePassive(queue, true, false, false, false, nil)
-	if failed := (*amqp.Error)(nil); errors.As(err, &failed) && failed.Code == amqp.NotFound && !predeclared {
-		if ch, err = c.conn.Channel(); err != nil {
-			return err
-		}
-		_, err = ch.QueueDeclare(queue, true, false, false, false, arguments)
-	}
-	if err != nil {
-		return err
-	}
-	return ch.Close()
-}
-
-// bounded is a connection that is read no further while much of what came over it is held: the client library keeps all that it reads.
-type bounded struct {
-	net.Conn
-	read, settled atomic.Int64 // bytes
-	held          atomic.Int64 // messages
-	over          chan struct{}
-	ending        sync.Once
-}
-
-// Read implements net.Conn. Without a message to settle there is nothing to wait for: one may be bigger than the bound.
-func (b *bounded) Read(p []byte) (int, error) {
-	for over := false; !over && b.held.Load() > 0 && b.read.Load()-b.settled.Load() > heldBytesMax; {
-		select {
-		case <-b.over:
-			over = true
-		case <-time.After(time.Millisecond):
-		}
-	}
-	n, err := b.Conn.Read(p)
-	b.read.Add(int64(n))
-	return n, err
-}
-
-// open lets all be read from now on.
-func (b *bounded) open() { b.ending.Do(func() { close(b.over) }) }
-
-// Close implements net.Conn.
-func (b *bounded) Close() error {
-	b.open()
-	return b.Conn.Close()
-}
-
-// letGo notes that messages are settled. What else was read does not count once nothing is held.
-func (b *bounded) letGo(messages, bytes int64) {
-	if b.settled.Add(bytes); b.held.Add(-messages) == 0 {
-		b.settled.Store(b.read.Load())
-	}
 }

@@ -3,146 +3,86 @@ package bridge
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strconv"
-	"sync"
-
-	v10 "github.com/Azure/go-amqp"
-	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// message is one on its way. Whatever the protocols of its ends, it is as AMQP 0-9-1 has it in between.
-type message struct {
-	amqp.Publishing
-	exchange, key string
-	tag           uint64
-	number        uint64 // in its vhost, 0 where the source does not tell
-	redelivered   bool
-	native        *v10.Message // of a source that speaks AMQP 1.0
-}
+// Consumer arguments.
+const (
+	argumentPriority = "x-priority"
+	argumentTimeout  = "x-consumer-timeout"
+)
 
-// say gives the message a header.
-func (m *message) say(header string, v any) {
-	if m.Headers == nil {
-		m.Headers = amqp.Table{}
-	}
-	m.Headers[header] = v
+var (
+	errStream     = errors.New("the queue is a stream, which only a shovel can read")
+	errDeleted    = errors.New("the queue is gone")
+	errFull       = errors.New("it refuses a message, as a full queue does")
+	errUnroutable = errors.New("it returns a message")
+)
+
+// end is a connection to a source or a destination.
+type end interface {
+	ended() <-chan struct{}
+	// why returns the reason why the connection has ended, or nil.
+	why() error
+	cut()   // as if the connection were lost: a successor continues
+	leave() // permanently
 }
 
 // source is where messages come from.
 type source interface {
-	// messages ends when the source does.
-	messages() <-chan message
-	// settle settles all messages up to a tag.
-	settle(tag uint64) error
-	// broken says why it has ended.
-	broken() error
 	end
+	messages() <-chan *parcel
+	// settle acknowledges a message and all before it.
+	settle(*parcel)
+	// release frees a message's share of heldBytesMax.
+	release(*parcel)
+	// countsReturns reports whether leave counts toward the delivery limit of unsettled messages.
+	countsReturns() bool
+	// ping waits for a round trip to the broker.
+	ping(context.Context) error
 }
 
-// destination is where they go.
+// destination is where messages go.
 type destination interface {
-	publish(context.Context, *message) error
-	// confirms are the answers to publishes, in order.
-	confirms() <-chan bool
-	// refused says why a publish was not taken, or the destination has ended.
-	refused() error
 	end
+	// open opens the channel or link, anew after a refusal. Messages are then numbered from 1.
+	open(context.Context) error
+	// ready reports whether send may be called. An answer announces a change.
+	ready() bool
+	// send queues a message. An error means that this destination can never take it. With mustRoute
+	// a message that an exchange routes nowhere is refused.
+	send(m *parcel, mustRoute bool) error
+	answers() <-chan answer
+	// blames reports whether a refusal is about a message itself, and not the destination's state.
+	blames(error) bool
+	// obstacle returns the reason why the broker has stopped its publishers, or "".
+	obstacle() string
 }
 
-// end is one of the two.
-type end interface {
-	cut()   // as if the connection were lost: its successor goes on
-	leave() // for good
+// answer confirms or refuses the messages first to last. A refusal without numbers ends the channel
+// or link. The zero answer only wakes the bridge.
+type answer struct {
+	first, last uint64
+	refusal     error
 }
 
-const headerNumber = "x-message-number"
-
-// source091 is a queue's consumer.
-type source091 struct {
-	*client
-	deliveries chan message
-	backlog    int // messages that were ready when it began
-
-	mu    sync.Mutex
-	sizes []size // of messages that are not settled
-}
-
-type size struct {
-	tag   uint64
-	bytes int64
-}
-
-func (w *world) source091(ctx context.Context, at place, from *terminus, by who, prefetch int) (*source091, error) {
-	c, err := w.open(ctx, at, by)
-	if err != nil {
-		return nil, err
+// answer passes an answer on. While the channel has room for all messages in flight, a wake-up
+// may be dropped and nothing else waits for long.
+func (s *socket) answer(to chan answer, a answer) {
+	if a == (answer{}) && len(to) > 0 {
+		return
 	}
-	s := &source091{client: c, deliveries: make(chan message, 64)}
-	if err := s.consume(from, prefetch); err != nil {
-		c.cut()
-		return nil, err
+	select {
+	case to <- a:
+	case <-s.gone:
 	}
-	return s, nil
 }
 
-func (s *source091) consume(from *terminus, prefetch int) error {
-	name := from.queue
-	if from.exchange != nil {
-		q, err := s.QueueDeclare("", false, false, true, false, nil)
-		if err != nil {
-			return err
-		}
-		name = q.Name
-		if err := s.QueueBind(name, orEmpty(from.key), *from.exchange, false, nil); err != nil {
-			return err
-		}
-	} else if err := s.ensure(name, from.queueArgs, from.predeclared); err != nil {
-		return err
-	}
-	q, err := s.QueueDeclarePassive(name, false, false, false, false, nil)
-	if err != nil {
-		return err
-	}
-	s.backlog = q.Messages
-	return s.draw(name, "", prefetch, from.consumerArgs)
-}
+// answersRoom fits a return and a confirm for each message, a close and a wake-up.
+func answersRoom(prefetch int) int { return 2*prefetch + 4 }
 
-// draw begins to consume.
-func (s *source091) draw(queue, tag string, prefetch int, arguments amqp.Table) error {
-	if err := s.Qos(prefetch, 0, false); err != nil {
-		return err
-	}
-	in, err := s.Consume(queue, tag, false, false, false, false, arguments)
-	if err != nil {
-		return err
-	}
-	go s.hand(in)
-	return nil
-}
-
-// hand hands on what comes. It ends with the connection.
-func (s *source091) hand(in <-chan amqp.Delivery) {
-	defer close(s.deliveries)
-	for d := range in {
-		m := message{exchange: d.Exchange, key: d.RoutingKey, tag: d.DeliveryTag, redelivered: d.Redelivered, Publishing: amqp.Publishing{
-			Headers: d.Headers, ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode, Priority: d.Priority,
-			CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo, Expiration: d.Expiration, MessageId: d.MessageId, Timestamp: d.Timestamp,
-			Type: d.Type, UserId: d.UserId, AppId: d.AppId, Body: d.Body,
-		}}
-		if n, told := d.Headers[headerNumber].(int64); told {
-			m.number = uint64(n)
-			delete(d.Headers, headerNumber)
-		}
-		s.mu.Lock()
-		s.sizes = append(s.sizes, size{d.DeliveryTag, int64(len(d.Body))})
-		s.mu.Unlock()
-		s.socket.held.Add(1)
-		select {
-		case s.deliveries <- m:
-		case <-s.gone:
-			return
-		}
+func discard[T any](c chan T) {
+	for len(c) > 0 {
+		<-c
 	}
 }
 
@@ -151,105 +91,4 @@ func orEmpty(s *string) string {
 		return ""
 	}
 	return *s
-}
-
-func (s *source091) messages() <-chan message { return s.deliveries }
-
-func (s *source091) settle(tag uint64) error {
-	s.mu.Lock()
-	n, bytes := 0, int64(0)
-	for ; n < len(s.sizes) && s.sizes[n].tag <= tag; n++ {
-		bytes += s.sizes[n].bytes
-	}
-	s.sizes = s.sizes[n:]
-	s.mu.Unlock()
-	s.socket.letGo(int64(n), bytes)
-	return s.Ack(tag, true)
-}
-
-// broken tells a consumer that was cancelled, as with its queue, from a lost connection.
-func (s *source091) broken() error {
-	if err := s.why(); err != nil {
-		return fmt.Errorf("source: %w", err)
-	}
-	return errors.New("source: the queue is gone")
-}
-
-// destination091 is a channel that publishes.
-type destination091 struct {
-	*client
-	to       *terminus
-	keeps    bool // messages say what they were published to; the destination knows how
-	answers  chan bool
-	returned chan amqp.Return
-	origin   string // of the messages' numbers, "" where the destination does not recognise them
-}
-
-func (w *world) destination091(ctx context.Context, at place, to *terminus, by who, outstanding int) (*destination091, error) {
-	c, err := w.open(ctx, at, by)
-	if err != nil {
-		return nil, err
-	}
-	d := &destination091{client: c, to: to, answers: make(chan bool, outstanding+1), returned: make(chan amqp.Return, 1)}
-	if to.queue != "" {
-		err = c.ensure(to.queue, to.queueArgs, to.predeclared)
-	}
-	if err == nil && outstanding > 0 {
-		err = d.Confirm(false)
-	}
-	if err != nil {
-		c.cut()
-		return nil, err
-	}
-	d.NotifyReturn(d.returned)
-	confirmed := d.NotifyPublish(make(chan amqp.Confirmation))
-	go func() {
-		defer close(d.answers)
-		for c := range confirmed {
-			d.answers <- c.Ack // has room for all that is under way
-		}
-	}()
-	return d, nil
-}
-
-func (d *destination091) confirms() <-chan bool { return d.answers }
-
-func (d *destination091) publish(ctx context.Context, m *message) error {
-	exchange, key := m.exchange, m.key
-	mandatory := d.to.queue != "" // should the queue go, nothing is to go with it
-	switch {
-	case mandatory && d.keeps:
-		m.say("x-pub-queue", d.to.queue)
-	case mandatory:
-		exchange, key = "", d.to.queue
-	default:
-		if d.to.exchange != nil {
-			exchange = *d.to.exchange
-		}
-		if d.to.key != nil {
-			key = *d.to.key
-		}
-	}
-	if d.origin != "" && m.number > 0 {
-		m.say("x-dedup-id", d.origin+strconv.FormatUint(m.number, 10))
-	}
-	return d.PublishWithContext(ctx, exchange, key, mandatory, false, m.Publishing)
-}
-
-func (d *destination091) refused() error {
-	select {
-	case r, ok := <-d.returned:
-		if ok {
-			go func() {
-				for range d.returned { // the client waits for somebody who takes them
-				}
-			}()
-			return fmt.Errorf("destination: %s: there is no queue '%s'", r.ReplyText, r.RoutingKey)
-		}
-	default:
-	}
-	if err := d.why(); err != nil {
-		return fmt.Errorf("destination: %w", err)
-	}
-	return nil
 }

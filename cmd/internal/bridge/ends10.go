@@ -1,357 +1,319 @@
 package bridge
 
 import (
-	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
-	"net"
-	"sync"
-	"time"
+	"slices"
+	"strings"
 
-	v10 "github.com/Azure/go-amqp"
-	amqp "github.com/rabbitmq/amqp091-go"
+	"github.com/understudy-mq/understudy/amqp/convert"
+	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/core/message"
+	values "github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// client10 is a connection of AMQP 1.0 with one session.
-type client10 struct {
-	conn    *v10.Conn
-	session *v10.Session
-	socket  net.Conn
-	life    context.Context // ends with it
-	end     context.CancelFunc
+const (
+	linkName = "bridge"
+	// transferBytes is more than a frame header and a transfer take.
+	transferBytes               = 64
+	filterOffset  values.Symbol = "rabbitmq:stream-offset-spec"
+)
+
+// source10 receives from an address over AMQP 1.0.
+type source10 struct {
+	client10
+	deliveries chan *parcel
+	echoes     chan struct{}
+	partial    *parcel // the reader's
+	partialID  uint32
+
+	// Guarded by mu:
+	count     uint32   // the link's delivery count
+	unsettled []uint32 // delivery ids, oldest first
+	settled   uint64   // messages so far; tags count from 1
 }
 
-func (w *world) open10(ctx context.Context, p place, by who) (*client10, error) {
+// source10 attaches a receiver. Without an offset it returns errStream if the address is a stream.
+func (w *world) source10(ctx context.Context, at place, from *terminus, by who, prefetch int, offset any) (*source10, error) {
+	s := &source10{deliveries: make(chan *parcel, prefetch), echoes: make(chan struct{}, 1)}
+	s.event, s.detached = s.handle, s.lose
+	if err := w.open10(ctx, at, by, &s.client10); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	socket, err := w.dial(ctx, p, by)
-	if err != nil {
+	if err := s.subscribe(ctx, from.address, offset); err != nil {
+		s.cut()
 		return nil, err
 	}
-	user, password := p.login(by.user)
-	login := v10.SASLTypePlain(user, password)
-	switch p.mechanism() {
-	case mechanismAnonymous:
-		login = v10.SASLTypeAnonymous()
-	case mechanismExternal:
-		login = v10.SASLTypeExternal("")
-	}
-	c := &client10{socket: socket}
-	c.life, c.end = context.WithCancel(context.Background())
-	c.conn, err = v10.NewConn(ctx, socket, &v10.ConnOptions{
-		ContainerID: cmp.Or(p.containerID, by.title), HostName: p.openHostname(by.vhost), SASLType: login,
-		IdleTimeout: p.heartbeatOr(6 * heartbeat), MaxFrameSize: uint32(p.frameBytes),
-	})
-	if err == nil {
-		c.session, err = c.conn.NewSession(ctx, nil)
-	}
-	if err != nil {
-		c.cut()
-		return nil, err
-	}
-	return c, nil
-}
-
-func (c *client10) cut() {
-	c.end()
-	_ = c.socket.Close()
-	if c.conn != nil {
-		_ = c.conn.Close()
-	}
-}
-
-func (c *client10) leave() {
-	if c.conn != nil {
-		_ = c.conn.Close()
-	}
-	c.cut()
-}
-
-func (c *client10) why() error {
-	select {
-	case <-c.conn.Done():
-		return errors.Join(errClosed, c.conn.Err())
-	default:
-		return nil
-	}
-}
-
-type source10 struct {
-	*client10
-	receiver *v10.Receiver
-	in       chan message
-
-	mu     sync.Mutex
-	held   []*v10.Message // from tag first on
-	first  uint64
-	reason error
-}
-
-func (w *world) source10(ctx context.Context, at place, from *terminus, by who, prefetch int) (*source10, error) {
-	c, err := w.open10(ctx, at, by)
-	if err != nil {
-		return nil, err
-	}
-	s := &source10{client10: c, in: make(chan message, 64), first: 1}
-	if s.receiver, err = c.session.NewReceiver(ctx, from.address, &v10.ReceiverOptions{Credit: int32(prefetch)}); err != nil {
-		c.cut()
-		return nil, err
-	}
-	go s.receive()
 	return s, nil
 }
 
-func (s *source10) receive() {
-	defer close(s.in)
-	for tag := uint64(1); ; tag++ {
-		m, err := s.receiver.Receive(s.life, nil)
-		s.mu.Lock()
-		if err != nil {
-			s.reason = err
-		} else {
-			s.held = append(s.held, m)
-		}
-		s.mu.Unlock()
-		if err != nil {
-			return
-		}
-		select {
-		case s.in <- message{tag: tag, Publishing: from10(m), key: to(m), native: m, redelivered: m.Header != nil && m.Header.DeliveryCount > 0}:
-		case <-s.life.Done():
-			return
-		}
+func (s *source10) subscribe(ctx context.Context, address string, offset any) error {
+	terminus := &wire.Source{Address: values.Append(nil, address), ExpiryPolicy: "session-end"}
+	x := &wire.Attach{Name: linkName, Receiver: true, Target: wire.Append(nil, &wire.Target{ExpiryPolicy: "session-end"})}
+	if n, isNumber := offset.(int64); isNumber && n >= 0 {
+		offset = uint64(n)
 	}
-}
-
-func (s *source10) messages() <-chan message { return s.in }
-
-func (s *source10) settle(tag uint64) error {
-	s.mu.Lock()
-	n := int(tag + 1 - s.first)
-	list := s.held[:n]
-	s.held, s.first = s.held[n:], tag+1
-	s.mu.Unlock()
-	for _, m := range list {
-		if err := s.receiver.AcceptMessage(s.life, m); err != nil {
-			return err
-		}
+	if offset != nil {
+		terminus.Filter = values.Map{{Key: filterOffset, Value: values.Described{Descriptor: filterOffset, Value: offset}}}
 	}
-	return nil
-}
-
-func (s *source10) broken() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return fmt.Errorf("source: %w", errors.Join(s.reason, s.why()))
-}
-
-type destination10 struct {
-	*client10
-	to       *terminus
-	sender   *v10.Sender
-	about    map[string]any // of the bridge, for each message
-	stamped  bool
-	receipts chan v10.SendReceipt
-	answers  chan bool
-}
-
-func (w *world) destination10(ctx context.Context, at place, to *terminus, by who, outstanding int) (*destination10, error) {
-	c, err := w.open10(ctx, at, by)
-	if err != nil {
-		return nil, err
+	x.Source = wire.Append(nil, terminus)
+	reply, err := s.attach(ctx, x)
+	if err == nil {
+		err = wire.Decode(reply.Source, terminus)
 	}
-	d := &destination10{client10: c, to: to, receipts: make(chan v10.SendReceipt, outstanding+1), answers: make(chan bool, outstanding+1)}
-	if d.sender, err = c.session.NewSender(ctx, to.address, nil); err != nil {
-		c.cut()
-		return nil, err
-	}
-	go d.hear(outstanding > 0)
-	return d, nil
-}
-
-// hear waits for the answers in the order of the messages.
-func (d *destination10) hear(wanted bool) {
-	defer close(d.answers)
-	for {
-		select {
-		case <-d.life.Done():
-			return
-		case r := <-d.receipts:
-			state, err := r.Wait(d.life)
-			if err != nil {
-				return
-			}
-			if _, accepted := state.(*v10.StateAccepted); wanted {
-				d.answers <- accepted
-			}
-		}
-	}
-}
-
-func (d *destination10) confirms() <-chan bool { return d.answers }
-
-func (d *destination10) publish(ctx context.Context, m *message) error {
-	out := m.native
-	if out == nil {
-		out = to10(m)
-	} else {
-		out = &v10.Message{Header: out.Header, Annotations: out.Annotations, Properties: out.Properties,
-			ApplicationProperties: out.ApplicationProperties, Data: out.Data, Value: out.Value, Sequence: out.Sequence}
-	}
-	d.mark(out)
-	r, err := d.sender.SendWithReceipt(ctx, out, nil)
 	if err != nil {
 		return err
 	}
-	select {
-	case d.receipts <- r:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	// RabbitMQ offers filter expressions on links to streams only.
+	switch isStream := s.ours && terminus.DistributionMode == "copy" || slices.Contains(reply.OfferedCapabilities, "AMQP_FILTEX_PROP_V1_0"); {
+	case isStream && offset == nil:
+		return errStream
+	case !isStream && offset != nil:
+		return fmt.Errorf("the address '%s' is no longer a stream", address)
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.count = reply.InitialDeliveryCount.Value
+	s.grant(false)
+	return nil
 }
 
-// mark gives a message what the bridge says.
-func (d *destination10) mark(m *v10.Message) {
-	if m.Properties == nil {
-		m.Properties = &v10.MessageProperties{}
-	}
-	for name, v := range d.to.properties {
-		properties10[name](m.Properties, v.(string)) // it was looked at when the definition was read
-	}
-	if m.ApplicationProperties == nil {
-		m.ApplicationProperties = map[string]any{}
-	}
-	maps.Copy(m.ApplicationProperties, d.to.applicationProperties)
-	maps.Copy(m.ApplicationProperties, d.about)
-	if m.Annotations == nil {
-		m.Annotations = v10.Annotations{}
-	}
-	for key, v := range d.to.annotations {
-		m.Annotations[key] = v
-	}
-	if d.stamped {
-		m.Annotations["x-opt-shovelled-timestamp"] = time.Now().Unix()
-	}
+// grant renews the link's credit. The caller holds mu.
+func (s *source10) grant(echo bool) {
+	s.frame(&wire.Flow{
+		NextIncomingID: wire.Some(s.nextIncoming), IncomingWindow: sessionWindow, OutgoingWindow: sessionWindow, Handle: wire.Some(0),
+		DeliveryCount: wire.Some(s.count), LinkCredit: wire.Some(uint32(max(cap(s.deliveries)-len(s.unsettled), 0))), Echo: echo,
+	})
 }
 
-// properties10 are those that AMQP 1.0 has and a definition may set.
-var properties10 = map[string]func(*v10.MessageProperties, string){
-	"message_id":        func(p *v10.MessageProperties, v string) { p.MessageID = v },
-	"user_id":           func(p *v10.MessageProperties, v string) { p.UserID = []byte(v) },
-	"to":                func(p *v10.MessageProperties, v string) { p.To = &v },
-	"subject":           func(p *v10.MessageProperties, v string) { p.Subject = &v },
-	"reply_to":          func(p *v10.MessageProperties, v string) { p.ReplyTo = &v },
-	"correlation_id":    func(p *v10.MessageProperties, v string) { p.CorrelationID = v },
-	"content_type":      func(p *v10.MessageProperties, v string) { p.ContentType = &v },
-	"content_encoding":  func(p *v10.MessageProperties, v string) { p.ContentEncoding = &v },
-	"group_id":          func(p *v10.MessageProperties, v string) { p.GroupID = &v },
-	"reply_to_group_id": func(p *v10.MessageProperties, v string) { p.ReplyToGroupID = &v },
+func (s *source10) lose(reason error) {
+	if e, is := errors.AsType[*failure10](reason); is && e.condition == "amqp:resource-deleted" {
+		reason = errDeleted
+	}
+	s.fail(reason)
 }
 
-func (d *destination10) refused() error {
-	if err := d.why(); err != nil {
-		return fmt.Errorf("destination: %w", err)
+func (s *source10) handle(x wire.Composite, payload []byte) error {
+	switch x := x.(type) {
+	case *wire.Flow:
+		if x.Handle.Set {
+			signal(s.echoes)
+		}
+	case *wire.Transfer:
+		return s.gather(x, payload)
 	}
 	return nil
 }
 
-// to is where a message says that it goes: a routing key, for a destination that wants one.
-func to(m *v10.Message) string {
-	if m.Properties != nil && m.Properties.Subject != nil {
-		return *m.Properties.Subject
+// gather joins the frames of a delivery.
+func (s *source10) gather(x *wire.Transfer, payload []byte) error {
+	m := s.partial
+	if m == nil {
+		m, s.partialID = &parcel{is10: true, body: payload}, x.DeliveryID.Value
+	} else if m.body = append(m.body, payload...); len(m.body) > messageBytesMax {
+		return fmt.Errorf("a message has more than %d bytes, the most that a bridge carries", messageBytesMax)
 	}
-	return ""
+	if s.partial = m; x.More && !x.Aborted {
+		return nil
+	}
+	s.partial = nil
+	s.mu.Lock()
+	if s.count++; x.Aborted {
+		s.grant(false)
+		s.mu.Unlock()
+		return nil
+	}
+	s.unsettled = append(s.unsettled, s.partialID)
+	m.tag, m.size = s.settled+uint64(len(s.unsettled)), len(m.body)
+	s.mu.Unlock()
+	m.received(s.ours)
+	s.hand(m, s.deliveries)
+	return nil
 }
 
-// from10 is a message of AMQP 1.0 as 0-9-1 has it. A body that is no data comes as it is written, and its type says so, as RabbitMQ does it.
-func from10(m *v10.Message) amqp.Publishing {
-	out := amqp.Publishing{Headers: amqp.Table{}}
-	for key, v := range m.ApplicationProperties {
-		if n, unsigned := v.(uint64); unsigned && n <= math.MaxInt64 {
-			v = int64(n)
+func (s *source10) messages() <-chan *parcel { return s.deliveries }
+
+func (s *source10) countsReturns() bool { return !s.ours }
+
+func (s *source10) settle(m *parcel) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.settled < m.tag {
+		n := 1
+		for s.settled+uint64(n) < m.tag && s.unsettled[n] == s.unsettled[n-1]+1 && s.unsettled[n] != 0 {
+			n++
 		}
-		if (amqp.Table{key: v}).Validate() != nil {
-			v = fmt.Sprint(v)
-		}
-		out.Headers[key] = v
+		s.frame(&wire.Disposition{Receiver: true, First: s.unsettled[0], Last: wire.Some(s.unsettled[n-1]), Settled: true, State: wire.Append(nil, &wire.Accepted{})})
+		s.unsettled, s.settled = s.unsettled[n:], s.settled+uint64(n)
 	}
-	switch v := m.Value.(type) {
-	case string:
-		out.Body = []byte(v)
-	case []byte:
-		out.Body = v
-	default:
-		for _, part := range m.Data {
-			out.Body = append(out.Body, part...)
-		}
-		if v != nil || len(m.Sequence) > 0 {
-			out.Body, _ = (&v10.Message{Value: v, Sequence: m.Sequence}).MarshalBinary() // it came so
-			out.Type = "amqp-1.0"
-		}
-	}
-	if h := m.Header; h != nil {
-		out.Priority = h.Priority
-		if h.Durable {
-			out.DeliveryMode = amqp.Persistent
-		}
-		if h.TTL > 0 {
-			out.Expiration = fmt.Sprint(h.TTL.Milliseconds())
-		}
-	}
-	if p := m.Properties; p != nil {
-		out.ContentType, out.ContentEncoding, out.ReplyTo = orEmpty(p.ContentType), orEmpty(p.ContentEncoding), orEmpty(p.ReplyTo)
-		out.UserId = string(p.UserID)
-		if p.MessageID != nil {
-			out.MessageId = fmt.Sprint(p.MessageID)
-		}
-		if p.CorrelationID != nil {
-			out.CorrelationId = fmt.Sprint(p.CorrelationID)
-		}
-		if p.CreationTime != nil {
-			out.Timestamp = *p.CreationTime
-		}
-	}
-	return out
+	s.grant(false)
 }
 
-// to10 is a message of AMQP 0-9-1 as 1.0 has it. Headers that are tables or lists are annotations there.
-func to10(m *message) *v10.Message {
-	out := v10.NewMessage(m.Body)
-	out.Header = &v10.MessageHeader{Durable: m.DeliveryMode == amqp.Persistent, Priority: m.Priority}
-	if ms, err := time.ParseDuration(m.Expiration + "ms"); err == nil && m.Expiration != "" {
-		out.Header.TTL = ms
+func (s *source10) ping(ctx context.Context) error {
+	discard(s.echoes)
+	s.mu.Lock()
+	s.grant(true)
+	s.mu.Unlock()
+	_, err := await(ctx, s.socket, s.echoes)
+	return err
+}
+
+// destination10 sends to an address over AMQP 1.0.
+type destination10 struct {
+	client10
+	to      *terminus
+	outcome chan answer
+	sizeMax uint64 // of a message, 0 for any
+
+	// Guarded by mu:
+	nextID      uint32      // of a delivery
+	sent        uint64      // on this link
+	creditLimit uint32      // the first delivery count beyond the credit
+	waiting     [][2][]byte // frames beyond the session's window: a head and a payload
+}
+
+func (w *world) destination10(ctx context.Context, at place, to *terminus, by who, prefetch int) (*destination10, error) {
+	d := &destination10{to: to, outcome: make(chan answer, answersRoom(prefetch))}
+	d.event, d.detached = d.handle, func(reason error) { d.answer(d.outcome, answer{refusal: reason}) }
+	return d, w.open10(ctx, at, by, &d.client10)
+}
+
+func (d *destination10) open(ctx context.Context) error {
+	if err := d.detach(ctx); err != nil {
+		return err
 	}
-	p := &v10.MessageProperties{UserID: []byte(m.UserId)}
-	out.Properties = p
-	for _, x := range []struct {
-		from string
-		to   **string
-	}{{m.ContentType, &p.ContentType}, {m.ContentEncoding, &p.ContentEncoding}, {m.ReplyTo, &p.ReplyTo}, {m.key, &p.Subject}} {
-		if x.from != "" {
-			*x.to = &x.from
+	discard(d.outcome)
+	d.mu.Lock()
+	d.sent, d.creditLimit, d.waiting = 0, 0, nil
+	d.mu.Unlock()
+	reply, err := d.attach(ctx, &wire.Attach{
+		Name: linkName, InitialDeliveryCount: wire.Some(0), Source: wire.Append(nil, &wire.Source{ExpiryPolicy: "session-end"}),
+		Target: wire.Append(nil, &wire.Target{Address: values.Append(nil, d.to.address), ExpiryPolicy: "session-end"}),
+	})
+	if err == nil {
+		d.sizeMax = reply.MaxMessageSize
+	}
+	return err
+}
+
+func (d *destination10) handle(x wire.Composite, _ []byte) error {
+	switch x := x.(type) {
+	case *wire.Flow:
+		d.mu.Lock()
+		if x.Handle.Set {
+			d.creditLimit = x.DeliveryCount.Value + x.LinkCredit.Value
 		}
+		d.pump()
+		d.mu.Unlock()
+		d.answer(d.outcome, answer{})
+	case *wire.Disposition:
+		d.disposed(x)
 	}
-	if m.MessageId != "" {
-		p.MessageID = m.MessageId
+	return nil
+}
+
+func (d *destination10) disposed(x *wire.Disposition) {
+	if !x.Receiver || wire.Is(x.State, wire.CodeReceived) || x.State == nil && !x.Settled {
+		return
 	}
-	if m.CorrelationId != "" {
-		p.CorrelationID = m.CorrelationId
+	if !x.Settled {
+		d.frame(&wire.Disposition{First: x.First, Last: x.Last, Settled: true, State: x.State})
 	}
-	if !m.Timestamp.IsZero() {
-		p.CreationTime = &m.Timestamp
+	d.mu.Lock()
+	number := func(id uint32) int64 { return int64(d.sent) + 1 - int64(int32(d.nextID-id)) }
+	first, last := number(x.First), number(x.Last.Or(x.First))
+	d.mu.Unlock()
+	if last > 0 { // else it is about an earlier link
+		d.answer(d.outcome, answer{first: uint64(max(first, 1)), last: uint64(last), refusal: refusalOf(x.State)})
 	}
-	out.ApplicationProperties, out.Annotations = map[string]any{}, v10.Annotations{}
-	for key, v := range m.Headers {
-		switch v.(type) {
-		case amqp.Table, []any, amqp.Decimal:
-			out.Annotations["x-opt-"+key] = fmt.Sprint(v)
-		default:
-			out.ApplicationProperties[key] = v
-		}
+}
+
+// refusalOf returns nil for the outcome accepted.
+func refusalOf(state []byte) error {
+	var rejected wire.Rejected
+	var modified wire.Modified
+	switch {
+	case wire.Is(state, wire.CodeAccepted):
+		return nil
+	case wire.Decode(state, &rejected) == nil:
+		return errorOf(rejected.Error, errFull) // RabbitMQ 4.2 gives no reason for a full queue
+	case wire.Decode(state, &modified) == nil && modified.UndeliverableHere:
+		return &failure10{condition: "amqp:not-allowed", text: "the message is undeliverable here"}
 	}
-	return out
+	return errors.New("it released a message, as it does when no queue takes it")
+}
+
+func (d *destination10) answers() <-chan answer { return d.outcome }
+
+func (d *destination10) ready() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.attached && int32(d.creditLimit-uint32(d.sent)) > 0 && len(d.waiting) == 0 && d.remoteLimit != d.nextOutgoing
+}
+
+func (d *destination10) obstacle() string {
+	if d.ready() {
+		return ""
+	}
+	return "it grants no credit, as it does when it blocks publishers"
+}
+
+// messageConditions are the errors that a message itself causes.
+var messageConditions = []values.Symbol{
+	"amqp:link:message-size-exceeded", "amqp:decode-error", "amqp:invalid-field", "amqp:precondition-failed", "amqp:not-allowed", "amqp:not-implemented",
+}
+
+func (d *destination10) blames(err error) bool {
+	e, is := errors.AsType[*failure10](err)
+	return is && (slices.Contains(messageConditions, e.condition) || e.condition == "amqp:unauthorized-access" && strings.HasPrefix(e.text, "user"))
+}
+
+func (d *destination10) send(m *parcel, _ bool) error {
+	out, err := m.as10()
+	if err != nil {
+		return err
+	}
+	if name, is := strings.CutPrefix(d.to.address, "/exchange/"); is && !strings.Contains(name, "/") && !m.is10 {
+		out.setProperty(propertySubject, m.key) // this form of address routes by the subject
+	}
+	if d.ours {
+		out.annotate(convert.Map(message.Table{{Key: headerDedup, Value: m.id}}))
+	}
+	head, body := out.encode()
+	if size := uint64(len(head) + len(body)); d.sizeMax > 0 && size > d.sizeMax {
+		return fmt.Errorf("the message has %d bytes, and the destination takes at most %d", size, d.sizeMax)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.queue(head, body)
+	d.pump()
+	return nil
+}
+
+// queue cuts a message into frames. The caller holds mu.
+func (d *destination10) queue(head, body []byte) {
+	x := &wire.Transfer{DeliveryID: wire.Some(d.nextID), DeliveryTag: binary.BigEndian.AppendUint32(nil, d.nextID), MessageFormat: wire.Some(0), More: true}
+	d.nextID++
+	d.sent++
+	for room := d.frameMax - transferBytes; x.More; {
+		h := min(len(head), room)
+		b := min(len(body), room-h)
+		x.More = h < len(head) || b < len(body)
+		frame, at := wire.BeginFrame(nil, wire.TypeAMQP, 0)
+		frame = wire.FinishFrame(append(wire.Append(frame, x), head[:h]...), at, b)
+		d.waiting = append(d.waiting, [2][]byte{frame, body[:b]})
+		head, body = head[h:], body[b:]
+	}
+}
+
+// pump writes frames as far as the session's window allows. The caller holds mu.
+func (d *destination10) pump() {
+	for ; len(d.waiting) > 0 && d.attached && d.remoteLimit != d.nextOutgoing; d.waiting = d.waiting[1:] {
+		d.write(d.waiting[0][:]...)
+		d.nextOutgoing++
+	}
 }

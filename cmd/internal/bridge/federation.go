@@ -11,6 +11,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // The components of federation's parameters.
@@ -143,16 +145,15 @@ func (l *federation) run(ctx context.Context, w *worker, attempt int) error {
 func (l *federation) runExchange(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.exchange, l.resource)
 	w.between(End{Protocol: amqp091, URI: at.String(), Exchange: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Exchange: l.resource})
-	d, err := w.s.world.destination091(ctx, place{}, &terminus{exchange: &l.resource}, w.as(session{w.id("to"), "86400", "any"}), l.outstanding())
-	if err != nil {
-		return fmt.Errorf("here: %w", err)
+	to := l.outlet(w, &terminus{exchange: &l.resource})
+	if err := to.connect(ctx); err != nil {
+		return err
 	}
-	defer func() { part(ctx, d) }()
-	c, err := w.s.world.open(ctx, at, w.as(session{w.id("from"), "1", "any"}))
+	defer to.part(ctx)
+	c, err := w.s.world.open(ctx, at, w.as(session{}))
 	if err != nil {
 		return fmt.Errorf("upstream '%s': %w", l.name, err)
 	}
-	s := &source091{client: c, deliveries: make(chan message, 64)}
 	cluster, _ := c.conn.Properties["cluster_name"].(string)
 	b := &binder{
 		look: w.s.o.Look, vhost: w.bridge.Vhost, here: l.resource, there: far, maxHops: l.maxHops, bound: map[string]Binding{},
@@ -164,42 +165,49 @@ func (l *federation) runExchange(ctx context.Context, w *worker, at place) error
 			_, _ = c.QueueDelete(b.queue, false, false, false)
 			_ = c.ExchangeDelete(b.exchange, false, false)
 		}
-		part(ctx, s)
+		c.leave()
 	}()
 	if err := b.declare(c, l.arguments); err != nil {
 		return fmt.Errorf("upstream '%s': %w", l.name, err)
 	}
-	if err := s.draw(b.queue, l.consumerTag, l.prefetch, nil); err != nil {
-		return fmt.Errorf("upstream '%s': %w", l.name, err)
+	s, err := l.consume(ctx, w, at, &terminus{queue: b.queue, predeclared: true, consumerTag: l.consumerTag})
+	if err != nil {
+		return err
 	}
-	if d.resumes() && at.here() {
-		d.origin = w.s.o.VhostID(b.upstreamVhost) + " " + b.queue + " "
-	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	go b.keep(ctx, c, stop)
+	defer part(ctx, s)
+	binding, stop := context.WithCancel(ctx)
+	defer stop()
+	go b.keep(binding, c, s.fail)
 	w.say(Running, "")
-	r := &run{from: s, to: d, ackMode: l.ackMode, prefetch: l.prefetch, left: never, counts: &w.counts, change: l.received(w, at, far, cluster), skip: b.seen}
+	r := l.newRun(w, at, s, to, far)
+	r.skip = b.seen
 	return r.move(ctx)
 }
 
-func (l *federation) outstanding() int {
-	if l.ackMode == onConfirm {
-		return l.prefetch
-	}
-	return 0
+func (l *federation) outlet(w *worker, to *terminus) *outlet {
+	return w.outlet(l.delay, 0, func(ctx context.Context, _ int) (destination, error) {
+		return w.destination(ctx, place{}, to, l.prefetch)
+	})
 }
 
-// received has messages say through which broker they came.
-func (l *federation) received(w *worker, at place, exchange, cluster string) func(*message) {
-	user, uri, vhost := w.bridge.User, at.String(), at.vhostOr(w.bridge.Vhost)
-	return func(m *message) {
-		if m.UserId != user {
-			m.UserId = ""
-		}
-		before, _ := m.Headers[headerReceived].([]any)
-		by := amqp.Table{"uri": uri, "exchange": exchange, "redelivered": m.redelivered, "cluster-name": cluster, "vhost": vhost}
-		m.say(headerReceived, append([]any{by}, before...))
+func (l *federation) consume(ctx context.Context, w *worker, at place, from *terminus) (*source091, error) {
+	s, err := w.s.world.consumer091(ctx, at, from, w.as(session{w.id("from"), keepDeliveries, "any"}), l.prefetch, nil)
+	if err != nil {
+		return nil, fmt.Errorf("upstream '%s': %w", l.name, err)
+	}
+	return s, nil
+}
+
+// newRun returns a run whose messages say through which broker they came.
+func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, exchange string) *run {
+	uri, vhost := at.String(), at.vhostOr(w.bridge.Vhost)
+	change := func(m *parcel) {
+		m.keepUser(w.bridge.User)
+		m.prepend(headerReceived, amqp.Table{"uri": uri, "exchange": exchange, "redelivered": m.redelivered, "cluster-name": from.cluster, "vhost": vhost})
+	}
+	return &run{
+		from: from, to: to, ackMode: l.ackMode, prefetch: l.prefetch, left: never, counts: &w.counts,
+		prepare: func(m *parcel) { m.change091 = change }, setAside: w.setAside(at),
 	}
 }
 
@@ -232,24 +240,18 @@ func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 }
 
 func (l *federation) drawQueue(ctx context.Context, w *worker, at place, far string, mood func() Mood) error {
-	d, err := w.s.world.destination091(ctx, place{}, &terminus{queue: l.resource, predeclared: true}, w.as(session{w.id("to"), "86400", "any"}), l.outstanding())
+	to := l.outlet(w, &terminus{queue: l.resource, predeclared: true})
+	if err := to.connect(ctx); err != nil {
+		return err
+	}
+	defer to.part(ctx)
+	s, err := l.consume(ctx, w, at, &terminus{queue: far, consumerTag: l.consumerTag, consumerArgs: amqp.Table{argumentPriority: int32(-1)}})
 	if err != nil {
-		return fmt.Errorf("here: %w", err)
+		return err
 	}
-	defer func() { part(ctx, d) }()
-	from := &terminus{queue: far, consumerArgs: amqp.Table{"x-priority": int32(-1)}, queueArgs: amqp.Table{}}
-	s, err := w.s.world.source091(ctx, at, from, w.as(session{w.id("from"), "1", "new"}), l.prefetch)
-	if err != nil {
-		return fmt.Errorf("upstream '%s': %w", l.name, err)
-	}
-	defer func() { part(ctx, s) }()
-	if d.resumes() {
-		d.origin = w.origin(from, at)
-	}
-	look := time.NewTicker(lookAgain)
-	defer look.Stop()
-	cluster, _ := s.conn.Properties["cluster_name"].(string)
-	r := &run{from: s, to: d, ackMode: l.ackMode, prefetch: l.prefetch, left: never, counts: &w.counts, change: l.received(w, at, "", cluster), mood: mood, look: look.C}
+	defer s.leave()
+	r := l.newRun(w, at, s, to, "")
+	r.mood = mood
 	return r.move(ctx)
 }
 
@@ -418,8 +420,16 @@ func hasCluster(header []any, cluster, vhost string) bool {
 }
 
 // seen says whether a message is to go no further: it was here, or has come through as many brokers as it may.
-func (b *binder) seen(m *message) bool {
-	by, _ := m.Headers[headerReceived].([]any)
+func (b *binder) seen(m *parcel) bool {
+	by, _ := m.header(headerReceived).([]any)
+	for i, hop := range by {
+		t, _ := hop.(message.Table)
+		named := amqp.Table{"cluster-name": field[string](t, "cluster-name")}
+		if vhost := field[string](t, "vhost"); vhost != "" {
+			named["vhost"] = vhost
+		}
+		by[i] = named
+	}
 	return len(by) >= b.maxHops || hasCluster(by, b.cluster, b.vhost)
 }
 

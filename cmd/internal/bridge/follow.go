@@ -29,6 +29,9 @@ const lookAgain = 200 * time.Millisecond
 // Follower draws queues of another broker into queues of the same names: `migrate follow`. Messages keep their exchanges and keys. One that the other broker
 // has delivered before says so in the header x-redelivered.
 type Follower struct {
+	// Note is told why a queue waits, and of messages that are set aside; may be nil.
+	Note func(queue, text string)
+
 	from, to place
 	prefetch int
 	world    world
@@ -80,32 +83,52 @@ func (f *Follower) as(queue, end string) who {
 // Draw draws a queue until its mood is to leave it, or a broker fails. moved hears of each message that has come.
 func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, moved func()) error {
 	there := &terminus{queue: queue, predeclared: true}
-	d, err := f.world.destination091(ctx, f.to, there, f.as(queue, "to"), f.prefetch)
-	if err != nil {
+	to := &outlet{delay: time.Second, dial: func(ctx context.Context, _ int) (destination, error) {
+		d, err := f.world.destination091(ctx, f.to, there, f.as(queue, "to"), f.prefetch)
+		d.keeps = true
+		return d, err
+	}}
+	said := ""
+	to.report = func(_, reason string) {
+		if reason != "" && reason != said {
+			f.note(queue, "waits for the "+reason)
+			said = reason
+		}
+	}
+	if err := to.connect(ctx); err != nil {
 		return fmt.Errorf("%s: %w", f.to, err)
 	}
-	defer d.leave()
-	d.keeps = d.resumes()
-	s, err := f.world.source091(ctx, f.from, there, f.as(queue, "from"), f.prefetch)
+	defer to.leave()
+	s, err := f.world.consumer091(ctx, f.from, there, f.as(queue, "from"), f.prefetch, nil)
 	if err != nil {
 		return fmt.Errorf("%s: %w", f.from, err)
 	}
 	defer s.leave()
-	look := time.NewTicker(lookAgain)
-	defer look.Stop()
 	user, _ := f.to.login("")
-	r := &run{from: s, to: d, ackMode: onConfirm, prefetch: f.prefetch, left: never, counts: &counts{}, mood: mood, look: look.C, moved: moved, change: func(m *message) {
-		if m.UserId != user {
-			m.UserId = ""
-		}
-		if m.redelivered {
+	change := func(m *parcel) {
+		if m.keepUser(user); m.redelivered {
 			m.say("x-redelivered", true)
 		}
-	}}
+	}
+	r := &run{from: s, to: to, ackMode: onConfirm, prefetch: f.prefetch, left: never, counts: &counts{}, mood: mood, moved: moved}
+	r.prepare = func(m *parcel) { m.change091 = change }
+	r.setAside = func(ctx context.Context, m *parcel, reason error) error {
+		_, err := f.world.setAside(ctx, []place{f.from}, who{vhost: "/", title: "understudy migrate follow"}, asideQueue(queue), m, reason)
+		if err == nil {
+			f.note(queue, fmt.Sprintf("a message is set aside in '%s' at %s: %v", asideQueue(queue), f.from, reason))
+		}
+		return err
+	}
 	if err := r.move(ctx); !errors.Is(err, errDone) {
 		return err
 	}
 	return nil
+}
+
+func (f *Follower) note(queue, text string) {
+	if f.Note != nil {
+		f.Note(queue, text)
+	}
 }
 
 // Missing says whether an error is that the other broker has no such queue.

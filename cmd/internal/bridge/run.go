@@ -2,192 +2,329 @@ package bridge
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 )
 
-// silence is how long a destination may owe an answer.
-const silence = 60 * time.Second
-
-// run is one connection of both ends, from the first message to the last.
+// run moves messages from one connection to a source. It outlives any number of connections to the
+// destination, and keeps the source's deliveries meanwhile (DESIGN.md).
 type run struct {
 	from     source
-	to       destination
+	to       *outlet
 	ackMode  string
 	prefetch int
-	left     int                 // messages that are still to be taken, never for all there are
-	change   func(*message)      // gives the message what the bridge says
-	skip     func(*message) bool // whether a message is to go no further; nil for none
-	moved    func()              // hears of each message that has come; may be nil
-	mood     func() Mood         // nil is Draw always,
-	look     <-chan time.Time    // and else it is looked at whenever this ticks
+	left     int                // messages that are still to be taken, or never
+	prepare  func(*parcel)      // sets the bridge's changes
+	skip     func(*parcel) bool // reports whether a message goes no further; may be nil
+	moved    func()             // is called for each confirmed message; may be nil
+	mood     func() Mood        // nil means Draw
+	setAside func(ctx context.Context, m *parcel, reason error) error
 	counts   *counts
 
-	sent    []uint64 // tags of what awaits its confirm, in order
-	settled uint64   // the last tag that may be settled,
-	owed    int      // and how many wait for that
-	heard   atomic.Int64
+	held       []*transit // taken from the source and not finished, in order
+	next       int        // index in held of the first message that is not sent
+	flying     []*transit // sent on the present channel, from number answered+1 on
+	answered   uint64
+	settleable *parcel // the newest message that the source may forget
+	owed       int     // messages up to settleable that are not acknowledged yet
+	lost       error   // why the source has ended
+	nonce      string  // of the ids of messages that have no origin
+	pace
+}
+
+// transit is a message that the bridge holds.
+type transit struct {
+	*parcel
+	done      bool  // confirmed, skipped or set aside
+	hopeless  error // why the destination can never take it
+	confirmed bool
+	settled   bool // at the source, before the confirm
 }
 
 // counts are those of a bridge, over all its runs.
 type counts struct{ forwarded, pending, left atomic.Int64 }
 
-// errDone says that a bridge has moved what it was to move.
+// errDone means that a bridge has moved all that it was to move.
 var errDone = errors.New("all is moved")
 
-// move moves messages until ctx ends, an end breaks, or all that was to be moved is.
+// move moves messages until ctx ends, the source is lost, or all is moved.
 func (r *run) move(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	r.heard.Store(time.Now().UnixNano())
-	watch := time.NewTicker(silence / 10)
-	defer watch.Stop()
-	go r.listen(ctx, watch.C, cancel)
-	// A write to a destination that blocks publishers heeds nobody.
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(partingTimeout, r.to.cut) })()
-	for r.left != 0 || len(r.sent) > 0 {
-		if err := r.step(ctx); err != nil {
-			_ = r.letGo() // what is confirmed need not come again
+	r.nonce, r.window = rand.Text(), 1
+	tick := time.NewTicker(lookAgain)
+	defer tick.Stop()
+	defer r.acknowledge()
+	for {
+		if err := r.advance(ctx); err != nil {
+			return err
+		}
+		in, over := r.intake()
+		if over != nil {
+			return over
+		}
+		if len(in) == 0 && len(r.to.answers()) == 0 || r.owed > r.prefetch/4 {
+			r.acknowledge()
+		}
+		if err := r.wait(ctx, in, tick.C); err != nil {
 			return err
 		}
 	}
-	if err := r.letGo(); err != nil {
-		return err
-	}
-	return errDone
 }
 
-// step does the next thing that there is to do. Before it waits for one it settles what it owes.
-func (r *run) step(ctx context.Context) error {
-	in := r.from.messages()
+// intake returns the source's messages if one may be taken now, or the reason to end the run.
+func (r *run) intake() (<-chan *parcel, error) {
 	mood := Draw
 	if r.mood != nil {
 		mood = r.mood()
 	}
-	if mood == Leave && len(r.sent) == 0 {
-		r.left = 0
-		return nil
+	switch {
+	case len(r.held) == 0 && r.lost != nil:
+		return nil, r.lost
+	case len(r.held) == 0 && r.left == 0, mood == Leave && r.to.stalled() && r.ackMode == onConfirm:
+		return nil, errDone
+	case mood == Leave && len(r.held) == 0 && !r.takeReturned():
+		return nil, errDone
+	case mood != Draw, r.lost != nil, r.left == 0, r.next < len(r.held), len(r.held) >= r.prefetch:
+		return nil, nil
 	}
-	if mood != Draw || r.left == 0 || len(r.sent) >= r.prefetch {
-		in = nil
+	return r.from.messages(), nil
+}
+
+// takeReturned takes the next message if the source has delivered it before. A bridge that leaves
+// again and again would otherwise return it until it reaches its delivery limit.
+func (r *run) takeReturned() bool {
+	if !r.from.countsReturns() || len(r.from.messages()) == 0 {
+		return false
+	}
+	m := <-r.from.messages()
+	if m.redelivered {
+		r.take(m)
+		signal(r.to.due)
+	}
+	return m.redelivered
+}
+
+// wait handles the next event.
+func (r *run) wait(ctx context.Context, in <-chan *parcel, tick <-chan time.Time) error {
+	var sourceEnded <-chan struct{}
+	if r.lost == nil {
+		sourceEnded = r.from.ended()
 	}
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case ok, open := <-r.to.confirms():
-		return r.confirmed(ok, open)
-	case m, open := <-in:
-		return r.forward(ctx, &m, open)
-	default:
+	case m := <-in:
+		r.take(m)
+	case a := <-r.to.answers():
+		r.note(a)
+	case <-r.to.ended():
+		for len(r.to.answers()) > 0 {
+			r.note(<-r.to.answers())
+		}
+		if r.to.isOpen {
+			r.interrupt(r.to.why())
+		}
+	case <-sourceEnded:
+		r.lost = fmt.Errorf("source: %w", r.from.why())
+	case <-r.to.due:
+	case now := <-tick:
+		r.watch(now)
 	}
-	if err := r.letGo(); err != nil {
-		return err
-	}
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-r.look:
-		return nil
-	case ok, open := <-r.to.confirms():
-		return r.confirmed(ok, open)
-	case m, open := <-in:
-		return r.forward(ctx, &m, open)
-	}
+	return nil
 }
 
-// listen cuts off a destination that owes answers and gives none, also where a publish waits for it.
-func (r *run) listen(ctx context.Context, tick <-chan time.Time, stop context.CancelCauseFunc) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick:
-			if r.counts.pending.Load() == 0 {
-				r.heard.Store(now.UnixNano())
-			} else if now.UnixNano()-r.heard.Load() > int64(silence) {
-				stop(fmt.Errorf("destination: it has confirmed nothing for %v", silence))
-				r.to.cut()
-				return
-			}
-		}
+func (r *run) take(m *parcel) {
+	t := &transit{parcel: m, done: r.skip != nil && r.skip(m)}
+	if len(r.held) == 0 {
+		r.progress = time.Now()
 	}
-}
-
-func (r *run) forward(ctx context.Context, m *message, open bool) error {
-	if !open {
-		return r.from.broken()
-	}
-	if err := r.to.refused(); err != nil {
-		return err
-	}
-	if r.skip != nil && r.skip(m) {
-		if n := len(r.sent); n > 0 {
-			r.sent[n-1] = m.tag // it is settled with what was sent before it
-		} else {
-			r.settle(m.tag)
-		}
-		return nil
+	if r.held = append(r.held, t); t.done {
+		return
 	}
 	if r.left > 0 {
 		r.left--
 		r.counts.left.Store(int64(r.left))
 	}
-	if r.ackMode == noAck {
-		r.settle(m.tag)
-	}
-	r.change(m)
-	if r.ackMode == onConfirm {
-		r.sent = append(r.sent, m.tag)
-		r.counts.pending.Store(int64(len(r.sent)))
-	}
-	if err := r.to.publish(ctx, m); err != nil {
-		return errors.Join(r.to.refused(), context.Cause(ctx), fmt.Errorf("destination: %w", err))
-	}
-	r.counts.forwarded.Add(1)
-	if r.ackMode == onPublish {
-		r.settle(m.tag)
-	}
-	return nil
-}
-
-func (r *run) confirmed(ok, open bool) error {
-	if err := r.to.refused(); err != nil {
-		return err
-	}
 	switch {
-	case !open:
-		return errors.New("destination: the connection is closed")
-	case !ok:
-		return errors.New("destination: it refuses a message, as a full queue does: no more is taken from the source until it has room")
+	case m.id != "":
+	case m.origin != "":
+		m.id = m.origin + " " + strconv.FormatUint(m.sum, 36)
+	default:
+		m.id = r.nonce + strconv.FormatUint(m.tag, 36)
 	}
-	r.heard.Store(time.Now().UnixNano())
-	r.settle(r.sent[0])
-	r.sent = r.sent[1:]
-	if r.moved != nil {
-		r.moved()
-	}
-	r.counts.pending.Store(int64(len(r.sent)))
-	return nil
-}
-
-// settle lets a message go, soon: many at once cost the source as much as one.
-func (r *run) settle(tag uint64) {
-	r.settled = tag
-	r.owed++
-	if r.owed > r.prefetch/4 {
-		_ = r.letGo() // a source that is gone says so when it is asked for more
+	r.prepare(m)
+	if r.ackMode == noAck {
+		r.settle(t)
 	}
 }
 
-func (r *run) letGo() error {
-	if r.owed == 0 {
-		return nil
+// advance does all that needs no waiting: it reopens the destination, sends, and finishes.
+func (r *run) advance(ctx context.Context) error {
+	if r.lost != nil {
+		r.abandon()
 	}
-	r.owed = 0
-	if err := r.from.settle(r.settled); err != nil {
-		return errors.Join(r.from.broken(), err)
+	if !r.to.isOpen && r.to.isDue() && (r.lost == nil || len(r.held) > 0) {
+		r.acknowledge()
+		if err := r.to.reopen(ctx); err != nil {
+			return err
+		}
+		r.progress = time.Now()
 	}
-	return nil
+	for {
+		r.send()
+		r.finish()
+		if len(r.held) == 0 || r.held[0].hopeless == nil || !r.to.isDue() {
+			r.counts.pending.Store(int64(len(r.held)))
+			return nil
+		}
+		if err := r.setAside(ctx, r.held[0].parcel, r.held[0].hopeless); err != nil {
+			r.to.pause(fmt.Errorf("a message cannot pass (%w) and cannot be set aside: %w", r.held[0].hopeless, err))
+			return ctx.Err()
+		}
+		r.held[0].done = true
+		r.to.flows()
+	}
+}
+
+// abandon drops the unsent messages that a lost source will deliver again. One stays while the
+// destination is stalled: the bridge consumes again only after the destination has taken it, so
+// an outage of any length costs the others one delivery at most.
+func (r *run) abandon() {
+	keep := r.next
+	if r.to.stalled() {
+		keep = max(keep, 1)
+	}
+	for keep < len(r.held) && r.held[keep].settled {
+		keep++
+	}
+	for _, t := range r.held[min(keep, len(r.held)):] {
+		if r.left >= 0 && !t.done {
+			r.left++
+		}
+	}
+	r.held = slices.Delete(r.held, min(keep, len(r.held)), len(r.held))
+}
+
+func (r *run) send() {
+	for ; r.next < len(r.held); r.next++ {
+		t := r.held[r.next]
+		if t.done || t.hopeless != nil {
+			continue
+		}
+		if !r.to.isOpen || !r.allows(t, r.flying) || !r.to.ready() {
+			return
+		}
+		if t.hopeless = r.to.send(t.parcel, r.to.mustRoute()); t.hopeless != nil {
+			continue
+		}
+		if r.flying = append(r.flying, t); r.ackMode == onPublish && (r.next == 0 || r.held[r.next-1].settled) {
+			r.settle(t)
+		}
+	}
+}
+
+// finish lets go of the finished messages at the front.
+func (r *run) finish() {
+	for len(r.held) > 0 && r.held[0].done {
+		t := r.held[0]
+		r.held[0], r.held, r.next = nil, r.held[1:], max(r.next-1, 0)
+		r.settle(t)
+		r.from.release(t.parcel)
+		if t.confirmed {
+			r.counts.forwarded.Add(1)
+		}
+		if t.confirmed && r.moved != nil {
+			r.moved()
+		}
+	}
+}
+
+// settle marks a message to be acknowledged soon: many at once cost the source as much as one.
+func (r *run) settle(t *transit) {
+	if !t.settled {
+		t.settled, r.settleable = true, t.parcel
+		r.owed++
+	}
+}
+
+func (r *run) acknowledge() {
+	if r.owed > 0 {
+		r.from.settle(r.settleable)
+		r.settleable, r.owed = nil, 0
+	}
+}
+
+// note handles an answer of the destination.
+func (r *run) note(a answer) {
+	if !r.to.isOpen || a == (answer{}) {
+		return
+	}
+	if a.last == 0 {
+		r.interrupt(a.refusal)
+		return
+	}
+	for n := max(a.first, r.answered+1); n <= min(a.last, r.answered+uint64(len(r.flying))); n++ {
+		if t := r.flying[n-r.answered-1]; t != nil {
+			r.flying[n-r.answered-1] = nil
+			r.conclude(t, a.refusal)
+		}
+	}
+	for len(r.flying) > 0 && r.flying[0] == nil {
+		r.flying, r.answered = r.flying[1:], r.answered+1
+	}
+	if len(r.flying) == 0 && r.refusal != nil {
+		r.interrupt(r.refusal)
+	}
+}
+
+// conclude records the outcome of one message. After a refusal nothing more is sent until all
+// messages in flight are answered, so that none is sent twice.
+func (r *run) conclude(t *transit, refusal error) {
+	r.progress = time.Now()
+	switch {
+	case refusal == nil:
+		t.done, t.confirmed = true, true
+		r.confirmed(t)
+		r.to.flows()
+	case r.to.blames(refusal):
+		t.hopeless = refusal
+	default:
+		r.refusal, r.carefulUntil = refusal, time.Now().Add(carefulFor)
+	}
+}
+
+// interrupt gives up the destination's channel. The unconfirmed messages are sent again.
+func (r *run) interrupt(reason error) {
+	unanswered := slices.DeleteFunc(r.flying, func(t *transit) bool { return t == nil })
+	switch blamed := r.to.blames(reason); {
+	case blamed && len(unanswered) == 1:
+		unanswered[0].hopeless = reason
+		r.to.isOpen = false
+	case blamed && len(unanswered) > 1:
+		r.suspects = len(unanswered)
+		r.to.isOpen = false
+	default:
+		r.to.interrupt(reason)
+	}
+	r.flying, r.answered, r.next, r.window, r.refusal = nil, 0, 0, 1, nil
+}
+
+// watch reports a destination that makes no progress, and cuts it off if it gives no reason.
+func (r *run) watch(now time.Time) {
+	if len(r.held) == 0 || !r.to.isOpen || r.held[0].hopeless != nil {
+		return
+	}
+	switch obstacle, waited := r.to.obstacle(), now.Sub(r.progress); {
+	case obstacle != "" && waited > blockedAfter:
+		r.to.waits(errors.New(obstacle))
+	case waited > silence:
+		r.to.cut()
+		r.interrupt(fmt.Errorf("it has confirmed nothing for %v", silence))
+	case waited > silentAfter:
+		r.to.waits(errors.New("it confirms nothing"))
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // ComponentShovel is the component of shovels' parameters.
@@ -71,6 +73,7 @@ type terminus struct {
 	queue         string
 	queueArgs     amqp.Table
 	consumerArgs  amqp.Table
+	consumerTag   string
 	exchange, key *string // nil: a message's own
 	predeclared   bool
 	address       string // of AMQP 1.0
@@ -154,7 +157,7 @@ func (x *definition) terminus(side, name string) terminus {
 		e.annotations, e.applicationProperties = x.texts("dest-message-annotations"), x.texts("dest-application-properties")
 		e.properties = x.texts("dest-properties")
 		for key := range e.properties {
-			if properties10[key] == nil {
+			if _, known := properties10[key]; !known {
 				x.fault("Unrecognised terms [%q] in dest-properties", key)
 			}
 		}
@@ -212,7 +215,7 @@ func (x *definition) properties() map[string]any {
 	for key, v := range object {
 		if set, known := setters[key]; !known {
 			x.fault("Unrecognised terms [%q] in %s", key, name)
-		} else if err := set(&amqp.Publishing{}, v); err != nil {
+		} else if err := set(&message.Properties{}, v); err != nil {
 			x.fault("%s %v, actually was %s", key, err, shown(v))
 		}
 	}
@@ -220,45 +223,48 @@ func (x *definition) properties() map[string]any {
 }
 
 // setter gives a message a property.
-type setter func(*amqp.Publishing, any) error
+type setter func(*message.Properties, any) error
 
-func setText(field func(*amqp.Publishing) *string) setter {
-	return func(m *amqp.Publishing, v any) error {
+func setText(which message.Property, field func(*message.Properties) *string) setter {
+	return func(m *message.Properties, v any) error {
 		s, ok := v.(string)
-		if !ok {
-			return errors.New("should be binary")
+		if !ok || len(s) > 255 {
+			return errors.New("should be binary of at most 255 bytes")
 		}
-		*field(m) = s
+		if *field(m), m.Set = s, m.Set|which; s == "" {
+			m.Set &^= which
+		}
 		return nil
 	}
 }
 
-func setNumber(most int, set func(*amqp.Publishing, int)) setter {
-	return func(m *amqp.Publishing, v any) error {
+func setNumber(which message.Property, most int, set func(*message.Properties, int)) setter {
+	return func(m *message.Properties, v any) error {
 		n, ok := whole(v)
 		if !ok || n > most {
 			return fmt.Errorf("should be a number from 0 to %d", most)
 		}
 		set(m, n)
+		m.Set |= which
 		return nil
 	}
 }
 
-// setters are by the names that publish-properties has. There is no cluster_id: no client sends it any more.
+// setters are by the names that publish-properties has.
 var setters = map[string]setter{
-	"content_type":     setText(func(m *amqp.Publishing) *string { return &m.ContentType }),
-	"content_encoding": setText(func(m *amqp.Publishing) *string { return &m.ContentEncoding }),
-	"correlation_id":   setText(func(m *amqp.Publishing) *string { return &m.CorrelationId }),
-	"reply_to":         setText(func(m *amqp.Publishing) *string { return &m.ReplyTo }),
-	"expiration":       setText(func(m *amqp.Publishing) *string { return &m.Expiration }),
-	"message_id":       setText(func(m *amqp.Publishing) *string { return &m.MessageId }),
-	"type":             setText(func(m *amqp.Publishing) *string { return &m.Type }),
-	"user_id":          setText(func(m *amqp.Publishing) *string { return &m.UserId }),
-	"app_id":           setText(func(m *amqp.Publishing) *string { return &m.AppId }),
-	"cluster_id":       setText(func(*amqp.Publishing) *string { return new(string) }),
-	"delivery_mode":    setNumber(2, func(m *amqp.Publishing, n int) { m.DeliveryMode = uint8(n) }),
-	"priority":         setNumber(255, func(m *amqp.Publishing, n int) { m.Priority = uint8(n) }),
-	"timestamp":        setNumber(1<<31-1, func(m *amqp.Publishing, n int) { m.Timestamp = time.Unix(int64(n), 0) }),
+	"content_type":     setText(message.PropContentType, func(m *message.Properties) *string { return &m.ContentType }),
+	"content_encoding": setText(message.PropContentEncoding, func(m *message.Properties) *string { return &m.ContentEncoding }),
+	"correlation_id":   setText(message.PropCorrelationID, func(m *message.Properties) *string { return &m.CorrelationID }),
+	"reply_to":         setText(message.PropReplyTo, func(m *message.Properties) *string { return &m.ReplyTo }),
+	"expiration":       setText(message.PropExpiration, func(m *message.Properties) *string { return &m.Expiration }),
+	"message_id":       setText(message.PropMessageID, func(m *message.Properties) *string { return &m.MessageID }),
+	"type":             setText(message.PropType, func(m *message.Properties) *string { return &m.Type }),
+	"user_id":          setText(message.PropUserID, func(m *message.Properties) *string { return &m.UserID }),
+	"app_id":           setText(message.PropAppID, func(m *message.Properties) *string { return &m.AppID }),
+	"cluster_id":       setText(message.PropClusterID, func(m *message.Properties) *string { return &m.ClusterID }),
+	"delivery_mode":    setNumber(message.PropDeliveryMode, 2, func(m *message.Properties, n int) { m.DeliveryMode = uint8(n) }),
+	"priority":         setNumber(message.PropPriority, 255, func(m *message.Properties, n int) { m.Priority = uint8(n) }),
+	"timestamp":        setNumber(message.PropTimestamp, 1<<31-1, func(m *message.Properties, n int) { m.Timestamp = message.Timestamp(n) }),
 }
 
 // circular says why a shovel would feed itself, "" where it would not.

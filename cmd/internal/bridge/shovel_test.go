@@ -4,9 +4,7 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"time"
-
-	v10 "github.com/Azure/go-amqp"
+	"testing/synctest"
 )
 
 func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
@@ -105,30 +103,22 @@ func TestAURIReadsNoDevicesAndNothingBig(t *testing.T) {
 	}
 }
 
-func TestABodyOfAMQP10ThatIsNoDataIsKept(t *testing.T) {
-	m := from10(&v10.Message{Value: map[string]any{"a": int32(1)}, ApplicationProperties: map[string]any{"n": uint64(7), "id": v10.UUID{1}}})
-	var back v10.Message
-	if err := back.UnmarshalBinary(m.Body); err != nil || m.Type != "amqp-1.0" || back.Value == nil || m.Headers["n"] != int64(7) || m.Headers["id"] == nil {
-		t.Errorf("%+v, %v", m, err)
-	}
-}
-
 func TestASourceIsReadNoFurtherThanWhatIsHeldAllows(t *testing.T) {
-	near, far := net.Pipe()
-	b := &bounded{Conn: near, over: make(chan struct{})}
-	defer b.Close() //nolint:errcheck // the test is over
-	b.read.Store(heldBytesMax + 1)
-	b.held.Store(2)
-	came := make(chan error, 1)
-	go func() { _, err := b.Read(make([]byte, 1)); came <- err }()
-	go func() { _, _ = far.Write([]byte{1}) }()
-	select {
-	case err := <-came:
-		t.Fatalf("it reads on: %v", err)
-	case <-time.After(50 * time.Millisecond):
-	}
-	b.letGo(1, 1<<20)
-	if err := <-came; err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		near, _ := net.Pipe()
+		s, in := newSocket(near), make(chan *parcel, 3)
+		defer s.cut()
+		go func() {
+			for range cap(in) {
+				s.hand(&parcel{size: heldBytesMax/2 + 1}, in)
+			}
+		}()
+		if synctest.Wait(); len(in) != 2 {
+			t.Fatalf("%d messages are read, want 2", len(in))
+		}
+		s.release(<-in)
+		if synctest.Wait(); len(in) != 2 {
+			t.Error("a released message makes no room")
+		}
+	})
 }

@@ -32,15 +32,20 @@ type Options struct {
 	// Known are the cluster's bridges, and which of them are to run on this node now; nil while the node does not know.
 	Known func() map[Bridge]bool
 	// Here opens a connection to this cluster that logs in as a user without a password.
-	Here func(user, vhost, title string) (net.Conn, error)
-	// VhostID answers the id of a vhost of this cluster, "" for one that there is not.
-	VhostID func(name string) string
-	Look    Look
+	Here      func(user, vhost, title string) (net.Conn, error)
+	Look      Look
+	Positions Positions
 	// Cluster is this cluster's name, for headers.
 	Cluster func() string
 	// Finished removes the parameter of a bridge that has done its work.
 	Finished func(context.Context, Bridge) error
 	Logger   *slog.Logger
+}
+
+// Positions keeps shovels' positions in streams in the replicated state.
+type Positions struct {
+	Load  func(Bridge) string // "" for none
+	Store func(ctx context.Context, b Bridge, value string) error
 }
 
 const (
@@ -154,7 +159,10 @@ func (s *Supervisor) Status() []Status {
 	defer s.mu.Unlock()
 	list := make([]Status, 0, len(s.workers))
 	for _, w := range s.workers {
-		list = append(list, w.Status())
+		status := w.Status()
+		status.Aside.Queue = asideQueue(status.Name)
+		status.Aside.Messages += s.o.Look.Queue(status.Vhost, status.Aside.Queue).Ready
+		list = append(list, status)
 	}
 	slices.SortFunc(list, func(a, b Status) int {
 		return strings.Compare(a.Vhost+"\x00"+a.Component+"\x00"+a.Name, b.Vhost+"\x00"+b.Component+"\x00"+b.Name)

@@ -71,14 +71,15 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		list := m.VhostParameters(vhost)
 		at := slices.IndexFunc(list, func(p core.VhostParameterInfo) bool { return p.Component == component && p.Name == name })
 		return at < 0 && cmd.Value == "" || at >= 0 && list[at].Value == cmd.Value && list[at].User == cmd.User
-	})
+	}, forgetPosition(cmd)...)
 }
 
 // FinishBridge removes the parameter of a bridge that has done its work, unless it has changed meanwhile.
 func (c *Cluster) FinishBridge(ctx context.Context, b bridge.Bridge) error {
-	return c.control(ctx, b.Vhost, &entry.VhostParameter{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Was: b.Value}, func(m *core.Machine) bool {
+	cmd := &entry.VhostParameter{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Was: b.Value}
+	return c.control(ctx, b.Vhost, cmd, func(m *core.Machine) bool {
 		return !slices.Contains(m.VhostParameters(b.Vhost), core.VhostParameterInfo{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Value: b.Value, User: b.User})
-	})
+	}, forgetPosition(cmd)...)
 }
 
 // Shovels implements admin.Bridges. One that no node tells of is about to start.

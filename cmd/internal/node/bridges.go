@@ -41,7 +41,12 @@ func (n *Node) openBridges() error {
 	}
 	n.bridges = bridge.New(bridge.Options{
 		Guard: guard, Rights: n.bridgeRights(), Known: n.knownBridges, Look: n.bridgesLook(), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
-		VhostID:  func(name string) string { home, _ := n.vhostHome(name); return home.ID },
+		Positions: bridge.Positions{
+			Load: func(b bridge.Bridge) string { return n.management.BridgePosition(b) },
+			Store: func(ctx context.Context, b bridge.Bridge, value string) error {
+				return n.management.StoreBridgePosition(ctx, b, value)
+			},
+		},
 		Finished: func(ctx context.Context, b bridge.Bridge) error { return n.management.FinishBridge(ctx, b) },
 	})
 	return nil

@@ -1,0 +1,297 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+const (
+	// holdMillis is the consumer timeout that a bridge asks of an Understudy: a year.
+	holdMillis = int64(365 * 24 * time.Hour / time.Millisecond)
+	// bufferMillis is how long another broker keeps an unused queue for an exchange source: a week.
+	bufferMillis = int64(7 * 24 * time.Hour / time.Millisecond)
+	rebindEvery  = 5 * time.Second
+)
+
+// source091 consumes from a queue over AMQP 0-9-1.
+type source091 struct {
+	client091
+	deliveries chan *parcel
+	queue, tag string
+	backlog    int // messages that were ready before it began to consume
+}
+
+// source091 connects to a source and prepares its queue. It does not consume yet.
+func (w *world) source091(ctx context.Context, at place, from *terminus, by who, prefetch int) (*source091, error) {
+	s := &source091{deliveries: make(chan *parcel, prefetch), queue: from.queue}
+	s.event = s.handle
+	if err := w.open091(ctx, at, by, &s.client091); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	_, err := s.call(ctx, mainChannel, &wire.ChannelOpen{})
+	if err == nil && from.exchange != nil {
+		err = s.bind(ctx, from, by)
+	} else if err == nil {
+		err = s.count(ctx, from)
+	}
+	if err != nil {
+		s.cut()
+		return nil, err
+	}
+	return s, nil
+}
+
+// count finds the queue's length. A predecessor's deliveries return to the queue first, and an
+// Understudy does not count that return as a failed delivery.
+func (s *source091) count(ctx context.Context, from *terminus) (err error) {
+	if s.ours {
+		_, err = s.call(ctx, mainChannel, &wire.BasicRecover{Requeue: true})
+	}
+	if err == nil {
+		s.backlog, err = s.ensure(ctx, from)
+	}
+	return err
+}
+
+// bind binds a queue that outlives the connection to the source exchange. In an Understudy that
+// is an exclusive queue of the named session; other brokers need a durable one.
+func (s *source091) bind(ctx context.Context, from *terminus, by who) (err error) {
+	var reply wire.Method
+	if !s.ours {
+		name := fmt.Sprintf("%s-%x", by.session.id, digest([]byte(*from.exchange+"\x00"+orEmpty(from.key))))
+		reply, err = s.aside(ctx, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: message.AppendTable(nil, message.Table{{Key: "x-expires", Value: bufferMillis}})})
+	}
+	if s.ours || refusedWith(err, amqp.AccessRefused) {
+		reply, err = s.call(ctx, mainChannel, &wire.QueueDeclare{Exclusive: true})
+	}
+	if err != nil {
+		return err
+	}
+	declared, is := reply.(*wire.QueueDeclareOk)
+	if !is {
+		return fmt.Errorf("the broker answered queue.declare with %v", reply.ID())
+	}
+	s.queue, s.backlog = declared.Queue, int(declared.MessageCount)
+	binding := &wire.QueueBind{Queue: s.queue, Exchange: *from.exchange, RoutingKey: orEmpty(from.key)}
+	if _, err = s.aside(ctx, binding); err == nil || refusedWith(err, amqp.NotFound) && s.backlog > 0 {
+		go s.keepBound(binding)
+		return nil
+	}
+	return err
+}
+
+// keepBound repeats a binding, which is lost without notice when its exchange is deleted.
+func (s *source091) keepBound(binding *wire.QueueBind) {
+	for {
+		select {
+		case <-s.gone:
+			return
+		case <-time.After(rebindEvery):
+		}
+		if _, err := s.aside(context.Background(), binding); err != nil && len(s.deliveries) == 0 {
+			s.fail(err)
+		}
+	}
+}
+
+// consume starts the deliveries. Without an offset it returns errStream if the queue is a stream:
+// streams refuse a consumer priority, and for other queues 0 is the default.
+func (s *source091) consume(ctx context.Context, tag string, arguments amqp.Table, offset any) error {
+	s.tag = cmp.Or(tag, "bridge")
+	t := fields(arguments)
+	if offset != nil {
+		t = with(without(t, argumentPriority), message.HeaderOffset, offset)
+	} else if _, has := t.Get(argumentPriority); !has {
+		t = with(t, argumentPriority, int32(0))
+	}
+	if _, has := t.Get(argumentTimeout); !has && s.ours && offset == nil {
+		t = with(t, argumentTimeout, holdMillis)
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cap(s.deliveries))},
+		&wire.BasicConsume{Queue: s.queue, ConsumerTag: s.tag, Arguments: message.AppendTable(nil, t)})
+	if offset == nil && refusesPriority(err) {
+		return errStream
+	}
+	return err
+}
+
+func refusesPriority(err error) bool {
+	return err != nil && strings.Contains(err.Error(), argumentPriority) && strings.Contains(err.Error(), "stream")
+}
+
+func (s *source091) handle(m wire.Method, content *parcel) {
+	switch m := m.(type) {
+	case *wire.BasicDeliver:
+		content.exchange, content.key, content.tag, content.redelivered = string(m.Exchange), string(m.RoutingKey), m.DeliveryTag, m.Redelivered
+		content.received(s.ours)
+		s.hand(content, s.deliveries)
+	case *wire.BasicCancel:
+		s.fail(errDeleted)
+	case *wire.ChannelClose:
+		s.fail(refusal091(m.ReplyCode, m.ReplyText))
+	}
+}
+
+func (s *source091) messages() <-chan *parcel { return s.deliveries }
+
+func (s *source091) countsReturns() bool { return !s.ours }
+
+func (s *source091) settle(m *parcel) {
+	s.method(mainChannel, &wire.BasicAck{DeliveryTag: m.tag, Multiple: true})
+}
+
+func (s *source091) ping(ctx context.Context) error {
+	_, err := s.call(ctx, mainChannel, &wire.BasicQos{PrefetchCount: uint16(cap(s.deliveries))})
+	return err
+}
+
+// leave returns the unsettled deliveries and closes the connection. An Understudy would count a
+// failed delivery for those that a close returns.
+func (s *source091) leave() {
+	if s.ours {
+		s.method(mainChannel, &wire.BasicCancel{ConsumerTag: s.tag, NoWait: true})
+		s.method(mainChannel, &wire.BasicRecover{Requeue: true})
+	}
+	s.client091.leave()
+}
+
+// destination091 publishes over AMQP 0-9-1, with confirms.
+type destination091 struct {
+	client091
+	to      *terminus
+	keeps   bool // at an Understudy, messages keep their exchange and key
+	outcome chan answer
+	isOpen  atomic.Bool // the main channel
+	blocked atomic.Pointer[string]
+}
+
+func (w *world) destination091(ctx context.Context, at place, to *terminus, by who, prefetch int) (*destination091, error) {
+	d := &destination091{to: to, outcome: make(chan answer, answersRoom(prefetch))}
+	d.event = d.handle
+	return d, w.open091(ctx, at, by, &d.client091)
+}
+
+func (d *destination091) open(ctx context.Context) error {
+	if d.isOpen.Swap(false) {
+		_, _ = d.call(ctx, mainChannel, &wire.ChannelClose{ReplyCode: 200}) // the next call fails too
+	}
+	discard(d.outcome)
+	var err error
+	if d.to.queue != "" {
+		_, err = d.ensure(ctx, d.to)
+	}
+	if err == nil {
+		_, err = d.call(ctx, mainChannel, &wire.ChannelOpen{}, &wire.ConfirmSelect{})
+	}
+	d.isOpen.Store(err == nil)
+	return err
+}
+
+func (d *destination091) handle(m wire.Method, _ *parcel) {
+	var a answer
+	switch m := m.(type) {
+	case *wire.ConnectionBlocked:
+		d.blocked.Store(new("it blocks publishers: " + m.Reason))
+		return
+	case *wire.ConnectionUnblocked:
+		d.blocked.Store(nil)
+		return
+	case *wire.BasicAck:
+		a = answerOf(m.DeliveryTag, m.Multiple, nil)
+	case *wire.BasicNack:
+		a = answerOf(m.DeliveryTag, m.Multiple, errFull)
+	case *wire.BasicReturn:
+		a.refusal = fmt.Errorf("%w: no queue for exchange '%s' and key '%s'", errUnroutable, m.Exchange, m.RoutingKey)
+	case *wire.ChannelClose:
+		d.isOpen.Store(false)
+		a.refusal = refusal091(m.ReplyCode, m.ReplyText)
+	default:
+		return
+	}
+	if d.isOpen.Load() || a.last == 0 {
+		d.answer(d.outcome, a)
+	}
+}
+
+func answerOf(tag uint64, multiple bool, refusal error) answer {
+	if multiple {
+		return answer{first: 1, last: tag, refusal: refusal}
+	}
+	return answer{first: tag, last: tag, refusal: refusal}
+}
+
+func (d *destination091) answers() <-chan answer { return d.outcome }
+
+func (d *destination091) obstacle() string { return orEmpty(d.blocked.Load()) }
+
+func (d *destination091) ready() bool { return true }
+
+// blames reports whether a refusal is about a message itself.
+func (d *destination091) blames(err error) bool {
+	refused, is := errors.AsType[*amqp.Error](err)
+	return is && (slices.Contains([]int{amqp.PreconditionFailed, amqp.ContentTooLarge, amqp.SyntaxError}, refused.Code) ||
+		refused.Code == amqp.AccessRefused && d.to.key == nil && strings.Contains(refused.Reason, "access to topic"))
+}
+
+func (d *destination091) send(m *parcel, mustRoute bool) error {
+	out, err := m.as091()
+	if err != nil {
+		return err
+	}
+	switch {
+	case d.to.queue != "" && d.keeps && d.ours:
+		out.properties = message.AddHeader(out.properties, headerQueue, d.to.queue)
+	case d.to.queue != "":
+		out.exchange, out.key = "", d.to.queue
+	default:
+		if d.to.exchange != nil {
+			out.exchange = *d.to.exchange
+		}
+		if d.to.key != nil {
+			out.key = *d.to.key
+		}
+	}
+	if d.ours {
+		out.properties = message.AddHeader(out.properties, headerDedup, m.id)
+	}
+	head := wire.AppendHeader(nil, mainChannel, classBasic, uint64(len(out.body)), out.properties)
+	if len(head) > d.frameMax || len(out.key) > 255 || len(out.exchange) > 255 {
+		return fmt.Errorf("AMQP 0-9-1 allows a routing key of 255 bytes and, at this broker, properties of %d; the message has %d and %d", d.frameMax, len(out.key), len(head))
+	}
+	publish := &wire.BasicPublish{Exchange: []byte(out.exchange), RoutingKey: []byte(out.key), Mandatory: mustRoute || d.to.queue != "" || out.exchange == ""}
+	pieces := [][]byte{wire.AppendMethod(nil, mainChannel, publish), head}
+	for piece := range slices.Chunk(out.body, d.frameMax-wire.FrameOverhead) {
+		around := wire.AppendAroundBody(nil, mainChannel, len(piece))
+		pieces = append(pieces, around[:len(around)-1], piece, around[len(around)-1:])
+	}
+	d.write(pieces...)
+	return nil
+}
+
+// consumer091 connects to a source and starts to consume, from offset if the queue is a stream.
+func (w *world) consumer091(ctx context.Context, at place, from *terminus, by who, prefetch int, offset any) (*source091, error) {
+	s, err := w.source091(ctx, at, from, by, prefetch)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.consume(ctx, from.consumerTag, from.consumerArgs, offset); err != nil {
+		s.cut()
+		return nil, err
+	}
+	return s, nil
+}

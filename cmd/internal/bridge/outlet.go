@@ -1,0 +1,164 @@
+package bridge
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+const (
+	// A refused message is sent again after pauseMin, and twice as late each time up to pauseMax.
+	pauseMin = 5 * time.Millisecond
+	pauseMax = time.Second
+	// bindingGrace is how long an exchange that was missing may take to get its bindings back.
+	// Meanwhile a message that it routes nowhere is not a delivery.
+	bindingGrace = 10 * time.Second
+)
+
+// outlet is a destination over all its connections.
+type outlet struct {
+	destination // nil while there is no connection
+	dial        func(ctx context.Context, attempt int) (destination, error)
+	attempt     int
+	delay       time.Duration // before a new connection; 0 means that there is none
+	report      func(state, reason string)
+
+	isOpen     bool
+	reason     error // why messages do not pass, nil while they do
+	backoff    time.Duration
+	notBefore  time.Time
+	due        chan struct{} // is signalled at notBefore
+	graceUntil time.Time
+}
+
+// connect makes the first connection. A bridge consumes nothing before it has succeeded.
+func (o *outlet) connect(ctx context.Context) error {
+	o.due = make(chan struct{}, 1)
+	if err := o.establish(ctx); err != nil {
+		o.part(ctx)
+		return fmt.Errorf("destination: %w", err)
+	}
+	return nil
+}
+
+func (o *outlet) establish(ctx context.Context) error {
+	if o.destination == nil {
+		d, err := o.dial(ctx, o.attempt)
+		if o.attempt++; err != nil {
+			return err
+		}
+		o.destination = d
+	}
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	err := o.open(ctx)
+	if o.isOpen = err == nil; err != nil && ctx.Err() != nil {
+		o.cut()
+	}
+	return err
+}
+
+// reopen tries to open the destination again. It returns an error only if the run must end.
+func (o *outlet) reopen(ctx context.Context) error {
+	if o.destination != nil && o.why() != nil {
+		if o.delay == 0 {
+			return fmt.Errorf("destination: %w", o.why())
+		}
+		o.destination = nil
+	}
+	reconnects := o.destination == nil
+	switch err := o.establish(ctx); {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case err != nil:
+		o.interrupt(err)
+	case reconnects:
+		o.report(Running, "")
+	}
+	return nil
+}
+
+// interrupt notes that the channel or the connection has ended, and schedules the next attempt.
+func (o *outlet) interrupt(reason error) {
+	o.isOpen = false
+	if refusedWith(reason, amqp.NotFound) {
+		o.graceUntil = time.Now().Add(pauseMax + bindingGrace)
+	}
+	if o.destination != nil && o.why() == nil {
+		o.pause(reason)
+		return
+	}
+	o.reason = reason
+	o.report(Retrying, "destination: "+reason.Error())
+	o.schedule(o.delay, max(o.delay, min(delayMax, 12*o.delay)))
+}
+
+// pause delays the next attempt on the same connection.
+func (o *outlet) pause(reason error) {
+	o.waits(reason)
+	o.schedule(pauseMin, pauseMax)
+}
+
+func (o *outlet) schedule(least, limit time.Duration) {
+	o.backoff = min(max(2*o.backoff, least), limit)
+	o.notBefore = time.Now().Add(o.backoff)
+	time.AfterFunc(o.backoff, func() { signal(o.due) })
+}
+
+func (o *outlet) isDue() bool { return !time.Now().Before(o.notBefore) }
+
+func (o *outlet) waits(reason error) {
+	o.reason = reason
+	o.report(Waiting, "destination: "+reason.Error())
+}
+
+// flows notes that a message has passed.
+func (o *outlet) flows() {
+	if o.reason != nil {
+		o.reason, o.backoff = nil, 0
+		o.report(Running, "")
+	}
+}
+
+func (o *outlet) stalled() bool { return o.reason != nil }
+
+func (o *outlet) mustRoute() bool { return o.reason != nil && time.Now().Before(o.graceUntil) }
+
+// answers and ended return nil, which never becomes ready, while the destination is not open.
+func (o *outlet) answers() <-chan answer {
+	if !o.isOpen {
+		return nil
+	}
+	return o.destination.answers()
+}
+
+func (o *outlet) ended() <-chan struct{} {
+	if !o.isOpen {
+		return nil
+	}
+	return o.destination.ended()
+}
+
+func (o *outlet) part(ctx context.Context) {
+	if o.destination != nil {
+		part(ctx, o.destination)
+	}
+}
+
+func (o *outlet) leave() {
+	if o.destination != nil {
+		o.destination.leave()
+	}
+}
+
+// part ends a connection. Only a bridge that was removed leaves nothing to a successor.
+func part(ctx context.Context, e end) {
+	if errors.Is(context.Cause(ctx), errRemoved) {
+		e.leave()
+	} else {
+		e.cut()
+	}
+}

@@ -1,0 +1,226 @@
+package bridge
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"time"
+)
+
+// messageBytesMax bounds one message from a source. It is RabbitMQ's upper limit.
+const messageBytesMax = 512 << 20
+
+var errClosed = errors.New("the connection is closed")
+
+// socket is the connection under a client of either protocol. Writes are queued and never block,
+// so a broker that stops reading stalls no caller; the callers bound how much they queue.
+type socket struct {
+	conn    net.Conn
+	in      *bufio.Reader
+	timeout time.Duration // for a read, 0 for none; it belongs to the reading goroutine
+
+	gone   chan struct{} // closed when the connection has ended
+	reason error         // set before gone is closed
+	ending sync.Once
+	wake   chan struct{}
+	room   chan struct{}
+
+	mu        sync.Mutex
+	queued    [][]byte
+	beat      []byte // the heartbeat frame
+	beatEvery time.Duration
+	heldBytes int  // of messages that were read and are not released
+	parting   bool // heldBytes no longer stops reading
+}
+
+func newSocket(conn net.Conn) *socket {
+	s := &socket{conn: conn, gone: make(chan struct{}), wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	s.in = bufio.NewReaderSize(s, 32<<10)
+	go s.writeQueued()
+	return s
+}
+
+// connect dials a place and runs a protocol's handshake within the timeout.
+func (w *world) connect(ctx context.Context, p place, by who, handshake func(*socket) error) error {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout+p.connectTimeout)
+	defer cancel()
+	conn, err := w.dial(ctx, p, by)
+	if err != nil {
+		return err
+	}
+	s := newSocket(conn)
+	defer context.AfterFunc(ctx, func() { s.fail(ctx.Err()) })()
+	if err := handshake(s); err != nil {
+		s.fail(err)
+		return s.reason
+	}
+	return nil
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Read implements io.Reader with the socket's timeout.
+func (s *socket) Read(p []byte) (int, error) {
+	if s.timeout > 0 {
+		_ = s.conn.SetReadDeadline(time.Now().Add(s.timeout)) // a closed connection fails the read
+	}
+	n, err := s.conn.Read(p)
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = fmt.Errorf("the broker has sent no heartbeat for %v", s.timeout)
+	case errors.Is(err, io.EOF):
+		err = errClosed
+	}
+	return n, err
+}
+
+// take reads n bytes into new memory.
+func (s *socket) take(n int) ([]byte, error) {
+	b := make([]byte, n)
+	_, err := io.ReadFull(s.in, b)
+	return b, err
+}
+
+// write queues pieces that stay together. The caller must not change them afterwards.
+func (s *socket) write(pieces ...[]byte) {
+	s.mu.Lock()
+	s.queued = append(s.queued, pieces...)
+	s.mu.Unlock()
+	signal(s.wake)
+}
+
+// keepAlive sends frame whenever nothing was written for an interval.
+func (s *socket) keepAlive(frame []byte, every time.Duration) {
+	s.mu.Lock()
+	s.beat, s.beatEvery = frame, every
+	s.mu.Unlock()
+	signal(s.wake)
+}
+
+func (s *socket) writeQueued() {
+	out := bufio.NewWriterSize(s.conn, 32<<10)
+	var idle <-chan time.Time
+	for {
+		due := false
+		select {
+		case <-s.gone:
+			return
+		case <-s.wake:
+		case <-idle:
+			due = true
+		}
+		s.mu.Lock()
+		pieces := s.queued
+		if s.queued = nil; due {
+			pieces = append(pieces, s.beat)
+		}
+		if s.beatEvery > 0 {
+			idle = time.After(s.beatEvery)
+		}
+		s.mu.Unlock()
+		for _, p := range pieces {
+			_, _ = out.Write(p) // Flush reports the error
+		}
+		if err := out.Flush(); err != nil {
+			// The reader may still find the broker's reason.
+			time.AfterFunc(partingTimeout, func() { s.fail(err) })
+			return
+		}
+	}
+}
+
+// fail ends the connection. The first reason counts.
+func (s *socket) fail(reason error) {
+	s.ending.Do(func() {
+		s.reason = reason
+		close(s.gone)
+		_ = s.conn.Close()
+	})
+}
+
+// ended is closed when the connection has ended.
+func (s *socket) ended() <-chan struct{} { return s.gone }
+
+// why returns the reason why the connection has ended, or nil if it has not.
+func (s *socket) why() error {
+	select {
+	case <-s.gone:
+		return s.reason
+	default:
+		return nil
+	}
+}
+
+// cut ends the connection as if it were lost: a named session keeps its state for a successor.
+func (s *socket) cut() { s.fail(errClosed) }
+
+// closeWith sends a protocol's last frames and waits briefly for the broker to answer.
+func (s *socket) closeWith(frames []byte) {
+	s.stopHolding()
+	s.write(frames)
+	select {
+	case <-s.gone:
+	case <-time.After(partingTimeout):
+	}
+	s.cut()
+}
+
+// stopHolding lets the reader discard messages, so that it reaches the replies behind them.
+func (s *socket) stopHolding() {
+	s.mu.Lock()
+	s.parting = true
+	s.mu.Unlock()
+	signal(s.room)
+}
+
+// hand passes a message on, and then stops the reader while more than heldBytesMax are unreleased.
+func (s *socket) hand(m *parcel, to chan<- *parcel) {
+	s.mu.Lock()
+	s.heldBytes += m.size
+	s.mu.Unlock()
+	for {
+		s.mu.Lock()
+		parting, full := s.parting, s.heldBytes > heldBytesMax
+		s.mu.Unlock()
+		if parting || to == nil && !full {
+			return
+		}
+		select {
+		case to <- m:
+			to = nil
+		case <-s.room:
+		case <-s.gone:
+			return
+		}
+	}
+}
+
+// release notes that the bridge no longer keeps a message in memory.
+func (s *socket) release(m *parcel) {
+	s.mu.Lock()
+	s.heldBytes -= m.size
+	s.mu.Unlock()
+	signal(s.room)
+}
+
+// await returns the next value of c, or the reason why none will come.
+func await[T any](ctx context.Context, s *socket, c <-chan T) (x T, err error) {
+	select {
+	case x = <-c:
+		return x, nil
+	case <-s.gone:
+		return x, s.reason
+	case <-ctx.Done():
+		return x, context.Cause(ctx)
+	}
+}
