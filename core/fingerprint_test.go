@@ -270,6 +270,8 @@ var derived = map[string]string{
 	"Machine.vhost":                "index of vhosts",
 	"Machine.sessions":             "rows",
 	"Machine.session":              "index of sessions",
+	"Machine.skip":                 "set by the node",
+	"Machine.commandAt":            "of the entry at hand",
 	"Machine.lastUsed":             "cache of an index",
 	"Machine.queuePool":            "spare memory",
 	"Machine.tagPool":              "spare memory",

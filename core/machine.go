@@ -14,8 +14,9 @@ type Machine struct {
 	group  uint64
 	bounds bounds
 	budget budget
-	reads  uint64    // the feature level
-	sides  []flagged // the side tables
+	reads  uint64                       // the feature level
+	sides  []flagged                    // the side tables
+	skip   func(CommandID, []byte) bool // nil unless an operator has commands skipped
 
 	header        header
 	local         local
@@ -57,6 +58,7 @@ type Machine struct {
 	nowhere    Effects  // of what was replayed, but for
 	replayed   *Effects // what a standby tells of that itself
 	batch      entry.Batch
+	commandAt  int         // where the command at hand begins in the batch
 	kept       []Kept      // what streams get or lose
 	waiting    []*queue    // to be served at the end of the command
 	owing      []*consumer // that are owed deliveries and have credit, at the end of the command
@@ -189,7 +191,7 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 
 // applyBatch applies a batch exactly once and in the node's order: a repeated, overtaken or out-dated one does nothing.
 func (m *Machine) applyBatch(b entry.Batch) error {
-	m.batch = b
+	m.batch, m.commandAt = b, 0
 	if b.Incarnation != 0 {
 		n := m.node(b.Node)
 		if m.fence == &m.muted || n == nil || !n.Up || n.Incarnation != b.Incarnation || b.Seq != n.Seq+1 {
@@ -204,7 +206,10 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 			fetch(rest, (len(b.Commands)-len(rest))/done)
 		}
 		var err error
+		m.commandAt = len(b.Commands) - len(rest)
 		switch {
+		case m.skip != nil && m.skip(m.commandID(), rest):
+			rest, err = m.skipNext(rest)
 		case m.fence.Fenced:
 			rest, err = m.applyFenced(rest)
 		case m.wary:

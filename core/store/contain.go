@@ -1,6 +1,8 @@
 package store
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -16,6 +18,7 @@ func (g *Group) applyContained(index uint64, data []byte) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = panics.Report(g.db.o.Logger, panics.Apply, value)
+			err = fmt.Errorf("%w%s", err, g.interrupted())
 		}
 		g.partial = err != nil
 		g.applying.Store(0)
@@ -30,6 +33,20 @@ func (g *Group) noteEntry(index uint64) {
 		g.marks.Unlock()
 	}
 	g.applying.Store(index)
+}
+
+// interrupted describes the command that panicked.
+func (g *Group) interrupted() (text string) {
+	defer panics.Recover(g.db.o.Logger, panics.Apply, nil) // decoding the command may be the cause
+	m, ok := g.m.(*core.Machine)
+	if !ok {
+		return ""
+	}
+	id, name, vhost, user, ok := m.Interrupted()
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf(" (%s, vhost %q, user %q, command id %v)", strings.TrimPrefix(name, "*entry."), vhost, user, id)
 }
 
 // stuckAfter is how long TryView waits for one entry.

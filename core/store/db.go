@@ -32,6 +32,9 @@ type Options struct {
 	Streams string // folder for the files of streams; the store's with "-streams" behind it
 	Linked  bool   // that folder was made by LinkStreams
 
+	// Skip selects the commands that machines do not apply: see core.Machine.SkipCommands. May be nil.
+	Skip func(id core.CommandID, rest []byte) bool
+
 	// Level is the feature level that machines read, if not this code's: tests have one made up.
 	Level uint64
 

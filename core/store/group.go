@@ -128,6 +128,9 @@ func (g *Group) boot() error {
 // load makes a machine of a generation's rows.
 func (g *Group) load(generation uint64) (machine, error) {
 	m := g.db.kind.make(g.id)
+	if m, ok := m.(*core.Machine); ok {
+		m.SkipCommands(g.db.o.Skip)
+	}
 	return m, loadRows(g.db.p, m, g.id, generation)
 }
 

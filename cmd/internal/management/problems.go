@@ -102,7 +102,7 @@ func groupsInTrouble(v *view) (list []api.Problem) {
 		case g.Error != "":
 			list = append(list, api.Problem{
 				ID: api.ProblemGroupStopped, Severity: api.Critical, Node: v.node, About: about, What: about + " has stopped on " + v.node, Why: g.Error,
-				Remedy: "Restart the node. If that does not help, remove it from the cluster and let it join again with an empty data folder.",
+				Remedy: stoppedRemedy(g.Error),
 			})
 		case g.Leader == 0:
 			list = append(list, api.Problem{

@@ -2,6 +2,7 @@ package management
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -49,6 +50,15 @@ func stalledGroups(v *view) (list []api.Problem) {
 		})
 	}
 	return list
+}
+
+// stoppedRemedy says how to start a group again that has stopped for this reason.
+func stoppedRemedy(reason string) string {
+	if strings.Contains(reason, ", command id ") {
+		return "If another replica has applied the entry, replace this node. If none has, add the command id to the file skip-commands " +
+			"of every node and standby node, and restart them: see docs/troubleshooting.md."
+	}
+	return "Restart the node. If that does not help, remove it from the cluster and let it join again with an empty data folder."
 }
 
 // tryView reads a group's state for monitoring. It returns false while the group is stuck in an entry.

@@ -58,6 +58,8 @@ type Options struct {
 	Newer uint64
 	// Wall is the wall clock that counts towards cluster time; nil is the system's.
 	Wall func() time.Time
+
+	beforeCommand func(rest []byte) // set by tests, to make a group panic or stall
 }
 
 // program is what the node opens its folder with.
@@ -332,11 +334,16 @@ func (n *Node) claim(ctx context.Context, seed *seedRecord) error {
 
 // openStore opens every group's state and makes the broker that its effects go to.
 func (n *Node) openStore() error {
+	skip, err := n.o.skipper()
+	if err != nil {
+		return err
+	}
 	db, err := store.Open(n.folder.fs, filepath.Join(n.cfg.Data, StoreDir), store.Options{
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,
 		FilesMax: n.shares.Store,
 		Level:    n.level(),
+		Skip:     skip,
 		Wanted:   n.streamsLack,
 		Streams:  filepath.Join(n.cfg.Data, streamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},

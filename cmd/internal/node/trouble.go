@@ -1,9 +1,57 @@
 package node
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/understudy-mq/understudy/core"
 )
+
+// skipFile, in the data directory, lists the ids of commands that are not to be applied.
+const skipFile = "skip-commands"
+
+// skipper returns the function that selects the commands of skipFile, nil if there are none.
+func (o *Options) skipper() (func(core.CommandID, []byte) bool, error) {
+	ids, err := readSkips(filepath.Join(o.Config.Data, skipFile))
+	if err != nil || len(ids) == 0 && o.beforeCommand == nil {
+		return nil, err
+	}
+	return func(id core.CommandID, rest []byte) bool {
+		if slices.Contains(ids, id) {
+			o.Logger.Warn("a command is skipped", "command_id", id.String(), "file", skipFile)
+			return true
+		}
+		if o.beforeCommand != nil {
+			o.beforeCommand(rest)
+		}
+		return false
+	}, nil
+}
+
+func readSkips(path string) (ids []core.CommandID, err error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for i, line := range strings.Split(string(text), "\n") {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		var id core.CommandID
+		_, _ = fmt.Sscanf(line, "%d-%d-%d-%d-%d-%d", &id.Group, &id.Stamp, &id.Node, &id.Seq, &id.Offset, &id.Kind)
+		if id.String() != line {
+			return nil, fmt.Errorf("%s, line %d: %q is not a command id: copy the six numbers from the problem group-stopped", path, i+1, line)
+		}
+		ids = append(ids, id)
+	}
+	return ids, err
+}
 
 // troubled returns an error if a group has stopped or is stalled. Anyone may read it at
 // /health/ready, so it names neither vhost nor user.
