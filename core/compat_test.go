@@ -3,6 +3,7 @@ package core_test
 import (
 	"testing"
 
+	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -20,5 +21,17 @@ func TestDeprecatedQueriesReturnTheMachinesState(t *testing.T) {
 	}
 	if m.AccessGeneration() != m.AccessVersion() || m.VhostsGeneration() != m.VhostsVersion() {
 		t.Error("the generations differ from the versions")
+	}
+}
+
+func TestDeprecatedGatesShowTheFence(t *testing.T) {
+	d := started(t)
+	d.Control(&entry.ClusterInit{ID: coretest.SourceCluster})
+	d.Control(&entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "s", Hosts: "h"})
+	if l := d.Machine.Link(); !l.Gate.Holds() || l.Gate != l.Fence {
+		t.Errorf("the source has %+v", l)
+	}
+	if l := d.Standby().Machine.Link(); !l.SourceGate.Holds() || l.SourceGate != l.SourceFence {
+		t.Errorf("the standby has %+v", l)
 	}
 }

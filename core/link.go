@@ -73,9 +73,33 @@ type Link struct {
 	Confirms    entry.GateState
 	ConfirmsFor string
 	ConfirmsWhy string
+
+	// Gate and SourceGate are copies of Fence and SourceFence that Machine.Link fills in.
+	//
+	// Deprecated: Use Fence and SourceFence.
+	Gate, SourceGate Gate
 }
 
-type linkRow Link
+// linkRow holds the stored fields of Link.
+type linkRow struct {
+	Role             Role
+	Generation       entry.Generation
+	Source           string
+	SourceGeneration entry.Generation
+	Position         entry.Position
+	Stamp            int64
+	Print            uint64
+	Diverged         uint64
+	Rewound          bool
+	SourceFence      Fence
+	Switch           string
+	SwitchState      SwitchState
+	Since            uint64
+	Fence            Fence
+	Confirms         entry.GateState
+	ConfirmsFor      string
+	ConfirmsWhy      string
+}
 
 type link struct {
 	meta
@@ -124,7 +148,17 @@ func LocalRow(key []byte) bool {
 }
 
 // Link is the group's part in the standby link.
-func (m *Machine) Link() Link { return Link(m.link.linkRow) }
+func (m *Machine) Link() Link {
+	l := &m.link.linkRow
+	return Link{
+		Role: l.Role, Generation: l.Generation, Source: l.Source, SourceGeneration: l.SourceGeneration,
+		Position: l.Position, Stamp: l.Stamp, Print: l.Print, Diverged: l.Diverged,
+		Rewound: l.Rewound, SourceFence: l.SourceFence, Switch: l.Switch, SwitchState: l.SwitchState,
+		Since: l.Since, Fence: l.Fence, Confirms: l.Confirms, ConfirmsFor: l.ConfirmsFor,
+		ConfirmsWhy: l.ConfirmsWhy,
+		Gate:        l.Fence, SourceGate: l.SourceFence,
+	}
+}
 
 // EmptyFingerprint is the fingerprint of a machine to which nothing was applied.
 func EmptyFingerprint() uint64 { return New(0).Fingerprint() }

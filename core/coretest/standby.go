@@ -73,6 +73,8 @@ func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 			x.Position.Index, l.Position.Index, got, fingerprint, l.Diverged)
 	}
 	own.Position, own.Stamp, own.SourceFence, own.Rewound = l.Position, l.Stamp, l.SourceFence, l.Rewound
+	//lint:ignore SA1019 The deprecated copy changes with SourceFence.
+	own.SourceGate = l.SourceFence
 	if l != own {
 		s.t.Fatalf("entry %d of the source has made of the standby's own facts %+v, which were %+v", x.Position.Index, l, own)
 	}
