@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Bridge is one that this node knows of.
@@ -136,7 +138,7 @@ func (s *Supervisor) start(ctx context.Context, b Bridge) {
 	w := &worker{s: s, bridge: b, stop: stop, log: s.o.Logger.With("component", b.Component, "name", b.Name, "vhost", b.Vhost)}
 	w.say(Starting, "")
 	s.workers[b.key()] = w
-	s.running.Go(func() { w.work(ctx) })
+	s.running.Go(func() { panics.Restart(ctx, w.log, panics.Bridge, w.work) })
 }
 
 // Restart has a bridge of this node begin anew; false if it is not here.
