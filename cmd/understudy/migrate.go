@@ -59,7 +59,7 @@ func checkMigration() *cobra.Command {
 }
 
 func printReport(out io.Writer, from string, r *migrate.Report) error {
-	fmt.Fprintf(out, "RabbitMQ %s at %s: %d queues, %d messages of %.1f MB, which take some %v to move\n", cell(r.Version), from, r.Queues, r.Messages, float64(r.Bytes)/1e6, r.Duration())
+	fmt.Fprintf(out, "RabbitMQ %s at %s: %d queues, %d messages, %d bytes; moving them takes about %v\n", cell(r.Version), from, r.Queues, r.Messages, r.Bytes, r.Duration())
 	findings := func(titles []string, list []migrate.Finding) error {
 		if len(list) == 0 {
 			return nil

@@ -51,9 +51,10 @@ func Check(get Get, rules definitions.State) (*Report, error) {
 	}
 	var connections []connection
 	var queues []queue
+	var vhosts []vhost
 	text, err := get("/api/definitions")
 	err = errors.Join(err, into(get, "/api/overview", &about), into(get, "/api/nodes", &nodes), into(get, "/api/connections", &connections),
-		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes", &queues))
+		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes", &queues), into(get, "/api/vhosts?columns=name,tracing", &vhosts))
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func Check(get Get, rules definitions.State) (*Report, error) {
 			r.InTheWay = append(r.InTheWay, Finding{"plugin " + p.name + " is enabled: " + p.does, p.remedy})
 		}
 	}
-	r.Differs = append(r.Differs, differencesOf(&d.Definitions)...)
+	r.Differs = append(r.Differs, slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
 	return r, nil
 }
 
@@ -114,8 +115,10 @@ type queue struct {
 	Bytes             uint64 `json:"message_bytes"`
 }
 
+type plugin struct{ name, does, remedy string }
+
 // plugins do something for clients that nobody does here.
-var plugins = []struct{ name, does, remedy string }{
+var plugins = []plugin{
 	{"rabbitmq_auth_backend_ldap", "logins by LDAP", "give its users passwords or certificates here"},
 	{"rabbitmq_auth_backend_oauth2", "logins by OAuth 2", "give its users passwords or certificates here"},
 	{"rabbitmq_auth_backend_http", "another server judges logins", "give its users passwords or certificates here"},

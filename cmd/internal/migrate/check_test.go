@@ -24,7 +24,7 @@ func (a answers) get(path string) ([]byte, error) {
 // with is an API of a RabbitMQ that has nothing but what is changed.
 func with(change answers) answers {
 	a := answers{
-		"/api/overview": `{"rabbitmq_version":"3.10.8"}`, "/api/nodes": `[{"enabled_plugins":["rabbitmq_management"]}]`, "/api/connections": `[]`, "/api/queues": `[]`,
+		"/api/overview": `{"rabbitmq_version":"3.10.8"}`, "/api/nodes": `[{"enabled_plugins":["rabbitmq_management"]}]`, "/api/connections": `[]`, "/api/queues": `[]`, "/api/vhosts": `[{"name":"/"}]`,
 		"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[{"name":"good","vhost":"/","durable":true,"arguments":{}}]}`,
 	}
 	for path, text := range change {
@@ -82,6 +82,19 @@ func TestEachDifferenceIsFoundWhereItMatters(t *testing.T) {
 		if name := "('" + string(rune('a'+i)) + "' in vhost '/')"; !strings.Contains(f.What, "1 "+differences[i].what) || !strings.Contains(f.What, name) {
 			t.Errorf("%q, want %s", f.What, name)
 		}
+	}
+}
+
+func TestBridgesTheFirehoseAndUnknownPluginsAreNamed(t *testing.T) {
+	r := check(t, with(answers{
+		"/api/vhosts": `[{"name":"/","tracing":true}]`, "/api/nodes": `[{"enabled_plugins":["rabbitmq_shovel","rabbitmq_event_exchange","acme_stamp"]}]`,
+		"/api/definitions": `{"vhosts":[{"name":"/"}],"parameters":[
+			{"component":"shovel","vhost":"/","name":"s","value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://localhost","dest-queue":"b"}},
+			{"component":"federation-upstream","vhost":"/","name":"u","value":{"uri":"amqp://far","trust-user-id":true}}]}`,
+	}))
+	want := []string{"shovel 's'", "connects to localhost", "federation-upstream 'u'", "trust-user-id", "firehose", "acme_stamp", "rabbitmq_event_exchange"}
+	if !slices.EqualFunc(r.Differs, want, func(f Finding, part string) bool { return strings.Contains(f.What, part) }) {
+		t.Errorf("%+v, want %q", r.Differs, want)
 	}
 }
 

@@ -9,10 +9,12 @@ import (
 // connection is a client's, as RabbitMQ lists it.
 type connection struct {
 	Name, Protocol string
+	User           string
 	Properties     struct {
 		Product  any `json:"product"`
 		Version  any `json:"version"`
 		Platform any `json:"platform"`
+		Title    any `json:"connection_name"`
 	} `json:"client_properties"`
 }
 

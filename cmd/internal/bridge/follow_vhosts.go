@@ -1,0 +1,33 @@
+package bridge
+
+import (
+	"errors"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// Vhosts returns the vhosts that the two URIs name, "" for a URI that names none.
+func (f *Follower) Vhosts() (from, to string) { return f.from.vhost, f.to.vhost }
+
+// Between returns a Follower for two other vhosts of the same brokers.
+func (f *Follower) Between(from, to string) *Follower {
+	other := &Follower{from: f.from, to: f.to, prefetch: f.prefetch, world: f.world}
+	other.from.vhost, other.to.vhost = from, to
+	return other
+}
+
+// Close ends the connection that Left has opened.
+func (f *Follower) Close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.counter != nil {
+		_ = f.counter.Close()
+		f.counter = nil
+	}
+}
+
+// Refused reports whether a broker has denied access to a vhost or a queue.
+func Refused(err error) bool {
+	refusal := (*amqp.Error)(nil)
+	return errors.As(err, &refusal) && (refusal.Code == amqp.AccessRefused || refusal.Code == amqp.NotAllowed)
+}

@@ -1,0 +1,69 @@
+package migrate
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// knownPlugins are those whose work this broker does, and those that only serve the others.
+var knownPlugins = []string{
+	"rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_web_dispatch", "rabbitmq_prometheus", "rabbitmq_amqp1_0",
+	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_random_exchange", "rabbitmq_delayed_message_exchange",
+	"rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_federation_common",
+	"rabbitmq_exchange_federation", "rabbitmq_queue_federation",
+}
+
+// otherPlugins names each enabled plugin that this broker lacks and that is not known to be in the way.
+func otherPlugins(enabled []string) (list []Finding) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
+		inTheWay := slices.ContainsFunc(plugins, func(p plugin) bool { return p.name == name })
+		if !inTheWay && !slices.Contains(knownPlugins, name) {
+			list = append(list, Finding{"plugin " + name + " is enabled", "there is no such plugin: check that nothing depends on it"})
+		}
+	}
+	return list
+}
+
+// vhost is a row of RabbitMQ's listing.
+type vhost struct {
+	Name    string
+	Tracing bool
+}
+
+// firehoses names the vhosts whose firehose is on.
+func firehoses(vhosts []vhost) (list []Finding) {
+	for _, v := range vhosts {
+		if v.Tracing {
+			list = append(list, Finding{"vhost '" + v.Name + "' has the firehose on", "nothing is published to amq.rabbitmq.trace here: use OpenTelemetry tracing"})
+		}
+	}
+	return list
+}
+
+// bridgeFindings names each shovel and upstream: they run as soon as they are imported.
+func bridgeFindings(parameters []api.Parameter) (list []Finding) {
+	for _, p := range parameters {
+		what := p.Component + " " + called(p.Name, p.Vhost)
+		switch p.Component {
+		case "shovel":
+			list = append(list, Finding{what, "it starts here at the import, beside RabbitMQ's: delete it there, or its connections hold up follow --finish"})
+		case "federation-upstream":
+			list = append(list, Finding{what, "its links start here at the import, beside RabbitMQ's: delete it there, or they hold up follow --finish"})
+		default:
+			continue
+		}
+		var value map[string]any
+		_ = json.Unmarshal(p.Value, &value) // the import reports a value that is no object
+		if value["trust-user-id"] == true {
+			list = append(list, Finding{what + " has trust-user-id", "the user-id of another user is removed from its messages"})
+		}
+		if uris := fmt.Sprint(value["src-uri"], value["dest-uri"], value["uri"]); strings.Contains(uris, "localhost") || strings.Contains(uris, "127.0.0.1") {
+			list = append(list, Finding{what + " connects to localhost", "that will be the machine of a node here: use amqp:///VHOST for this cluster"})
+		}
+	}
+	return list
+}

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+)
+
+// finishMigration runs `migrate follow --finish` between two nodes; the first stands for RabbitMQ.
+func finishMigration(t *testing.T, from, to *Node, fromVhost string) (moved int64, err error) {
+	t.Helper()
+	brokers, err := bridge.NewFollower("amqp://"+nodetest.Address(from, "amqp")+"/"+fromVhost, "amqp://"+nodetest.Address(to, "amqp"), 10)
+	succeed(t, err)
+	request := func(n *Node, method, path, body string) ([]byte, error) {
+		status, text := nodetest.Request(t, n, "guest:guest", method, path, body)
+		if status/100 != 2 {
+			return nil, errors.New(text)
+		}
+		return []byte(text), nil
+	}
+	f := &migrate.Follow{
+		Brokers: brokers, Finish: true, Poll: 20 * time.Millisecond, Calm: 200 * time.Millisecond, Note: func(string) {},
+		Here:  func(path string) ([]byte, error) { return request(to, "GET", path, "") },
+		There: func(path string) ([]byte, error) { return request(from, "GET", path, "") },
+		Put: func(path string, body any) error {
+			text, _ := json.Marshal(body)
+			_, err := request(to, "PUT", path, string(text))
+			return err
+		},
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Patience)
+	defer cancel()
+	err = f.Run(ctx)
+	return f.Moved(), err
+}
+
+func TestAMigrationFinishesOnlyWhenEveryVhostIsEmpty(t *testing.T) {
+	from, to := start(t, settings(t, 1)), start(t, settings(t, 1))
+	ready(t, from, to)
+	fill := func(vhost, queue, arguments string) {
+		nodetest.Request(t, from, "guest:guest", "PUT", "/api/vhosts/"+vhost, `{}`)
+		nodetest.Call(t, from, "PUT", "/api/queues/"+vhost+"/"+queue, `{"durable":true,"arguments":`+arguments+`}`, 201)
+		nodetest.Call(t, from, "POST", "/api/exchanges/"+vhost+"/amq.default/publish",
+			fmt.Sprintf(`{"routing_key":%q,"payload":%[1]q,"payload_encoding":"string","properties":{}}`, queue), 200)
+	}
+	fill("billing", "invoices", `{}`)
+	fill("billing", "refunds", `{"x-queue-type":"quorum"}`) // declared after the import
+	fill("shop", "orders", `{}`)
+	fill("shop", "events", `{"x-queue-type":"stream"}`)
+	nodetest.Call(t, to, "PUT", "/api/vhosts/billing", `{}`, 201)
+	nodetest.Call(t, to, "PUT", "/api/queues/billing/invoices", `{"durable":true}`, 201)
+
+	var remains migrate.Remains
+	moved, err := finishMigration(t, from, to, "billing")
+	if moved != 2 || !errors.As(err, &remains) || len(remains) != 2 || !strings.Contains(err.Error(), "'orders' in vhost 'shop' has 1 message") {
+		t.Fatalf("one vhost: %d moved, %v", moved, err)
+	}
+	moved, err = finishMigration(t, from, to, "")
+	if moved != 1 || !errors.As(err, &remains) || len(remains) != 1 || !strings.Contains(remains[0], "'events' in vhost 'shop'") {
+		t.Fatalf("all vhosts: %d moved, %v", moved, err)
+	}
+	nodetest.Call(t, from, "DELETE", "/api/queues/shop/events", "", 204)
+	if moved, err = finishMigration(t, from, to, ""); moved != 0 || err != nil {
+		t.Fatalf("without the stream: %d moved, %v", moved, err)
+	}
+	for queue, vhost := range map[string]string{"invoices": "billing", "refunds": "billing", "orders": "shop"} {
+		if body := nodetest.Take(t, nodetest.InVhost(t, to, vhost), queue); body != queue {
+			t.Errorf("%s has %q", queue, body)
+		}
+	}
+}
