@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 )
 
@@ -133,6 +134,7 @@ func (f *File) read(vhost string, s Source) error {
 	if begin, _ := d.Token(); begin != json.Delim('{') {
 		return errors.New("line 1: definitions are a JSON object: { and lists such as \"queues\": [...] in it")
 	}
+	firstParameter, ours, hasLevel := len(f.Parameters), false, false
 	for d.More() {
 		key, err := d.Token()
 		if err != nil {
@@ -143,6 +145,8 @@ func (f *File) read(vhost string, s Source) error {
 			return err
 		}
 		begin := d.InputOffset() - int64(len(value))
+		ours = ours || name == "product_name" && string(value) == `"Understudy"`
+		hasLevel = hasLevel || name == "understudy_feature_level"
 		read := known[name]
 		switch {
 		case read != nil && value[0] == '[':
@@ -155,7 +159,23 @@ func (f *File) read(vhost string, s Source) error {
 			f.faults.add("%s: %s: such definitions are not known", place(begin), name)
 		}
 	}
+	if ours && !hasLevel {
+		f.upgradeBridges(vhost, firstParameter)
+	}
 	return nil
+}
+
+// upgradeBridges rewrites the parameters from first on, which a version before feature level 3 has
+// exported, so that their URIs keep their meaning.
+func (f *File) upgradeBridges(vhost string, first int) {
+	for i := first; i < len(f.Parameters); i++ {
+		p := &f.Parameters[i]
+		b := bridge.Bridge{Vhost: cmp.Or(vhost, p.Vhost), Component: p.Component, Value: string(p.Value)}
+		if value := b.CurrentValue(); value != b.Value {
+			p.Value = json.RawMessage(value)
+			f.texts["parameters"][i], _ = json.Marshal(p) // it was decoded from JSON
+		}
+	}
 }
 
 // list reads the entries of a list.

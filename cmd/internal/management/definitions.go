@@ -26,7 +26,8 @@ const (
 func (c *Cluster) Definitions(vhost string) api.Definitions {
 	d := api.Definitions{
 		RabbitVersion: admin.CompatibleVersion, RabbitMQVersion: admin.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
-		Parameters: c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
+		FeatureLevel: entry.Level,
+		Parameters:   c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
 		Bindings: []api.DefinedBinding{},
 	}
 	for _, p := range c.definedPolicies(vhost, false) {
