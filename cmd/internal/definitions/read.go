@@ -66,10 +66,16 @@ func into[T any](to *[]T) func(json.RawMessage) error {
 // File is what could be read of one or more files.
 type File struct {
 	api.Definitions
-	places map[string][]string          // where each entry of a list is
-	texts  map[string][]json.RawMessage // of the entries
-	faults Faults                       // what could not be read, among others
-	partly map[string]bool              // the lists that are not wholly here: nobody knows what else they define
+	places  map[string][]string          // where each entry of a list is
+	texts   map[string][]json.RawMessage // of the entries
+	faults  Faults                       // what could not be read, among others
+	partly  map[string]bool              // the lists that are not wholly here: nobody knows what else they define
+	scanned int                          // bytes that countLines has read: the measure of work that must stay linear
+}
+
+func (f *File) countLines(text []byte) int {
+	f.scanned += len(text)
+	return bytes.Count(text, []byte("\n"))
 }
 
 // Text is all that was read, as one file.
@@ -121,7 +127,7 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	counted, lines := int64(0), 1
 	place := func(at int64) string { // at never decreases, so each byte is counted once
-		lines += bytes.Count(text[counted:at], []byte("\n"))
+		lines += f.countLines(text[counted:at])
 		counted = at
 		line := fmt.Sprintf("line %d", lines)
 		if s.Name != "" {
