@@ -32,7 +32,7 @@ const (
 
 // lasts is for how long a problem must have lasted before it is one: elections take a moment, upgrades some days.
 var lasts = map[string]time.Duration{
-	api.ProblemClockSkew: 3 * time.Second, api.ProblemClusterTime: 3 * time.Second,
+	api.ProblemClockSkew: 3 * time.Second, api.ProblemClusterTime: 3 * time.Second, api.ProblemNodeExcluded: 3 * time.Second,
 	api.ProblemBridge: time.Minute, api.ProblemNoLeader: 3 * time.Second, api.ProblemNodeSilent: 3 * time.Second, api.ProblemVersions: 7 * 24 * time.Hour,
 }
 
