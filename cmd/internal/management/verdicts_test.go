@@ -50,6 +50,8 @@ func expressible(entrance string, o operation) bool {
 		return len(o.name) <= 255 && len(o.key) <= 255 && o.arguments["big"] == nil
 	case "definitions": // an import may restore queues that the broker has named
 		return slices.Contains([]string{"queue", "exchange", "bind"}, o.verb) && utf8.ValidString(o.name) && o.name != "amq.mine"
+	case "shovel":
+		return expressibleByShovel(o)
 	case "inspect":
 		return o.verb == "get" || o.verb == "publish"
 	}
@@ -74,18 +76,19 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
-	users := [][3]string{{"tenant", "^(?!secret)", "management"}, {"nobody", "^$", "management"}, {"proxy", ".*", "management,impersonator"}}
+	users := [][3]string{{"tenant", "^(?!secret)", "policymaker"}, {"nobody", "^$", "policymaker"}, {"proxy", ".*", "policymaker,impersonator"}}
 	for _, u := range users {
 		adminCall(t, n, "PUT", "/api/users/"+u[0], fmt.Sprintf(`{"password":"secret","tags":%q}`, u[2]), 201)
 	}
 	seen := map[string]int{}
 	for _, u := range users {
 		user, entrances := u[0], map[string]entrance{}
-		for _, name := range []string{"091", "10", "http"} {
+		for _, name := range []string{"091", "10", "http", "shovel"} {
 			furnishVhost(t, n, user+name, user, u[1])
 		}
 		entrances["091"], entrances["10"] = over091(t, n, user, "secret", user+"091"), over10(t, n, user, "secret", user+"10")
 		entrances["inspect"] = overHTTP(t, n, user+":secret", user+"http", true)
+		entrances["shovel"] = overShovel(t, n, user, user+"shovel")
 		if u[1] == ".*" {
 			furnishVhost(t, n, "definitions", user, u[1])
 			entrances["definitions"] = overDefinitions(t, n, "definitions")
@@ -93,13 +96,13 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 		for _, o := range tableOperations() {
 			want := overHTTP(t, n, user+":secret", user+"http", false)(o)
 			seen[want]++
-			// An import answers every fault with 400, and AMQP 1.0 calls a false user-id unauthorized.
+			// An import answers every fault with 400, a shovel only gives a reason, and AMQP 1.0 calls a false user-id unauthorized.
 			for name, do := range entrances {
 				if !expressible(name, o) {
 					continue
 				}
 				got := do(o)
-				sameClass := name == "definitions" || name == "10" && o.verb == "publish"
+				sameClass := name == "definitions" || name == "shovel" || name == "10" && o.verb == "publish"
 				if got != want && (!sameClass || got == accepted || want == accepted) {
 					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)
 				}
