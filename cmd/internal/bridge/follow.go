@@ -66,9 +66,6 @@ func NewFollower(from, to string, prefetch int) (*Follower, error) {
 	return f, nil
 }
 
-// Vhost is where the messages go.
-func (f *Follower) Vhost() string { return f.to.vhostOr("/") }
-
 // Host is where they come from.
 func (f *Follower) Host() string { return f.from.host }
 
@@ -77,7 +74,7 @@ func (f *Follower) Login() (user, password string) { return f.from.login("") }
 
 func (f *Follower) as(queue, end string) who {
 	id := sha256.Sum256([]byte(f.from.String() + "\x00" + queue))
-	return who{vhost: "/", title: "understudy migrate follow", session: session{"follow-" + hex.EncodeToString(id[:12]) + "-" + end, "60", "any"}}
+	return who{vhost: "/", title: FollowTitle, session: session{"follow-" + hex.EncodeToString(id[:12]) + "-" + end, "60", "any"}}
 }
 
 // Draw draws a queue until its mood is to leave it, or a broker fails. moved hears of each message that has come.
@@ -113,7 +110,7 @@ func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, mov
 	r := &run{from: s, to: to, ackMode: onConfirm, prefetch: f.prefetch, left: never, counts: &counts{}, mood: mood, moved: moved}
 	r.prepare = func(m *parcel) { m.change091 = change }
 	r.setAside = func(ctx context.Context, m *parcel, reason error) error {
-		_, err := f.world.setAside(ctx, []place{f.from}, who{vhost: "/", title: "understudy migrate follow"}, asideQueue(queue), m, reason)
+		_, err := f.world.setAside(ctx, []place{f.from}, who{vhost: "/", title: FollowTitle}, asideQueue(queue), m, reason)
 		if err == nil {
 			f.note(queue, fmt.Sprintf("a message is set aside in '%s' at %s: %v", asideQueue(queue), f.from, reason))
 		}
@@ -142,7 +139,7 @@ func (f *Follower) Left(ctx context.Context, queue string) (messages, consumers 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.counter == nil || f.counter.IsClosed() {
-		c, err := f.world.open(ctx, f.from, who{vhost: "/", title: "understudy migrate follow"})
+		c, err := f.world.open(ctx, f.from, who{vhost: "/", title: FollowTitle})
 		if err != nil {
 			return 0, 0, fmt.Errorf("%s: %w", f.from, err)
 		}

@@ -31,3 +31,6 @@ func Refused(err error) bool {
 	refusal := (*amqp.Error)(nil)
 	return errors.As(err, &refusal) && (refusal.Code == amqp.AccessRefused || refusal.Code == amqp.NotAllowed)
 }
+
+// FollowTitle is the name of the connections that a Follower opens.
+const FollowTitle = "understudy migrate follow"

@@ -12,9 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
 
-// followTitle is the name of the connections that Follow itself opens.
-const followTitle = "understudy migrate follow"
-
 // Remains lists the messages that are still at RabbitMQ and cannot be moved, each with its remedy.
 type Remains []string
 
@@ -80,7 +77,7 @@ func (f *Follow) survey(ctx context.Context) *survey {
 		return s
 	}
 	for _, c := range connections {
-		if c.Properties.Title != followTitle {
+		if c.Properties.Title != bridge.FollowTitle {
 			s.pending = append(s.pending, c.describe()+" is connected")
 		}
 	}
