@@ -20,6 +20,7 @@ const (
 	ProblemNoLeader     = "no-leader"
 	ProblemGroupStopped = "group-stopped"
 	ProblemStreamLost   = "stream-damaged"
+	ProblemWorkLimit    = "work-limit"
 	ProblemNodeSilent   = "node-silent"
 	ProblemNodeExcluded = "node-excluded"
 	ProblemPeerAddress  = "peer-address"

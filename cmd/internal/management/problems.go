@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -54,11 +55,12 @@ type view struct {
 	advertised   string // this node's address in --cluster, or --peer
 	holdSeconds  float64
 	certificates []api.Expiring
-	versions     map[string]string // by node
-	peer         string            // where other nodes are listened for,
-	peerTLS      bool              // and whether with TLS
-	bridges      []bridge.Status   // that this node runs
-	lost         map[string]uint64 // messages that no node has, by the name of their stream
+	versions     map[string]string    // by node
+	peer         string               // where other nodes are listened for,
+	peerTLS      bool                 // and whether with TLS
+	bridges      []bridge.Status      // that this node runs
+	work         map[uint64]core.Work // by group
+	lost         map[string]uint64    // messages that no node has, by the name of their stream
 	panics       map[panics.Scope]panics.Summary
 	stalls       map[uint64]uint64 // by group: the entry
 	guest        bool              // the user guest has its first password, and is not alone on this machine
@@ -67,7 +69,7 @@ type view struct {
 // judgements find problems, each of its kind.
 var judgements = []func(v *view) []api.Problem{
 	excludedNodes, misaddressedNode, skewedClocks, driftedTime,
-	shortages, groupsInTrouble, damagedStreams, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
+	shortages, groupsInTrouble, damagedStreams, overruns, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
 	recentPanics, stalledGroups,
 }
 
@@ -384,7 +386,7 @@ func (c *Cluster) view(now time.Time) *view {
 	v := &view{
 		now: now, node: c.Name(), cluster: c.Cluster(), groups: c.Groups(), alarms: c.o.Gauges(), process: telemetry.ReadProcess(c.cfg.Data), link: c.o.Link(),
 		holdSeconds: c.cfg.LinkHold().Seconds(), certificates: c.Certificates(), peerTLS: c.cfg.PeerTLSCert != "", bridges: c.o.Bridges.Status(), guest: c.hasGuest(),
-		lost: c.lost(), panics: panics.Recorded(c.log), stalls: c.stalls(),
+		lost: c.lost(), work: c.work(), panics: panics.Recorded(c.log), stalls: c.stalls(),
 	}
 	members, _ := c.cfg.Members() // the settings were validated
 	v.clocks, v.faults, v.listen, v.advertised = c.clockView(), c.raft.Faults(), c.cfg.Peer, members[c.cfg.NodeID]

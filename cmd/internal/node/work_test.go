@@ -159,3 +159,13 @@ func TestAPipelineOfCostlyPublishesIsConfirmedAndArrivesInOrder(t *testing.T) {
 		t.Errorf("%+v", w)
 	}
 }
+
+// ringOfDeadLetters publishes to queues that all overflow into each other.
+func ringOfDeadLetters(t *testing.T) *Node {
+	n := guarded(t)
+	ch := channelOf(t, dial(t, n))
+	succeed(t, ch.ExchangeDeclare("ring", "fanout", true, false, false, false, nil))
+	bindQueues(t, ch, "ring", 0, 100, amqp091.Table{"x-max-length": int32(0), "x-dead-letter-exchange": "ring"}, nil)
+	succeed(t, ch.Publish("ring", "", false, false, amqp091.Publishing{}))
+	return n
+}
