@@ -31,6 +31,8 @@ const (
 	ProblemSplitBrain   = "split-brain"
 	ProblemCertificate  = "certificate-expires"
 	ProblemBridge       = "bridge-down"
+	ProblemBridgeWaits  = "bridge-waiting"
+	ProblemSetAside     = "bridge-set-aside"
 	ProblemVersions     = "versions-mixed"
 	ProblemGuest        = "guest"
 	ProblemPlainPort    = "port-without-tls"

@@ -34,7 +34,8 @@ const (
 // lasts is for how long a problem must have lasted before it is one: elections take a moment, upgrades some days.
 var lasts = map[string]time.Duration{
 	api.ProblemClockSkew: 3 * time.Second, api.ProblemClusterTime: 3 * time.Second, api.ProblemNodeExcluded: 3 * time.Second,
-	api.ProblemBridge: time.Minute, api.ProblemNoLeader: 3 * time.Second, api.ProblemNodeSilent: 3 * time.Second, api.ProblemVersions: 7 * 24 * time.Hour,
+	api.ProblemBridge: time.Minute, api.ProblemBridgeWaits: 5 * time.Second,
+	api.ProblemNoLeader: 3 * time.Second, api.ProblemNodeSilent: 3 * time.Second, api.ProblemVersions: 7 * 24 * time.Hour,
 }
 
 // canWait are problems that stay for long and hurt nobody at the moment: what has just begun is told before them.
@@ -69,7 +70,8 @@ type view struct {
 // judgements find problems, each of its kind.
 var judgements = []func(v *view) []api.Problem{
 	excludedNodes, misaddressedNode, skewedClocks, driftedTime,
-	shortages, groupsInTrouble, damagedStreams, overruns, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, certificatesThatEnd, mixedVersions, openDoors,
+	shortages, groupsInTrouble, damagedStreams, overruns, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, bridgesHeldUp,
+	certificatesThatEnd, mixedVersions, openDoors,
 	recentPanics, stalledGroups,
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -104,6 +105,19 @@ func (b shovelBench) restart(name string) {
 	nodetest.Call(b.T, b.n, "DELETE", "/api/shovels/vhost/%2F/"+name+"/restart", "", 204)
 }
 
+func (b shovelBench) problem(id, name string) {
+	b.Helper()
+	eventually(b.T, "the problem "+id, func() bool {
+		for _, p := range b.n.management.Problems(b.Context()) {
+			if p.ID == id && strings.HasSuffix(p.About, "/"+name) {
+				return true
+			}
+		}
+		time.Sleep(50 * time.Millisecond)
+		return false
+	})
+}
+
 func forEachPair(t *testing.T, n *Node, test func(b shovelBench, name string, protocols [2]string)) {
 	ready(t, n)
 	for _, protocols := range protocolPairs {
@@ -136,6 +150,9 @@ func TestAShovelHoldsItsMessagesInOrderWhileTheDestinationIsFullOrDeleted(t *tes
 		b.state(name, "waiting", "is full")
 		b.restart(name)
 		b.state(name, "waiting", "is full")
+		if protocols == protocolPairs[0] {
+			b.problem("bridge-waiting", name)
+		}
 		b.expect(name+".to", bodies...)
 		b.remove(name + ".to")
 		b.publish(name+".from", numbered(50, 60)...)
@@ -184,6 +201,7 @@ func TestAMessageThatCanNeverPassIsSetAside(t *testing.T) {
 		b.publish(name+".from", "0", "1", forBroker, "2", forQueue, "3")
 		b.shovel(name, protocols, "amqp://guest:guest@"+nodetest.Address(there.n, "amqp"))
 		there.expect(name+".to", "0", "1", "2", "3")
+		b.problem("bridge-set-aside", name)
 		for _, want := range []string{forBroker, forQueue} {
 			if d := b.get(name + ".set-aside"); string(d.Body) != want || d.Headers["x-set-aside-reason"] == nil {
 				b.Errorf("set aside: %.20q with %v", d.Body, d.Headers)
