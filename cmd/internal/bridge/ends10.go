@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -44,16 +45,16 @@ func (w *world) source10(ctx context.Context, at place, from *terminus, by who, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if err := s.subscribe(ctx, from.address, offset); err != nil {
+	if err := s.subscribe(ctx, from, offset); err != nil {
 		s.cut()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *source10) subscribe(ctx context.Context, address string, offset any) error {
-	terminus := &wire.Source{Address: values.Append(nil, address), ExpiryPolicy: "session-end"}
-	x := &wire.Attach{Name: linkName, Receiver: true, Target: wire.Append(nil, &wire.Target{ExpiryPolicy: "session-end"})}
+func (s *source10) subscribe(ctx context.Context, from *terminus, offset any) error {
+	terminus := &wire.Source{Address: values.Append(nil, from.address), ExpiryPolicy: "session-end"}
+	x := &wire.Attach{Name: cmp.Or(from.consumerTag, linkName), Receiver: true, Target: wire.Append(nil, &wire.Target{ExpiryPolicy: "session-end"})}
 	if n, isNumber := offset.(int64); isNumber && n >= 0 {
 		offset = uint64(n)
 	}
@@ -73,7 +74,7 @@ func (s *source10) subscribe(ctx context.Context, address string, offset any) er
 	case isStream && offset == nil:
 		return errStream
 	case !isStream && offset != nil:
-		return fmt.Errorf("the address '%s' is no longer a stream", address)
+		return fmt.Errorf("the address '%s' is no longer a stream", from.address)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

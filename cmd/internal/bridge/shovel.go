@@ -3,6 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -60,6 +61,7 @@ type shovel struct {
 	ackMode     string
 	delay       time.Duration // before it connects again; 0: it does not
 	deleteAfter int           // messages, or never or queueLength
+	lifetime    time.Duration // after which it removes itself; 0 for never
 	prefetch    int
 	forwarded   bool // headers say by whom
 	stamped     bool // and when
@@ -85,7 +87,7 @@ type terminus struct {
 var shovelKeys = []string{
 	"ack-mode", "reconnect-delay",
 	"src-uri", "src-protocol", "src-queue", "src-queue-args", "src-exchange", "src-exchange-key", "src-predeclared", "src-address", "src-prefetch-count",
-	"prefetch-count", "src-delete-after", "delete-after", "src-consumer-args",
+	"prefetch-count", "src-delete-after", "delete-after", "src-consumer-args", "src-consumer-name", "src-delete-after-duration",
 	"dest-uri", "dest-protocol", "dest-queue", "dest-queue-args", "dest-exchange", "dest-exchange-key", "dest-predeclared", "dest-address",
 	"dest-add-forward-headers", "add-forward-headers", "dest-add-timestamp-header", "add-timestamp-header", "dest-publish-properties",
 	"publish-properties", "dest-properties", "dest-application-properties", "dest-message-annotations",
@@ -108,6 +110,9 @@ func readShovel(name string, value []byte) (*shovel, error) {
 		stamped:     x.flag("dest-add-timestamp-header", "add-timestamp-header"),
 	}
 	s.properties = x.properties()
+	if s.lifetime = time.Duration(x.number(0, "src-delete-after-duration")) * time.Second; s.lifetime == 0 && x.has("src-delete-after-duration") {
+		x.fault("src-delete-after-duration should be a positive integer (seconds)")
+	}
 	src, dest := &s.source, &s.destination
 	switch {
 	case src.protocol == amqp10:
@@ -142,6 +147,9 @@ func (x *definition) terminus(side, name string) terminus {
 	}
 	if side == "src" {
 		e.consumerArgs = x.table("src-consumer-args")
+		if e.consumerTag = x.text("src-consumer-name"); len(e.consumerTag) > math.MaxUint8 {
+			x.fault("src-consumer-name should have at most %d bytes", math.MaxUint8)
+		}
 	}
 	if e.protocol == amqp10 {
 		if e.address = x.text(side + "-address"); !x.has(side + "-address") {

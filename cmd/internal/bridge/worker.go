@@ -106,7 +106,7 @@ func (w *worker) job() (job, error) {
 	return s, nil
 }
 
-// work runs the bridge, and again after a delay that grows while it does not come to run.
+// work runs the bridge until ctx ends or the bridge has finished.
 func (w *worker) work(ctx context.Context) {
 	j, err := w.job()
 	if err != nil {
@@ -114,6 +114,29 @@ func (w *worker) work(ctx context.Context) {
 		w.log.Warn("bridge is stopped", "reason", err)
 		return
 	}
+	if s, isShovel := j.(*shovel); isShovel && s.lifetime > 0 {
+		w.workFor(ctx, j, s.lifetime)
+		return
+	}
+	w.retry(ctx, j)
+}
+
+// workFor runs a bridge until its lifetime is over, and then removes it.
+func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
+	limited, cancel := context.WithTimeoutCause(ctx, lifetime, errRemoved)
+	defer cancel()
+	w.retry(limited, j)
+	<-limited.Done()
+	for ctx.Err() == nil && w.s.o.Finished(ctx, w.bridge) != nil {
+		select {
+		case <-ctx.Done():
+		case <-time.After(lookEvery):
+		}
+	}
+}
+
+// retry runs a job, and again after a delay that grows while the job keeps failing.
+func (w *worker) retry(ctx context.Context, j job) {
 	for attempt, delay := 0, j.retries(); ; attempt++ {
 		begun := time.Now()
 		err := j.run(ctx, w, attempt)

@@ -103,6 +103,18 @@ func TestSettingAShovelAgainUnchangedKeepsItsOwner(t *testing.T) {
 	}
 }
 
+func TestAShovelNamesItsConsumerAndRemovesItselfAfterItsDuration(t *testing.T) {
+	n := tenants(t, "q")
+	const path, ends = "/api/parameters/shovel/b/s", `"src-uri":"amqp:///b","src-queue":"q","dest-uri":"amqp:///a","dest-queue":"out"`
+	putAs(t, n, "boss", path, `{"value":{`+ends+`,"src-consumer-name":"night shift"}}`)
+	eventually(t, "the consumer has its name", func() bool {
+		_, text := nodetest.Ask(t, n, "/api/consumers/b")
+		return strings.Contains(text, `"consumer_tag":"night shift"`)
+	})
+	putAs(t, n, "boss", path, `{"value":{`+ends+`,"src-delete-after-duration":1}}`)
+	eventually(t, "the shovel is gone", func() bool { status, _ := nodetest.Ask(t, n, path); return status == 404 })
+}
+
 func TestAFederationLinkHasTheRightsOfTheUserWhoDirectedIt(t *testing.T) {
 	n := tenants(t, "set", "policy", "login", "allowed")
 	putAs(t, n, "boss", "/api/parameters/federation-upstream/a/up", `{"value":{"uri":"amqp:///b"}}`)
