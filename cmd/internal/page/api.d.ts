@@ -262,6 +262,7 @@ declare namespace api {
     version: string;
     members: Member[];
     removed?: number[];
+    backup_age_seconds?: number;
   }
   interface Member {
     id: number;
@@ -419,6 +420,7 @@ declare namespace api {
     rabbitmq_version?: string;
     product_name?: string;
     product_version?: string;
+    understudy_feature_level?: number;
     users: DefinedUser[];
     vhosts: DefinedVhost[];
     permissions: Permission[];
@@ -624,6 +626,15 @@ declare namespace api {
     state: string;
     lag_entries: number;
     loss_seconds: number | null;
+  }
+  interface LostPublish {
+    vhost: string;
+    user: string;
+    session_id: string;
+    session: number;
+    dedup_id?: number[];
+    publisher?: number[];
+    sequence?: number;
   }
   type Bool = boolean;
   type Int = number;
