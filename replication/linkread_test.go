@@ -347,21 +347,24 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 	ms := cluster(t, 3, func(m *member) {
 		to := make(chan word, 8)
 		heard[m.opts.NodeID-1] = to
-		m.opts.Observer.Covered = func(name string, group, index uint64) { to <- word{name, group, index} }
+		m.opts.Observer.Covered = func(name string, group, index uint64) {
+			select {
+			case to <- word{name, group, index}:
+			default:
+			}
+		}
 	})
 	for _, m := range ms {
-		<-m.reg // connected
+		<-m.reg // connected to the leader
 	}
 	want := word{"standby", 0, 77}
-	ms[1].node.Covered(want.name, want.group, want.index)
+	eventually(t, "every node hears", func() bool {
+		ms[1].node.Covered(want.name, want.group, want.index) // a message to a peer that is not yet connected is dropped
+		return !slices.ContainsFunc(heard, func(to chan word) bool { return len(to) == 0 })
+	})
 	for i, to := range heard {
-		select {
-		case got := <-to:
-			if got != want {
-				t.Errorf("node %d heard %+v, want %+v", i+1, got, want)
-			}
-		case <-time.After(patience):
-			t.Fatalf("node %d heard nothing", i+1)
+		if got := <-to; got != want {
+			t.Errorf("node %d heard %+v, want %+v", i+1, got, want)
 		}
 	}
 	ms[1].node.Hold("another", 7, 0, 5) // one node hears of it, all hold
