@@ -73,7 +73,7 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 		return
 	}
 	if h := s.channel(x.Channel); h != nil {
-		m.forget(h)
+		m.closeChannel(h)
 	}
 	if !x.Reply {
 		return
@@ -113,13 +113,17 @@ func (m *Machine) outlasts(q *queue, how ending) bool {
 	return how == crashed && q.Durable && m.header.Level >= 2
 }
 
+// closing is how a channel ends that its client closes.
+func (h *channel) closing() ending {
+	if h.Granted > 0 {
+		return detached
+	}
+	return closed
+}
+
 // forget closes a channel and frees its number. In a named session tags go on when it is opened again.
 func (m *Machine) forget(h *channel) {
-	how := closed
-	if h.Granted > 0 {
-		how = detached
-	}
-	m.release(h, how)
+	m.release(h, h.closing())
 	s := h.session
 	s.counters().ChannelsClosed++
 	if h.LastTag > s.Tags {
@@ -136,10 +140,7 @@ func (m *Machine) forget(h *channel) {
 // release undoes all that a channel holds: its consumers go, its deliveries return to their places.
 func (m *Machine) release(h *channel, how ending) {
 	outcome := m.outcome(how)
-	m.rollback(h)
-	h.Tx = false
-	consumers := slices.Clone(h.consumers)
-	m.removeConsumers(consumers, slices.Backward(consumers))
+	consumers := m.endConsumers(h)
 	m.trouble = troubles[how]
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		if h.failsAgain(tag, outcome) {
@@ -157,6 +158,25 @@ func (m *Machine) release(h *channel, how ending) {
 		h.LastTag = 0
 	}
 	m.dropParts(h)
+	m.deleteLeft(consumers, how)
+	h.Runs, h.Shortest, h.Checked = nil, 0, 0
+	h.Confirm, h.Prefetch, h.Limit, h.Written, h.Served = false, 0, 0, h.LastTag, 0
+	h.Owed, h.OwedGets, h.Resent, h.resentTimes = 0, 0, nil, nil
+	h.grant = grant{}
+	m.touch(h)
+}
+
+// endConsumers rolls back a channel's transaction, and ends and returns its consumers.
+func (m *Machine) endConsumers(h *channel) []*consumer {
+	m.rollback(h)
+	h.Tx = false
+	consumers := slices.Clone(h.consumers)
+	m.removeConsumers(consumers, slices.Backward(consumers))
+	return consumers
+}
+
+// deleteLeft deletes the auto-delete queues that have lost their last consumer with these.
+func (m *Machine) deleteLeft(consumers []*consumer, how ending) {
 	var left []*queue
 	for _, c := range consumers {
 		if !m.outlasts(c.queue, how) {
@@ -164,11 +184,6 @@ func (m *Machine) release(h *channel, how ending) {
 		}
 	}
 	m.autoDelete(left...)
-	h.Runs, h.Shortest, h.Checked = nil, 0, 0
-	h.Confirm, h.Prefetch, h.Limit, h.Written, h.Served = false, 0, 0, h.LastTag, 0
-	h.Owed, h.OwedGets, h.Resent, h.resentTimes = 0, 0, nil, nil
-	h.grant = grant{}
-	m.touch(h)
 }
 
 // reply says that a command has been carried out, unless the client wants no answer.
@@ -207,16 +222,20 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 		m.fail(s)
 		return
 	}
-	m.release(h, how)
-	h.Dead = true
+	m.failChannel(h, how)
 }
 
 // fail has a session do nothing more until it is attached anew or ends. To a named one it is like a lost connection.
 func (m *Machine) fail(s *session) {
-	if s.named() {
+	switch {
+	case s.named():
 		m.parkAll(s)
-	} else {
+	case s.channelSteps() <= m.teardownRoom():
 		m.closeChannels(s, closed)
+	default:
+		for _, h := range s.channels {
+			m.failChannel(h, closed)
+		}
 	}
 	s.Failed = true
 	m.touch(s)

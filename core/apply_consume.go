@@ -366,7 +366,7 @@ func (m *Machine) serve() {
 
 // feed hands ready messages to consumers with credit, one each in turn.
 func (m *Machine) feed(q *queue) {
-	if m.fence.Holds() || q.Paused {
+	if m.fence.Holds() || q.Paused || q.vhost.tearingDown() {
 		return
 	}
 	for q.first != nil && q.ready.len() > 0 {

@@ -208,7 +208,7 @@ func (m *Machine) applyExchangeDelete(x *entry.ExchangeDelete) {
 	case old != nil && x.IfUnused && len(old.from) > 0:
 		m.refuse(h, entry.KindExchangeDelete, CodePreconditionFailed, v.named("exchange", x.Name)+" in use")
 		return
-	case old != nil:
+	case old != nil && !m.deleteExchangeLater(v, old):
 		m.deleteExchange(v, old)
 	}
 	m.reply(h, entry.KindExchangeDelete, x.NoWait)

@@ -239,7 +239,9 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 	}
 	// The reply first, as RabbitMQ has it: a client that awaits it may take a cancel before it for somebody else's doing.
 	m.replyNamed(h, entry.KindQueueDelete, x.NoWait, x.Name, q.messages(), 0)
-	m.deleteQueue(q)
+	if !m.deleteQueueLater(q) {
+		m.deleteQueue(q)
+	}
 }
 
 // deleteQueue removes a queue with its bindings and ready messages. Deliveries in flight stay with their channels and
@@ -334,7 +336,7 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 func (m *Machine) autoDelete(queues ...*queue) {
 	var gone []*queue
 	for _, q := range queues {
-		if q.AutoDelete && len(q.consumers) == 0 && !q.gone {
+		if q.AutoDelete && len(q.consumers) == 0 && !q.gone && !m.deleteQueueLater(q) {
 			m.dissolveQueue(q)
 			gone = append(gone, q)
 		}

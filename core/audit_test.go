@@ -409,7 +409,7 @@ func (a *audit) service(q *queue) {
 			continue
 		}
 		a.must(c.Turn != 0, "queue %s: %s has credit and no turn", q.Name, c.Tag)
-		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused {
+		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.tearingDown() {
 			continue
 		}
 		r := q.ready.top().Head()

@@ -32,6 +32,7 @@ type backlogRow struct {
 	Size        uint32      // of that; 0 for other commands
 	Rest        bool        // Command is a Modify for the rest of a settlement that has begun
 	Epoch       uint64      // of that settlement
+	Ending      uint8       // of the channel or session of a teardown
 }
 
 // backlogged is a command that waits.
@@ -58,6 +59,9 @@ func (x *backlogRow) code(c *rowCoder) {
 	c.u32(&x.Size)
 	c.boolean(&x.Rest)
 	c.u64(&x.Epoch)
+	if c.tail(x.Ending != 0) {
+		c.u8(&x.Ending)
+	}
 }
 
 func (x *backlogRow) visit(visit func(message.Loc, uint32)) {
@@ -108,7 +112,7 @@ func (m *Machine) loadBacklogged(c *rowCoder) {
 		return
 	}
 	cmd, rest, err := entry.Next(x.Command)
-	if _, isModify := cmd.(*entry.Modify); err != nil || len(rest) > 0 || x.Rest && !isModify {
+	if _, isModify := cmd.(*entry.Modify); err != nil || len(rest) > 0 || x.Rest && !isModify || int(x.Ending) >= len(troubles) {
 		c.fail("a waiting command is malformed")
 		return
 	}
@@ -214,7 +218,11 @@ func (m *Machine) workOff() {
 	for i, total := 0, 0; i < len(vhosts) && total < m.budget.slice; i++ {
 		v, own := vhosts[(turn+i)%len(vhosts)], 0
 		for at := turn / len(vhosts); len(v.backlog) > 0 && own <= m.budget.slice/len(vhosts); at++ {
-			own += m.resumeFirst(v.backlog[at%len(v.backlog)][0])
+			next := at % len(v.backlog)
+			if v.tearingDown() {
+				next = len(v.backlog) - 1
+			}
+			own += m.resumeFirst(v.backlog[next][0])
 		}
 		total += own
 	}
@@ -226,6 +234,8 @@ func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	m.batch = entry.Batch{Node: x.Node, Incarnation: x.Incarnation}
 	m.resumed, m.unfinished = x, false
 	switch n := m.node(x.Node); {
+	case x.Session == teardownLine:
+		m.unfinished = !m.resumeTeardown(x)
 	case x.Session != policyLine && (n == nil || !n.Up || n.Incarnation != x.Incarnation):
 	case x.Rest:
 		m.resumeSettlement(x)
@@ -234,7 +244,9 @@ func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	}
 	m.serve()
 	if m.resumed = nil; !m.unfinished {
-		m.leaveBacklog(x)
+		if m.leaveBacklog(x); x.Session == teardownLine {
+			m.endTeardown(x.vhost)
+		}
 	}
 	steps = m.steps
 	m.endCommand()

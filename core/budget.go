@@ -24,6 +24,7 @@ const (
 	stepsDelivery = 12  // a delivery begins, changes or ends
 	stepsLetter   = 60  // a dead letter, before it is routed
 	stepsVisit    = 2   // to look at one item of a list
+	stepsOrder    = 4   // to put a binding into the order of a teardown
 	pointersMoved = 16  // in a slice, per step
 )
 
@@ -35,18 +36,19 @@ const (
 
 // budget is how many steps each kind of work may take.
 type budget struct {
-	message int // routing a message and entering it into its queues, a commit, or matching a name against policies
-	slice   int // a command that has taken so many leaves expiry, overflow, dead letters and policies to later entries
-	command int // and from here on deliveries, too
-	free    int // of each command are not charged to its vhost
-	burst   int // that a vhost may be ahead of its share before its commands wait in the backlog
-	spread  int // copies that one message may become by being dead-lettered repeatedly, without a client's doing
-	txBytes int // of the row of an open transaction
-	sideRow int // bytes of a message's history of deaths, and of what consumers have said of it
+	message  int // routing a message and entering it into its queues, a commit, or matching a name against policies
+	slice    int // a command that has taken so many leaves expiry, overflow, dead letters and policies to later entries
+	command  int // and from here on deliveries, too
+	teardown int // a command that would take more leaves the end of a channel, session, queue or exchange to Ticks
+	free     int // of each command are not charged to its vhost
+	burst    int // that a vhost may be ahead of its share before its commands wait in the backlog
+	spread   int // copies that one message may become by being dead-lettered repeatedly, without a client's doing
+	txBytes  int // of the row of an open transaction
+	sideRow  int // bytes of a message's history of deaths, and of what consumers have said of it
 }
 
 var ourBudget = budget{message: 2_500_000, slice: 1_000_000, command: 4_000_000, free: 100, burst: 2_000_000,
-	spread: 4096, txBytes: 8 << 20, sideRow: 4 << 20}
+	teardown: 2_500_000, spread: 4096, txBytes: 8 << 20, sideRow: 4 << 20}
 
 // deliveriesMax bounds the deliveries of one command: each is an effect that takes memory.
 const deliveriesMax = 1 << 15

@@ -166,7 +166,20 @@ var loads = []load{
 		return sending(x, &entry.Detach{Ref: ref}, &entry.Attach{Vhost: "/", Key: "k", Expiry: 60}, &entry.ChannelOpen{Ref: again},
 			&entry.Consume{Ref: again, Queue: nth(0), Tag: "c"})
 	}},
-	{"deletions", 10_000, func(x *tenant, n int, r *rand.Rand) func() {
+	{"closing with deliveries", 500_000, func(x *tenant, n int, r *rand.Rand) func() {
+		x.queues(1, oneOf(r, nil, table("x-message-ttl", int32(100_000))))
+		inFlight(x, n)
+		return oneOf(r, sending(x, &entry.ChannelClose{Ref: ref}), sending(x, &entry.End{Ref: ref}), sending(x, &entry.Get{Ref: ref, Queue: "missing"}),
+			func() { x.control(&entry.SessionClose{Session: 1}) }, func() { x.do(&entry.Detach{Ref: ref}); x.wait(61_000) })
+	}},
+	{"bindings of one queue", 300_000, func(x *tenant, n int, r *rand.Rand) func() {
+		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "direct"}, &entry.QueueDeclare{Ref: ref, Name: "q", Exclusive: true, AutoDelete: true},
+			&entry.Consume{Ref: ref, Queue: "q", Tag: "c"})
+		x.each(n, func(i int) entry.Command { return bindTo("x", "q", nth(i), nil) })
+		return sending(x, oneOf[entry.Command](r, &entry.ExchangeDelete{Ref: ref, Name: "x"}, &entry.QueueDelete{Ref: ref, Name: "q"},
+			&entry.Cancel{Ref: ref, Tag: "c"}, &entry.End{Ref: ref}))
+	}},
+	{"deletions", 200_000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "topic"})
 		x.each(n, func(i int) entry.Command { return &entry.QueueDeclare{Ref: ref, Name: nth(i), Exclusive: true} })
 		x.each(n, func(i int) entry.Command { return bindTo("x", nth(i), nth(i), nil) })

@@ -35,5 +35,12 @@ func NewThrifty(group uint64) *Machine {
 	return m
 }
 
+// NewSlicing makes a Machine that tears down even small objects in tiny slices.
+func NewSlicing(group uint64) *Machine {
+	m := New(group)
+	m.budget.slice, m.budget.teardown = 600, 1500
+	return m
+}
+
 // StepsMax is 50 ms of apply, at the 10 ns per step that BenchmarkStep checks.
 const StepsMax = 5_000_000

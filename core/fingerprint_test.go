@@ -97,6 +97,7 @@ var derived = map[string]string{
 	"vhost.operatorRanking": "the policies in another order",
 	"vhost.change":          "made of the first command in the backlog",
 	"vhost.backlog":         "the objects themselves are rows",
+	"vhost.unbinding":       "cache of the order of bindings",
 	"vhost.argumentBytes":   "counted from the queues",
 	"backlogged.vhost":      "pointer to what the row names",
 	"backlogged.backlogRow": "the row",

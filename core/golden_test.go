@@ -17,7 +17,7 @@ import (
 var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.Waited", ".Pending.Annotations.Waited", ".Died", ".Reason", ".From", ".Keyed", ".ToKey",
 	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest", ".Trace", ".Origin", ".Reads", ".Offset", ".NotBefore", ".Paused",
 	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
-	".ClientID", ".Sole", ".Parent", ".Revision"}
+	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending"}
 
 // Rows as they lie in the store: of every table one in which each field says something of its own. Their number is the store's.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {

@@ -269,7 +269,11 @@ func (q *queue) due(m *Machine) {
 	case q.Behind:
 		m.catchUp(q)
 	case wait != none && q.Used+wait <= m.header.Stamp:
-		m.deleteQueue(q)
+		if m.deleteQueueLater(q) {
+			m.spare(q) // so that it is not due again meanwhile
+		} else {
+			m.deleteQueue(q)
+		}
 	default:
 		if q.trims {
 			m.trim(q)

@@ -153,10 +153,14 @@ func (m *Machine) applyDetach(x *entry.Detach) {
 	}
 }
 
+func (m *Machine) endsWithAttachment(s *session) bool {
+	return !s.named() || s.Expiry == 0 && s.Contended <= m.header.Stamp
+}
+
 // detach is the one place where what outlives a connection parts from what does not.
 func (m *Machine) detach(s *session, how ending) {
-	if !s.named() || s.Expiry == 0 && s.Contended <= m.header.Stamp {
-		m.end(s, how)
+	if m.endsWithAttachment(s) {
+		m.endSession(s, how)
 		return
 	}
 	m.parkAll(s)
@@ -180,7 +184,7 @@ func (m *Machine) applyEnd(x *entry.End) {
 		m.detach(s, lost)
 		return
 	}
-	m.end(s, closed)
+	m.endSession(s, closed)
 }
 
 func (m *Machine) applySessionClose(x *entry.SessionClose) {
@@ -193,7 +197,7 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 			e.Command, e.Text = entry.KindSessionClose, x.Text
 		}
 	}
-	m.end(s, closed)
+	m.endSession(s, closed)
 }
 
 // end ends a session: its channels close, and its exclusive queues go.

@@ -129,7 +129,7 @@ func (s *session) due(m *Machine) {
 	case s.gone || !s.named():
 	case !s.attached() && s.Left != 0 && s.expires() <= m.header.Stamp:
 		m.counts.Expired++
-		m.end(s, s.ending())
+		m.endSession(s, s.ending())
 	case s.attached() && s.Adopt != 0 && s.Adopt <= m.header.Stamp:
 		m.giveUp(s)
 	}
@@ -162,15 +162,12 @@ func (m *Machine) promoteSessions(generation uint64) {
 	var all []*session
 	m.sessions.each(func(s *session) { all = append(all, s) })
 	for _, s := range all {
-		if !s.named() {
+		if !s.named() || s.attached() && m.endsWithAttachment(s) {
 			m.end(s, crashed)
 			continue
 		}
 		if s.attached() {
 			m.detach(s, crashed)
-		}
-		if s.gone { // it had no expiry
-			continue
 		}
 		s.Epoch = generation << epochCounterBits
 		s.Left = 0

@@ -109,6 +109,7 @@ type vhost struct {
 	ranking, operatorRanking ranking
 	change                   *policyChange     // that is under way
 	backlog                  []line            // by session
+	unbinding                *unbinding        // of the teardown that is under way
 	parameters               []*vhostParameter // by component and name
 	router                   *route.Router
 	exchanges                []*exchange // by name

@@ -1,0 +1,78 @@
+package core
+
+import (
+	"cmp"
+	"container/heap"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// roomAfter subtracts the steps for removing bindings from room. It stops once the result is negative,
+// so only the sign of a negative result is the same on every replica.
+func roomAfter(room int, lists ...[]*binding) int {
+	for _, list := range lists {
+		for i := 0; i < len(list) && room >= 0; i++ {
+			room -= stepsItem + len(list[i].Key) + len(list[i].Arguments)
+		}
+	}
+	return room
+}
+
+// unbinding is a heap of the bindings that a teardown has yet to remove from one queue or exchange.
+// Their lists have no order, but every replica must remove the same ones in each slice. The heap is
+// a cache: after a restart it is made again, and yields the same order.
+type unbinding struct {
+	of   object
+	list []hashedBinding
+}
+
+type hashedBinding struct {
+	order uint64
+	*binding
+}
+
+// newUnbinding puts the bindings that lead to an object first: an auto-delete exchange goes with the
+// last binding from it, and would take all the others with it at once.
+func newUnbinding(of object, to, from []*binding) *unbinding {
+	u := &unbinding{of: of, list: make([]hashedBinding, 0, len(to)+len(from))}
+	for i, list := range [][]*binding{to, from} {
+		for _, b := range list {
+			u.list = append(u.list, hashedBinding{uint64(i)<<63 | xxhash.Sum64String(b.identity)>>1, b})
+		}
+	}
+	heap.Init(u)
+	return u
+}
+
+func (u *unbinding) Len() int      { return len(u.list) }
+func (u *unbinding) Swap(i, j int) { u.list[i], u.list[j] = u.list[j], u.list[i] }
+func (u *unbinding) Push(x any)    { u.list = append(u.list, x.(hashedBinding)) }
+
+func (u *unbinding) Less(i, j int) bool {
+	a, b := u.list[i], u.list[j]
+	return a.order < b.order || a.order == b.order && cmp.Less(a.identity, b.identity)
+}
+
+func (u *unbinding) Pop() any {
+	last := u.list[len(u.list)-1]
+	u.list = u.list[:len(u.list)-1]
+	return last.binding
+}
+
+// unbindSlice reports whether the bindings to and from an object are few enough to be deleted with
+// it. If they are not, it removes a slice of them.
+func (m *Machine) unbindSlice(v *vhost, of object, to, from []*binding) (few bool) {
+	if roomAfter(m.budget.slice, to, from) >= 0 {
+		return true
+	}
+	if v.unbinding == nil || v.unbinding.of != of {
+		v.unbinding = newUnbinding(of, to, from)
+	}
+	for v.unbinding.Len() > 0 && !m.sliceSpent() {
+		if b := heap.Pop(v.unbinding).(*binding); !b.gone {
+			m.removeBinding(v, b)
+		}
+	}
+	m.deleteDoomed(v)
+	return false
+}
