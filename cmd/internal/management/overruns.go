@@ -16,7 +16,7 @@ const overrunLasts = 65 * time.Minute
 func (c *Cluster) work() map[uint64]core.Work {
 	all := map[uint64]core.Work{}
 	for _, g := range c.groups {
-		c.states[g].View(func(m *core.Machine) { all[g] = m.Work() })
+		c.tryView(g, func(m *core.Machine) { all[g] = m.Work() })
 	}
 	return all
 }
