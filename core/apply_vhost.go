@@ -63,7 +63,7 @@ func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 }
 
 func (m *Machine) addVhost(v *vhost) {
-	v.header = &m.header
+	v.header, v.reached = &m.header, &m.work.Limits
 	v.router.Limit(m.messageSteps())
 	m.vhosts = append(m.vhosts, v)
 	if !v.Deleted {

@@ -64,10 +64,11 @@ type Work struct {
 	Deferred uint64 // commands that have waited in a backlog
 	Held     Overrun
 	Dropped  Overrun
+	Limits   Limits
 }
 
-// Overrun counts dead letters and delayed messages that were over budget: those that are Held wait
-// for another try, and Dropped ones were copies that would have multiplied.
+// Overrun counts how often a limit was reached. Dead letters and delayed messages that are Held were
+// over budget and wait for another try; Dropped ones were copies that would have multiplied.
 type Overrun struct {
 	Count uint64
 	Stamp int64  // of the last one, Unix ms
@@ -148,6 +149,9 @@ func heldSteps(exchanges, bytes int) int { return exchanges * (stepsObject + ste
 func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
 	steps, ok := v.router.Steps()
 	m.steps += steps
+	if queue, gaveUp := v.router.Undecided(); gaveUp {
+		v.noteQueueLimit(&m.work.Limits.LikeSteps, "a binding of queue", queue)
+	}
 	held := len(v.router.Held())
 	if copies <= 1 && held == 0 {
 		return ok

@@ -75,6 +75,7 @@ func (m *Machine) post(q *queue, x *delayedRow) lack {
 	r := x.ref()
 	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread has replaced this
 		if m.cascade++; m.cascade > m.bounds.cascades {
+			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
 			return m.noWay(q, x)
 		}
 	}

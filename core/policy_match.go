@@ -90,7 +90,10 @@ func (v *vhost) matches(p *policy, s subject, limit int) (yes bool, steps int) {
 	if !p.applies(s, v.header.Level) {
 		return false, stepsVisit
 	}
-	return p.pattern.Evaluate(s.name, limit)
+	if yes, steps = p.pattern.Evaluate(s.name, limit); p.pattern.GaveUp(steps) {
+		v.noteLimit(&v.reached.PatternSteps, "policy", p.Name)
+	}
+	return yes, steps
 }
 
 // choose finds the policies of a subject. The result is incomplete if steps exceeds limit.

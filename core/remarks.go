@@ -133,6 +133,7 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	all := message.AppendTable(nil, joined(tableOf(v.remarks.of[r.Number].in(r.Queue)), tableOf(b)))
 	m.steps += stepsObject + stepsByte*(len(all)+len(b))
 	if len(all) > remarksMax || m.header.guarded() && v.remarks.of[r.Number].size()+len(all) > m.budget.sideRow {
+		v.noteQueueLimit(&m.work.Limits.Annotations, "queue", r.Queue)
 		return
 	}
 	m.layMore(v, &r.Ref, beside{remarked: true})

@@ -165,10 +165,10 @@ func (m *Machine) rememberDigest(s *session, x digest) {
 	m.dedup.note(x)
 	m.touch(w)
 	if (n-2)*chunkIDs+w.len() >= m.bounds.windowIDs { // without the oldest
-		m.dropWindow(s.windows[0])
+		m.slideWindow(s)
 	}
 	for len(m.dedup.seen) > m.bounds.groupIDs {
-		m.dropWindow(m.dedup.windows.oldest())
+		m.evictWindow()
 	}
 }
 

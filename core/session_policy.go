@@ -16,6 +16,8 @@ type SessionPolicy struct {
 	Dedup    string   // "off", "header", "message-id" or ""
 	InFlight string   // "redeliver", "keep" or ""
 	Headers  []string // that carry a dedup id, beside the broker's own
+	// Undecided names a policy that was skipped because its pattern reached the limit of backtracking.
+	Undecided string
 }
 
 // SessionOverBudget is the Session of a SessionPolicy that is not known, because matching the
@@ -77,16 +79,20 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 		return SessionPolicy{Expiry: none}
 	}
 	var best *policy
+	undecided, gaveUp := "", false
 	left := m.budget.message // the group applies nothing meanwhile
 	matches := func(p *pattern.Pattern, name string) bool {
 		yes, steps := p.Evaluate(name, left)
-		left -= steps
+		left, gaveUp = left-steps, p.GaveUp(steps)
 		return yes
 	}
 	for _, p := range v.policies {
 		counts := p.ApplyTo == "connections" && matches(p.pattern, connection) && matches(p.users, user)
 		if left < 0 {
 			return SessionPolicy{Policy: p.Name, Session: SessionOverBudget, Expiry: none}
+		}
+		if gaveUp {
+			undecided, gaveUp = p.Name, false
 		}
 		if !counts {
 			continue
@@ -96,11 +102,11 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 		}
 	}
 	if best == nil {
-		return SessionPolicy{Expiry: none}
+		return SessionPolicy{Expiry: none, Undecided: undecided}
 	}
 	t := best.definition
 	x := SessionPolicy{Policy: best.Name, Session: text(t, keySession), Expiry: none, Dedup: text(t, keyDedup),
-		InFlight: text(t, keyInFlight), Headers: texts(t, keyDedupHeaders)}
+		InFlight: text(t, keyInFlight), Headers: texts(t, keyDedupHeaders), Undecided: undecided}
 	if value, ok := t.Get(keyExpiry); ok {
 		x.Expiry, _ = message.Integer(value)
 	}

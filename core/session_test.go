@@ -248,16 +248,16 @@ func TestSessionPoliciesAreFoundByConnectionAndUser(t *testing.T) {
 	set("ops", "^ops", "", -1, true, table("session-expiry", int32(1)))
 	d.Control(&entry.PolicySet{Vhost: "/", Name: "queues", Pattern: ".*", ApplyTo: "all", Priority: 99})
 	for _, c := range []struct{ user, connection, want string }{
-		{"alice", "x", "{all connection-name 30   [a b]}"},
-		{"alice", "app-1", "{app client-id -1 message-id keep [c]}"},
-		{"bob", "app-1", "{bob  7   []}"},
-		{"bob", "ops-1", "{ops  1   []}"},
+		{"alice", "x", "{all connection-name 30   [a b] }"},
+		{"alice", "app-1", "{app client-id -1 message-id keep [c] }"},
+		{"bob", "app-1", "{bob  7   [] }"},
+		{"bob", "ops-1", "{ops  1   [] }"},
 	} {
 		if got := fmt.Sprint(d.Machine.SessionPolicy("/", c.user, c.connection)); got != c.want {
 			t.Errorf("%s of %s has %s, want %s", c.connection, c.user, got, c.want)
 		}
 	}
-	if got := fmt.Sprint(d.Machine.SessionPolicy("none", "alice", "x")); got != "{  -1   []}" {
+	if got := fmt.Sprint(d.Machine.SessionPolicy("none", "alice", "x")); got != "{  -1   [] }" {
 		t.Errorf("a vhost that is not there has %s", got)
 	}
 	for _, bad := range [][]byte{table("session", "always"), table("session", int32(1)), table("session-user", "("), table("session-user", int32(1)),

@@ -99,6 +99,7 @@ type vhost struct {
 	meta
 	vhostRow
 	header                   *header // of the machine, which says the feature level
+	reached                  *Limits // of the machine
 	delayed                  series[*delayed]
 	remains                  []*remains // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
 	drained                  []*remains // remains without messages, whose rows the next checkpoint deletes

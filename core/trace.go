@@ -179,6 +179,7 @@ func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *beside) {
 		return
 	}
 	if m.traced.len() >= m.bounds.traced {
+		m.traced.oldest().vhost.noteVhostLimit(&m.work.Limits.Traces)
 		m.unfollow(m.traced.oldest())
 	}
 	order := uint64(1)

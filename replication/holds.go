@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/replication/durable"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -225,8 +226,7 @@ func (h *holds) makeRoom() {
 			return cmp.Or(h.list[a].Seen.Compare(h.list[b].Seen), cmp.Compare(a, b))
 		})
 		delete(h.list, oldest)
-		h.logger.Warn("the limit of held standbys and backups is reached: log is no longer held for the longest silent one",
-			"limit", holdsMost, "name", oldest)
+		limits.Holds.Report(h.logger, oldest)
 	}
 }
 

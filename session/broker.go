@@ -1,11 +1,11 @@
 package session
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -123,10 +123,13 @@ type Options struct {
 	// traced, and safe from any goroutine.
 	Trace     func(vhost string, group uint64, r *message.Record) []byte
 	Published func(client string, e *Event)
+	// Logger is told of limits that refuse no client; may be nil.
+	Logger *slog.Logger
 }
 
 // Broker is a node's hub between the endpoints of its connections and the machines of its data groups.
 type Broker struct {
+	log    *slog.Logger
 	node   uint64
 	home   func(string) (Home, bool)
 	groups map[uint64]*group
@@ -175,7 +178,7 @@ type attempt struct {
 // New makes a Broker; its groups serve once Registered.
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere), groups: map[uint64]*group{}}
-	b.level, b.trace = o.Level, o.Trace
+	b.level, b.trace, b.log = o.Level, o.Trace, o.Logger
 	b.admit, b.policy, b.bounds.expiry, b.bounds.sessions = o.Admit, o.Policy, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
@@ -259,7 +262,7 @@ func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	if a.Part != nil {
 		r.Key, r.Expiry = a.Part.Key, a.Part.Expiry
 	} else {
-		r, err = ParseRequest(a.Properties, a.ClientID, b.policy(a.Vhost, a.User, cmp.Or(ConnectionName(a.Properties), a.ClientID)))
+		r, err = ParseRequest(a.Properties, a.ClientID, b.policyOf(a))
 	}
 	if err != nil {
 		return cmd, &Error{Code: core.CodeNotAllowed, Text: err.Error(), Named: true}
@@ -267,9 +270,7 @@ func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	if r.Key == "" {
 		return cmd, nil
 	}
-	if b.bounds.expiry > 0 {
-		r.Expiry = min(r.Expiry, b.bounds.expiry)
-	}
+	r.Expiry = b.cappedExpiry(a, r.Expiry)
 	s.dedup = newRecogniser(&r)
 	s.grant = Grant{Named: true, Expiry: r.Expiry, KeepInFlight: r.KeepInFlight, KeepNumbers: r.KeepNumbers}
 	cmd.Key, cmd.Process, cmd.Expiry, cmd.Expect = r.Key, r.Incarnation, r.Expiry, entry.Expect(r.Expect)

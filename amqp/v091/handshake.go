@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -127,7 +128,7 @@ func (r *receiver) describe(properties []byte) *fault {
 	}
 	c := &r.client
 	c.properties, c.name = table, session.ConnectionName(table)
-	c.shown = shown(session.Presentable(table))
+	c.shown, c.omitted = shown(session.Presentable(table))
 	v, _ := table.Get("capabilities")
 	capabilities, _ := v.(message.Table)
 	for key, to := range map[string]*bool{
@@ -146,8 +147,8 @@ func (r *receiver) describe(properties []byte) *fault {
 // shownMax bounds what is kept of a client's properties for listings.
 const shownMax = 4096
 
-// shown is a field table of as many of the properties as fit.
-func shown(properties message.Table) []byte {
+// shown returns a field table of as many of the properties as fit, and whether it omits any.
+func shown(properties message.Table) (table []byte, omitted bool) {
 	room := shownMax
 	fitting := slices.DeleteFunc(properties, func(f message.Field) bool {
 		size := len(message.AppendTable(nil, message.Table{f}))
@@ -157,7 +158,7 @@ func shown(properties message.Table) []byte {
 		room -= size
 		return false
 	})
-	return message.AppendTable(nil, fitting)
+	return message.AppendTable(nil, fitting), len(fitting) < len(properties)
 }
 
 // tuneOk settles the limits. 0 is no limit of the client's own: ours holds.
@@ -199,6 +200,9 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		return f
 	}
 	r.session, r.grant, r.vhost = r.shared.Commands(s), s.Grant(), m.VirtualHost
+	if r.client.omitted { // only now, so that a client that cannot log in raises no problem
+		limits.ClientProperties.Report(r.log, "a connection to vhost '"+m.VirtualHost+"'")
+	}
 	r.phase = running
 	ok := &wire.ConnectionOpenOk{}
 	if r.grant.Named {

@@ -368,6 +368,7 @@ func refusal(err error, id wire.ID) *fault {
 type clientInfo struct {
 	properties                 message.Table // until it is attached
 	shown                      []byte        // of the properties, for listings
+	omitted                    bool          // shown lacks some properties
 	name                       string
 	authenticationFailureClose bool
 	consumerCancelNotify       bool

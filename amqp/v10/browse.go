@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -145,7 +146,11 @@ func (b *browsing) load(e *session.Event) (wanted bool, err error) {
 	if err := message.ParseRecord(e.Record, &r); err != nil {
 		return false, err
 	}
-	return core.Selects(b.l.selector, &r), nil
+	wanted, gaveUp := core.Decide(b.l.selector, &r)
+	if gaveUp {
+		limits.LikeSteps.Report(b.s.log, "the selector of a queue browser")
+	}
+	return wanted, nil
 }
 
 // cannotRead asks for the page again, since a message that was consumed meanwhile may be gone from

@@ -107,3 +107,7 @@ func (p *Pattern) Evaluate(name string, limit int) (matches bool, steps int) {
 	}
 	return p.match(name)
 }
+
+// GaveUp reports whether an Evaluate that took so many steps stopped at the limit of backtracking,
+// without knowing whether the name matches.
+func (p *Pattern) GaveUp(steps int) bool { return p.flat == nil && steps > stepWeight*stepsMax }

@@ -14,9 +14,15 @@ func (s *Selector) Matches(of Fields) bool {
 // Evaluate is Matches, and also returns the work done, in steps of about 10 ns. The count depends
 // on the selector and the fields alone.
 func (s *Selector) Evaluate(of Fields) (matches bool, steps int) {
+	matches, steps, _ = s.Decide(of)
+	return matches, steps
+}
+
+// Decide is Evaluate, and also reports whether a LIKE reached its limit and counted as false.
+func (s *Selector) Decide(of Fields) (matches bool, steps int, gaveUp bool) {
 	x := &subject{field: of, steps: likeStepsMax}
 	matches = s.root.value(x) == true
-	return matches, stepsBase + 2*s.length + likeStepsMax - x.steps + x.textBytes/textBytesPerStep
+	return matches, stepsBase + 2*s.length + likeStepsMax - x.steps + x.textBytes/textBytesPerStep, x.steps == 0
 }
 
 const (

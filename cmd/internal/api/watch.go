@@ -21,6 +21,7 @@ const (
 	ProblemGroupStopped = "group-stopped"
 	ProblemStreamLost   = "stream-damaged"
 	ProblemWorkLimit    = "work-limit"
+	ProblemLimitReached = "limit-reached"
 	ProblemNodeSilent   = "node-silent"
 	ProblemNodeExcluded = "node-excluded"
 	ProblemPeerAddress  = "peer-address"

@@ -39,6 +39,9 @@ const (
 	pause = 100 * time.Millisecond
 )
 
+// cutMark ends a text that was longer than textBytesMax.
+const cutMark = " [cut at 1024 bytes]"
+
 // Options bound a Log.
 type Options struct {
 	FS           vfs.FS // has the folder; nil is the system's
@@ -163,7 +166,7 @@ func (l *Log) add(e Event) (over <-chan struct{}) {
 	e.Time = l.o.Now().UTC()
 	for _, text := range []*string{&e.User, &e.By, &e.Vhost, &e.Text} {
 		if *text = safetext.Redact(*text); len(*text) > textBytesMax {
-			*text = (*text)[:textBytesMax]
+			*text = (*text)[:textBytesMax-len(cutMark)] + cutMark
 		}
 	}
 	line, err := json.Marshal(e)

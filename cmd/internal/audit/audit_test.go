@@ -79,7 +79,8 @@ func TestLinesAreAppendedOverRestarts(t *testing.T) {
 		_ = l.Close()
 	}
 	got := lines(t, mem, Name)
-	if len(got) != 2 || got[1].User != "b\n\"c" || !got[0].Time.Equal(time.Unix(1e9, 0)) || len(got[0].Text) != textBytesMax {
+	if len(got) != 2 || got[1].User != "b\n\"c" || !got[0].Time.Equal(time.Unix(1e9, 0)) || len(got[0].Text) != textBytesMax ||
+		!strings.HasSuffix(got[0].Text, fmt.Sprintf("x [cut at %d bytes]", textBytesMax)) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -64,7 +66,6 @@ type Supervisor struct {
 
 	mu      sync.Mutex
 	workers map[key]*worker
-	waiting int // bridges beyond bridgesMax
 	running sync.WaitGroup
 }
 
@@ -126,10 +127,9 @@ func (s *Supervisor) adjust(ctx context.Context) {
 			waiting++
 		}
 	}
-	if waiting > s.waiting {
-		s.o.Logger.Warn("the limit of bridges on a node is reached: delete some, or the others do not start", "limit", bridgesMax, "waiting", waiting)
+	if waiting > 0 {
+		limits.Bridges.Report(s.o.Logger, fmt.Sprintf("%d not started", waiting))
 	}
-	s.waiting = waiting
 }
 
 // start starts a worker once its predecessor on this node, if there is one, has gone.
@@ -137,6 +137,7 @@ func (s *Supervisor) start(ctx context.Context, b Bridge) {
 	ctx, stop := context.WithCancelCause(ctx)
 	w := &worker{s: s, bridge: b, stop: stop, log: s.o.Logger.With("component", b.Component, "name", b.Name, "vhost", b.Vhost)}
 	w.say(Starting, "")
+	reportPrefetch(s.o.Logger, b)
 	s.workers[b.key()] = w
 	s.running.Go(func() { panics.Restart(ctx, w.log, panics.Bridge, w.work) })
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"log/slog"
 	"maps"
 	"net"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -39,6 +41,7 @@ type login struct {
 type logins struct {
 	mu     sync.Mutex
 	known  map[string]knownLogin
+	log    *slog.Logger
 	asking chan struct{} // full while the others are asked about one
 }
 
@@ -87,9 +90,13 @@ func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 		maps.DeleteFunc(l.known, func(_ string, x knownLogin) bool { return now.Sub(x.begun) >= loginLasts })
 	}
 	if len(l.known) > loginsMost {
-		delete(l.known, slices.MinFunc(slices.Collect(maps.Keys(l.known)), func(a, b string) int {
+		oldest := slices.MinFunc(slices.Collect(maps.Keys(l.known)), func(a, b string) int {
 			return cmp.Or(l.known[a].used.Compare(l.known[b].used), strings.Compare(a, b))
-		}))
+		})
+		if x := l.known[oldest]; !x.over(now) {
+			limits.Logins.Report(l.log, "user '"+x.user+"'")
+		}
+		delete(l.known, oldest)
 	}
 }
 

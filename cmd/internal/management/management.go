@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
@@ -32,6 +33,7 @@ type Options struct {
 	Config   config.Config
 	Version  string
 	Logger   *slog.Logger
+	Limits   *limits.Tally // of Logger; may be nil
 	Audit    *audit.Log
 	Accounts *Accounts
 	States   map[uint64]*store.Group // of all groups
@@ -97,7 +99,7 @@ func New(o Options) *Cluster {
 	return &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: o.Audit, accounts: o.Accounts, states: states, broker: o.Broker, clients: o.Clients,
 		groups: slices.Sorted(maps.Keys(o.States)), started: time.Now(), begun: make(chan struct{}), rates: meter{series: map[subject]*series{}},
-		logins: logins{asking: make(chan struct{}, 1)},
+		logins: logins{log: o.Logger, asking: make(chan struct{}, 1)},
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
@@ -62,6 +63,7 @@ type view struct {
 	bridges      []bridge.Status      // that this node runs
 	work         map[uint64]core.Work // by group
 	lost         map[string]uint64    // messages that no node has, by the name of their stream
+	limits       *limits.Tally
 	panics       map[panics.Scope]panics.Summary
 	stalls       map[uint64]uint64 // by group: the entry
 	guest        bool              // the user guest has its first password, and is not alone on this machine
@@ -72,7 +74,7 @@ var judgements = []func(v *view) []api.Problem{
 	excludedNodes, misaddressedNode, skewedClocks, driftedTime,
 	shortages, groupsInTrouble, damagedStreams, overruns, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, bridgesHeldUp,
 	certificatesThatEnd, mixedVersions, openDoors,
-	recentPanics, stalledGroups,
+	recentPanics, stalledGroups, reachedLimits,
 }
 
 func shortages(v *view) (list []api.Problem) {
@@ -388,7 +390,7 @@ func (c *Cluster) view(now time.Time) *view {
 	v := &view{
 		now: now, node: c.Name(), cluster: c.Cluster(), groups: c.Groups(), alarms: c.o.Gauges(), process: telemetry.ReadProcess(c.cfg.Data), link: c.o.Link(),
 		holdSeconds: c.cfg.LinkHold().Seconds(), certificates: c.Certificates(), peerTLS: c.cfg.PeerTLSCert != "", bridges: c.o.Bridges.Status(), guest: c.hasGuest(),
-		lost: c.lost(), work: c.work(), panics: panics.Recorded(c.log), stalls: c.stalls(),
+		lost: c.lost(), work: c.work(), panics: panics.Recorded(c.log), stalls: c.stalls(), limits: c.o.Limits,
 	}
 	members, _ := c.cfg.Members() // the settings were validated
 	v.clocks, v.faults, v.listen, v.advertised = c.clockView(), c.raft.Faults(), c.cfg.Peer, members[c.cfg.NodeID]

@@ -46,7 +46,7 @@ func (n *Node) manage() {
 		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, States: n.states, Broker: n.broker,
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, Frozen: n.frozen, Listeners: n.Listeners,
 		Attempts: n.ownAttempts, Alarms: n.alarms.own, Gauges: n.alarmMetrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.Link,
-		AwaitStandby: n.gate.Await, BackupAge: n.lastBackupAge,
+		AwaitStandby: n.gate.Await, BackupAge: n.lastBackupAge, Limits: n.limits,
 	})
 }
 

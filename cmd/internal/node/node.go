@@ -30,6 +30,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
@@ -70,6 +71,7 @@ type Node struct {
 	o       Options
 	cfg     config.Config
 	log     *slog.Logger
+	limits  *limits.Tally
 	metrics *telemetry.Metrics
 	tracer  *tracing.Tracer
 	traces  atomic.Pointer[tracePolicies] // nil where no policy says what is traced
@@ -220,9 +222,10 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 }
 
 func newNode(o Options, folder *Folder) *Node {
-	o.Logger = panics.Recording(o.Logger)
+	reached := new(limits.Tally)
+	o.Logger = panics.Recording(reached.Recording(o.Logger))
 	n := &Node{
-		o: o, cfg: o.Config, log: o.Logger, folder: folder, metrics: telemetry.NewMetrics(o.Logger),
+		limits: reached, o: o, cfg: o.Config, log: o.Logger, folder: folder, metrics: telemetry.NewMetrics(o.Logger),
 		states: map[uint64]*store.Group{}, handle: map[uint64]*handle{}, logged: map[uint64]uint64{}, met: make(chan struct{}), ready: make(chan struct{}),
 		registered:    registrations{in: map[uint64]bool{}},
 		announcements: make(chan toSay, announcementsMax),
@@ -388,7 +391,7 @@ func (n *Node) openStore() error {
 		Node:     n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
-		IsTopic: n.isTopic, Admit: n.admit,
+		IsTopic: n.isTopic, Admit: n.admit, Logger: n.log,
 	})
 	n.openGate()
 	return nil

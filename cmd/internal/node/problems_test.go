@@ -33,7 +33,8 @@ var provocations = map[string]func(t *testing.T) *Node{
 		succeed(t, os.RemoveAll(filepath.Join(c.Data, streamsDir)))
 		return serving(t, c)
 	},
-	api.ProblemWorkLimit: ringOfDeadLetters,
+	api.ProblemWorkLimit:    ringOfDeadLetters,
+	api.ProblemLimitReached: cappedSession,
 	api.ProblemLinkHalted: func(t *testing.T) *Node {
 		source, standby := followed(t, 3600)
 		stop(t, source)

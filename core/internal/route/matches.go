@@ -6,8 +6,9 @@ import (
 )
 
 // Matches reports whether a message with these fields satisfies a selector, as it would a binding's.
-func Matches(s *selector.Selector, fields message.Table) bool {
+func Matches(s *selector.Selector, fields message.Table) (matches, gaveUp bool) {
 	h := headers{read: func() message.Table { return fields }}
 	h.open()
-	return s.Matches(h.named)
+	matches, _, gaveUp = s.Decide(h.named)
+	return matches, gaveUp
 }

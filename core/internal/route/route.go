@@ -212,7 +212,7 @@ func Identity(args message.Table) string {
 // that is not declared leads nowhere. headers is called at most once, and only if a headers exchange is on the way; nil means
 // that there are none.
 func (r *Router) Route(exchange, key []byte, headers func() message.Table, out []uint32) []uint32 {
-	r.walk.held, r.walk.steps = r.walk.held[:0], 0
+	r.walk.held, r.walk.steps, r.walk.gaveUp = r.walk.held[:0], 0, false
 	if len(exchange) == 0 {
 		if r.last == nil || r.last.queue != string(key) {
 			if r.last = r.names[string(key)]; r.last == nil {
@@ -249,7 +249,7 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 // RouteAll is Route for a message that has several keys, one at least. Every exchange on the way looks at all of them, and its
 // alternate gets what none of them leads on from it; an exchange that goes by a key's hash goes by the first one's.
 func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message.Table, out []uint32) []uint32 {
-	r.walk.held, r.walk.steps = r.walk.held[:0], 0
+	r.walk.held, r.walk.steps, r.walk.gaveUp = r.walk.held[:0], 0, false
 	if len(exchange) > 0 {
 		x := r.exchanges[string(exchange)]
 		if x == nil {

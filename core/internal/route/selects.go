@@ -33,10 +33,16 @@ func (w *walk) selects(b *binding) bool {
 		return true
 	}
 	w.openHeaders()
-	matches, steps := b.selector.Evaluate(w.headers.named)
-	w.steps += steps
+	matches, steps, gaveUp := b.selector.Decide(w.headers.named)
+	if w.steps += steps; gaveUp {
+		w.gaveUp, w.gaveUpAt = true, b.queue
+	}
 	return matches
 }
+
+// Undecided reports whether a selector gave up on the message of the last Route or RouteAll, and
+// returns the queue that its binding leads to, if any.
+func (r *Router) Undecided() (queue uint32, gaveUp bool) { return r.walk.gaveUpAt, r.walk.gaveUp }
 
 // jmsNames are what selectors call properties.
 var jmsNames = map[string]string{"JMSCorrelationID": "correlation_id", "JMSDeliveryMode": "delivery_mode", "JMSMessageID": "message_id", "JMSPriority": "priority",

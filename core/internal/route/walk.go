@@ -9,11 +9,13 @@ type walk struct {
 	round     uint64
 	topics    topicWalk
 	headers   headers
-	byKey     bool // the last run looked at the routing key,
-	byHeaders bool // at the headers
-	byChance  bool // at the seed
-	found     bool // the exchange at hand leads somewhere
-	waited    bool // nothing is held back
+	byKey     bool   // the last run looked at the routing key,
+	byHeaders bool   // at the headers
+	byChance  bool   // at the seed
+	gaveUp    bool   // a selector reached its limit,
+	gaveUpAt  uint32 // in a binding of this queue
+	found     bool   // the exchange at hand leads somewhere
+	waited    bool   // nothing is held back
 	held      []string
 	seed      uint64
 	steps     int // of the last run

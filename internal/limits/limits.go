@@ -1,0 +1,93 @@
+package limits
+
+import "log/slog"
+
+// Limit describes a limit to an operator. Name and Value are those of its row in docs/limits.md.
+type Limit struct {
+	Name, Value    string
+	Effect, Remedy string // sentences
+	// Ongoing marks a condition instead of an event. It is reported every second while it holds.
+	Ongoing bool
+}
+
+// The limits that raise a problem.
+var (
+	PatternSteps = &Limit{
+		Name: "backtracking of a pattern on one name, in instructions", Value: "50,000",
+		Effect: "The pattern counted as not matching, so its policy was not applied.",
+		Remedy: "Simplify the pattern: one without lookaround, atomic groups and back references has no such limit.",
+	}
+	LikeSteps = &Limit{
+		Name: "comparisons of a selector's `LIKE`s on one message", Value: "50,000",
+		Effect: "The LIKE counted as false, so the message may have been selected or skipped wrongly.",
+		Remedy: "Use fewer % wildcards in the selector, or shorter header values.",
+	}
+	Annotations = &Limit{
+		Name: "annotations that consumers add to a message in one queue", Value: "16 KiB",
+		Effect: "The delivery was settled without its new annotations.",
+		Remedy: "Have consumers add fewer annotations, or reuse their keys.",
+	}
+	Cascades = &Limit{
+		Name: "dead letters that one command makes of dead letters", Value: "16,384",
+		Effect: "Further dead letters were treated as unroutable.",
+		Remedy: "Remove the loop from the queues that dead-letter into each other.",
+	}
+	SessionIDs = &Limit{
+		Name: "deduplication ids of a session", Value: "20,000",
+		Effect: "Ids were forgotten before their messages were confirmed: a repeated message would be enqueued again.",
+		Remedy: "Publish fewer messages in one transaction, or number them with a publisher sequence.",
+	}
+	GroupIDs = &Limit{
+		Name: "deduplication ids of a group", Value: "2,000,000",
+		Effect: "The oldest ids were forgotten early: a repeated message would be enqueued again.",
+		Remedy: "Number messages with a publisher sequence instead of ids, or spread the vhosts over more groups.",
+	}
+	Traces = &Limit{
+		Name: "traced messages of a group", Value: "100,000",
+		Effect: "The oldest message is no longer traced. It is still delivered.",
+		Remedy: "Trace a smaller share of the messages, or have the queues consumed.",
+	}
+	SessionExpiry = &Limit{
+		Name: "session expiry", Value: "a day by default",
+		Effect: "The session was given a shorter expiry than it asked for.",
+		Remedy: "Raise --session-expiry-max, or lower the expiry that the client or its policy asks for.",
+	}
+	ClientProperties = &Limit{
+		Name: "client properties shown in listings", Value: "4 KiB",
+		Effect: "Listings omit the properties that do not fit. The connection is not affected.",
+		Remedy: "Have the client send fewer or shorter properties.",
+	}
+	Bridges = &Limit{
+		Name: "bridges that run on a node", Value: "1,000", Ongoing: true,
+		Effect: "Further shovels and federation links do not start.",
+		Remedy: "Delete some shovels or upstreams, or narrow the federation policies.",
+	}
+	BridgePrefetch = &Limit{
+		Name: "prefetch of a bridge", Value: "10,000",
+		Effect: "The bridge runs with this prefetch instead of its own.",
+		Remedy: "Lower src-prefetch-count or prefetch-count in its definition.",
+	}
+	Holds = &Limit{
+		Name: "standbys and backups for which log is held", Value: "16",
+		Effect: "Log is no longer held for the longest silent one, which may need a new seed.",
+		Remedy: "Run fewer standbys and backups, and keep their names when they restart.",
+	}
+	Logins = &Limit{
+		Name: "browser logins", Value: "1,000",
+		Effect: "The least recently used login was ended.",
+		Remedy: "Log in again. Have scripts use basic authentication instead of logging in.",
+	}
+)
+
+const message = "a limit is reached"
+
+// Report logs that the limit was reached. subject names the queue, session or other object
+// concerned. log may be nil.
+func (l *Limit) Report(log *slog.Logger, subject string) {
+	if log != nil {
+		log.Warn(message, "limit", l, "subject", subject, "effect", l.Effect)
+	}
+}
+
+// LogValue implements slog.LogValuer.
+func (l *Limit) LogValue() slog.Value { return slog.StringValue(l.Name + ": " + l.Value) }
