@@ -44,7 +44,7 @@ func (w *world) open091(ctx context.Context, p place, by who, c *client091) erro
 		return c.handshake(p, by)
 	})
 	if err == nil {
-		go func() { c.fail(c.read()) }()
+		go contain(ctx, func() { c.fail(c.read()) })
 	}
 	return err
 }

@@ -65,7 +65,7 @@ func (w *world) open10(ctx context.Context, p place, by who, c *client10) error 
 		return c.handshake(p, by)
 	})
 	if err == nil {
-		go func() { c.fail(c.read()) }()
+		go contain(ctx, func() { c.fail(c.read()) })
 	}
 	return err
 }
@@ -201,8 +201,20 @@ func (c *client10) read() error {
 }
 
 func (c *client10) dispatch(x wire.Composite, payload []byte) error {
-	var lost error
+	attached, lost := c.track(x)
+	if lost != nil {
+		c.detached(lost)
+	}
+	if !attached {
+		return nil
+	}
+	return c.event(x, payload)
+}
+
+// track updates the state of the session and the link. lost says why the broker detached the link.
+func (c *client10) track(x wire.Composite) (attached bool, lost error) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch x := x.(type) {
 	case *wire.Transfer:
 		c.nextIncoming++
@@ -222,15 +234,7 @@ func (c *client10) dispatch(x wire.Composite, payload []byte) error {
 		}
 		c.attached = false
 	}
-	attached := c.attached
-	c.mu.Unlock()
-	if lost != nil {
-		c.detached(lost)
-	}
-	if !attached {
-		return nil
-	}
-	return c.event(x, payload)
+	return c.attached, lost
 }
 
 func (c *client10) replyWith(x wire.Composite) {

@@ -87,7 +87,7 @@ func (s *source091) bind(ctx context.Context, from *terminus, by who) (err error
 	s.queue, s.backlog = declared.Queue, int(declared.MessageCount)
 	binding := &wire.QueueBind{Queue: s.queue, Exchange: *from.exchange, RoutingKey: orEmpty(from.key)}
 	if _, err = s.aside(ctx, binding); err == nil || refusedWith(err, amqp.NotFound) && s.backlog > 0 {
-		go s.keepBound(binding)
+		go contain(ctx, func() { s.keepBound(binding) })
 		return nil
 	}
 	return err

@@ -122,18 +122,23 @@ func (s *source10) gather(x *wire.Transfer, payload []byte) error {
 		return nil
 	}
 	s.partial = nil
+	if s.register(m, x.Aborted); !x.Aborted {
+		m.received(s.ours)
+		s.hand(m, s.deliveries)
+	}
+	return nil
+}
+
+// register counts a delivery and, unless it was aborted, gives it its tag.
+func (s *source10) register(m *parcel, aborted bool) {
 	s.mu.Lock()
-	if s.count++; x.Aborted {
+	defer s.mu.Unlock()
+	if s.count++; aborted {
 		s.grant(false)
-		s.mu.Unlock()
-		return nil
+		return
 	}
 	s.unsettled = append(s.unsettled, s.partialID)
 	m.tag, m.size = s.settled+uint64(len(s.unsettled)), len(m.body)
-	s.mu.Unlock()
-	m.received(s.ours)
-	s.hand(m, s.deliveries)
-	return nil
 }
 
 func (s *source10) messages() <-chan *parcel { return s.deliveries }
@@ -156,11 +161,15 @@ func (s *source10) settle(m *parcel) {
 
 func (s *source10) ping(ctx context.Context) error {
 	discard(s.echoes)
-	s.mu.Lock()
-	s.grant(true)
-	s.mu.Unlock()
+	s.requestEcho()
 	_, err := await(ctx, s.socket, s.echoes)
 	return err
+}
+
+func (s *source10) requestEcho() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.grant(true)
 }
 
 // destination10 sends to an address over AMQP 1.0.
@@ -204,17 +213,21 @@ func (d *destination10) open(ctx context.Context) error {
 func (d *destination10) handle(x wire.Composite, _ []byte) error {
 	switch x := x.(type) {
 	case *wire.Flow:
-		d.mu.Lock()
-		if x.Handle.Set {
-			d.creditLimit = x.DeliveryCount.Value + x.LinkCredit.Value
-		}
-		d.pump()
-		d.mu.Unlock()
+		d.flow(x)
 		d.answer(d.outcome, answer{})
 	case *wire.Disposition:
 		d.disposed(x)
 	}
 	return nil
+}
+
+func (d *destination10) flow(x *wire.Flow) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if x.Handle.Set {
+		d.creditLimit = x.DeliveryCount.Value + x.LinkCredit.Value
+	}
+	d.pump()
 }
 
 func (d *destination10) disposed(x *wire.Disposition) {

@@ -177,7 +177,7 @@ func (l *federation) runExchange(ctx context.Context, w *worker, at place) error
 	defer part(ctx, s)
 	binding, stop := context.WithCancel(ctx)
 	defer stop()
-	go b.keep(binding, c, s.fail)
+	go contain(ctx, func() { b.keep(binding, c, s.fail) })
 	w.say(Running, "")
 	r := l.newRun(w, at, s, to, far)
 	r.skip = b.seen

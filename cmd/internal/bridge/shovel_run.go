@@ -57,11 +57,13 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 		from: src, to: to, ackMode: s.ackMode, prefetch: s.prefetch, left: left, counts: &w.counts,
 		prepare: s.changes(w, from, to), setAside: w.setAside(from),
 	}
+	defer func() {
+		if left >= 0 { // what was not confirmed is taken again
+			w.counts.left.Store(int64(r.left + len(r.held)))
+		}
+		s.close(ctx, src, errors.Is(err, errDone))
+	}()
 	err = r.move(ctx)
-	if left >= 0 { // what was not confirmed is taken again
-		w.counts.left.Store(int64(r.left + len(r.held)))
-	}
-	s.close(ctx, src, errors.Is(err, errDone))
 	return err
 }
 

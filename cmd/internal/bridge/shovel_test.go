@@ -106,7 +106,7 @@ func TestAURIReadsNoDevicesAndNothingBig(t *testing.T) {
 func TestASourceIsReadNoFurtherThanWhatIsHeldAllows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe()
-		s, in := newSocket(near), make(chan *parcel, 3)
+		s, in := newSocket(t.Context(), near), make(chan *parcel, 3)
 		defer s.cut()
 		go func() {
 			for range cap(in) {

@@ -38,10 +38,11 @@ type socket struct {
 	parting   bool // heldBytes no longer stops reading
 }
 
-func newSocket(conn net.Conn) *socket {
+func newSocket(ctx context.Context, conn net.Conn) *socket {
 	s := &socket{conn: conn, gone: make(chan struct{}), wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
 	s.in = bufio.NewReaderSize(s, 32<<10)
-	go s.writeQueued()
+	go contain(ctx, s.writeQueued)
+	go contain(ctx, func() { s.failOnPanic(ctx) })
 	return s
 }
 
@@ -53,7 +54,7 @@ func (w *world) connect(ctx context.Context, p place, by who, handshake func(*so
 	if err != nil {
 		return err
 	}
-	s := newSocket(conn)
+	s := newSocket(ctx, conn)
 	defer context.AfterFunc(ctx, func() { s.fail(ctx.Err()) })()
 	if err := handshake(s); err != nil {
 		s.fail(err)

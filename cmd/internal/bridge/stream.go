@@ -95,8 +95,8 @@ func (s *stream) open(ctx context.Context, stored string, start any, prefetch in
 	}
 	s.out, s.due = make(chan *parcel, prefetch), make(chan struct{}, 1)
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
-	s.stopped.Go(func() { s.pump(ctx, first) })
-	s.stopped.Go(func() { s.keep(ctx) })
+	s.stopped.Go(func() { contain(ctx, func() { s.pump(ctx, first) }) })
+	s.stopped.Go(func() { contain(ctx, func() { s.keep(ctx) }) })
 	return nil
 }
 

@@ -139,7 +139,7 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 func (w *worker) retry(ctx context.Context, j job) {
 	for attempt, delay := 0, j.retries(); ; attempt++ {
 		begun := time.Now()
-		err := j.run(ctx, w, attempt)
+		err := runContained(ctx, w.log, func(ctx context.Context) error { return j.run(ctx, w, attempt) })
 		w.counts.pending.Store(0)
 		if errors.Is(err, errDone) {
 			err = w.s.o.Finished(ctx, w.bridge)

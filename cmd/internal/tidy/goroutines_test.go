@@ -9,29 +9,32 @@ import (
 	"testing"
 )
 
-// guardedDirs serve connections, requests and exporters.
+// guardedDirs serve connections, requests, bridges and exporters.
 var guardedDirs = []string{
 	"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
 	"replication", "replication/transport", "cmd/internal/admin", "cmd/internal/audit", "cmd/internal/management",
-	"cmd/internal/node", "cmd/internal/telemetry", "cmd/internal/tracing",
+	"cmd/internal/bridge", "cmd/internal/node", "cmd/internal/telemetry", "cmd/internal/tracing",
 }
 
 // unguarded are the functions that may start goroutines without a guard, each with its reason.
 var unguarded = map[string]string{
-	"amqp/endpoint.signal":           "it starts Conn.write, which is guarded",
-	"amqp/endpoint.call":             "the timer calls Outbox.signal",
-	"cmd/internal/audit.Open":        "the loop only calls flush, which guards the writing",
-	"cmd/internal/node.serveClients": "the accept loop: a node that cannot accept clients must end",
-	"cmd/internal/node.serveHTTP":    "the accept loop: each request is guarded",
-	"cmd/internal/node.Stop":         "the process is ending",
-	"cmd/internal/node.call":         "the loop only calls the function given to newRoll, which is guarded",
-	"replication.run":                "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
-	"cmd/internal/tracing.begin":     "the loop only calls sendBatch, which is guarded",
-	"replication.arm":                "the timer sets flags and wakes the group",
-	"session.attached":               "it only submits a command that is encoded already",
-	"session.leave":                  "it only submits a command that is encoded already",
-	"session.reauthorize":            "it only submits a command that is encoded already",
-	"replication.env":                "the timers only wake a group",
+	"amqp/endpoint.signal":            "it starts Conn.write, which is guarded",
+	"amqp/endpoint.call":              "the timer calls Outbox.signal",
+	"cmd/internal/audit.Open":         "the loop only calls flush, which guards the writing",
+	"cmd/internal/bridge.connect":     "the timer only closes the socket",
+	"cmd/internal/bridge.writeQueued": "the timer only closes the socket",
+	"cmd/internal/bridge.schedule":    "the timer only signals a channel",
+	"cmd/internal/node.serveClients":  "the accept loop: a node that cannot accept clients must end",
+	"cmd/internal/node.serveHTTP":     "the accept loop: each request is guarded",
+	"cmd/internal/node.Stop":          "the process is ending",
+	"cmd/internal/node.call":          "the loop only calls the function given to newRoll, which is guarded",
+	"replication.run":                 "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
+	"cmd/internal/tracing.begin":      "the loop only calls sendBatch, which is guarded",
+	"replication.arm":                 "the timer sets flags and wakes the group",
+	"session.attached":                "it only submits a command that is encoded already",
+	"session.leave":                   "it only submits a command that is encoded already",
+	"session.reauthorize":             "it only submits a command that is encoded already",
+	"replication.env":                 "the timers only wake a group",
 }
 
 // harmless are calls that run none of our logic.
