@@ -226,6 +226,12 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 			return nil, err
 		}
 	}
+	attached := false
+	defer func() {
+		if !attached { // also after a panic
+			s.release()
+		}
+	}()
 	cmd, err := b.ask(a, s)
 	if err == nil {
 		err = g.attach(ctx, s.identify(a, cmd), s)
@@ -237,9 +243,9 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		}
 	}
 	if err != nil {
-		s.release()
 		return nil, about(err, cmd.Key != "")
 	}
+	attached = true
 	b.Stats.Attached.Add(1)
 	return s, nil
 }
@@ -303,9 +309,9 @@ func (g *group) attach(ctx context.Context, cmd *entry.AttachClient, s *Session)
 	if err != nil {
 		return err
 	}
+	defer g.abandon(request)
 	cmd.Request = request
 	if err := g.submitter.Submit(encodeAttach(cmd), 1); err != nil {
-		g.abandon(request)
 		return &Error{Code: core.CodeConnectionForced, Text: "node cannot reach the vhost's leader: " + err.Error()}
 	}
 	select {

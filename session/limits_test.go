@@ -66,3 +66,16 @@ func TestAUsersChannelsAreLimited(t *testing.T) {
 		t.Errorf("still counted: %+v", b.usage.byUser["u"])
 	}
 }
+
+func TestAPanicWhileAttachingCountsNoConnection(t *testing.T) {
+	s, _, b, _ := guarded(t, core.PermissionInfo{})
+	s.Detach()
+	g := b.groups[1]
+	g.submitter = nil
+	defer func() {
+		if recover() == nil || len(b.usage.byUser) != 0 || len(g.attaching) != 0 {
+			t.Errorf("want a panic that leaves nothing, got the usage %+v and %d attempts", b.usage.byUser["u"], len(g.attaching))
+		}
+	}()
+	_, _ = b.Attach(t.Context(), Attach{Vhost: "/", User: "u"}, &fakeEndpoint{})
+}
