@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"container/list"
 	"errors"
 	"slices"
 	"sort"
@@ -33,12 +34,18 @@ type Readers struct {
 	// lineage is set for a bridge, before it has a reader.
 	lineage func(stream uint64) (core.Lineage, bool)
 
-	list   []*reader // changed by the writing goroutine, under mu
-	turn   int
+	named  map[readerKey]*reader
+	turns  turns
 	events []session.Event
 
 	mu       sync.Mutex // guards what follows, and what a reader has of it
 	channels map[uint16]*shelf
+	moved    []*reader // the readers that may have progress to report
+}
+
+type readerKey struct {
+	channel uint16
+	name    string
 }
 
 // Taker is the protocol's end of a reader whose client grants credit apart from settling, as in AMQP 1.0.
@@ -61,9 +68,23 @@ type reader struct {
 	waits   atomic.Bool   // for messages
 	lineage *core.Lineage // nil unless the client is a bridge
 
-	credit int
-	next   uint64 // offset behind the last message that it was sent
-	told   uint64 // how far the machine knows it to be
+	queued bool // in turns, whose lock guards it
+	moved  bool // in Readers.moved
+	ended  bool
+
+	batches list.List // of *batch, oldest first
+	credit  int
+	next    uint64 // offset behind the last message that it was sent
+	told    uint64 // how far the machine knows it to be
+}
+
+// batch is the deliveries of one turn of a reader, while any is unsettled. Their tags are
+// consecutive.
+type batch struct {
+	reader    *reader
+	element   *list.Element // in reader.batches
+	first     uint64        // tag
+	unsettled int
 }
 
 // shelf is what a channel was sent of streams, by tag.
@@ -77,8 +98,8 @@ type shelf struct {
 type lent struct {
 	tag    uint64
 	offset uint64
-	queues uint64  // shelf.queues when it was sent
-	to     *reader // nil once it is settled
+	queues uint64 // shelf.queues when it was sent
+	to     *batch // nil once it is settled
 }
 
 // Any says whether the connection has had a reader.
@@ -97,11 +118,12 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.list = append(r.list, x)
+	r.turns.add(x)
 	r.some.Store(true)
 	if r.channels == nil {
-		r.channels = map[uint16]*shelf{}
+		r.channels, r.named = map[uint16]*shelf{}, map[readerKey]*reader{}
 	}
+	r.named[readerKey{x.channel, x.name}] = x
 	if r.channels[e.Channel] == nil {
 		r.channels[e.Channel] = &shelf{tag: tagsFrom(e.Incarnation), queues: sent}
 	}
@@ -110,18 +132,19 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 
 // End ends a reader, if there is one of that name.
 func (r *Readers) End(channel uint16, name string) {
-	if at := slices.IndexFunc(r.list, func(x *reader) bool { return x.channel == channel && x.name == name }); at >= 0 {
-		r.remove(at)
+	if x := r.named[readerKey{channel, name}]; x != nil {
+		r.remove(x)
 	}
 }
 
 // Wake has the readers looked at again: one may have room. Safe from any goroutine.
 func (r *Readers) Wake() { r.wake() }
 
-func (r *Readers) remove(at int) {
-	_ = r.list[at].from.Close()
+func (r *Readers) remove(x *reader) {
+	_ = x.from.Close()
+	delete(r.named, readerKey{x.channel, x.name})
 	r.mu.Lock()
-	r.list = slices.Delete(r.list, at, at+1)
+	x.ended = true
 	r.mu.Unlock()
 }
 
@@ -139,6 +162,9 @@ func (r *Readers) Forget(channel uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c := r.channels[channel]; c != nil {
+		for i := range c.lent {
+			r.release(c, i)
+		}
 		*c = shelf{tag: c.tag}
 	}
 }
@@ -147,13 +173,15 @@ func (r *Readers) Forget(channel uint16) {
 func (r *Readers) Report(now bool, s Session) (some bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, x := range r.list {
+	for len(r.moved) > 0 {
+		x := r.moved[0]
 		at := r.settledUpTo(x)
-		if at <= x.told {
-			continue
-		}
-		if !now {
+		news := at > x.told && !x.ended
+		if news && !now {
 			return true
+		}
+		if x.moved, r.moved[0], r.moved = false, nil, r.moved[1:]; !news {
+			continue
 		}
 		if x.told = at; x.to != nil {
 			x.to.Progress(at)
@@ -164,14 +192,24 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 	return false
 }
 
+// noteMoved has the next Report look at a reader. r.mu is held.
+func (r *Readers) noteMoved(x *reader) {
+	if !x.moved {
+		x.moved, r.moved = true, append(r.moved, x)
+	}
+}
+
 // settledUpTo is the offset of the reader's first message that is not settled, or of the one that comes next. r.mu is held.
 func (r *Readers) settledUpTo(x *reader) uint64 {
-	for _, l := range r.channels[x.channel].lent {
-		if l.to == x {
-			return l.offset
-		}
+	if x.batches.Len() == 0 {
+		return x.next
 	}
-	return x.next
+	b, c := x.batches.Front().Value.(*batch), r.channels[x.channel]
+	at := c.find(b.first)
+	for c.lent[at].to != b {
+		at++
+	}
+	return c.lent[at].offset
 }
 
 // turnMessages is how many messages a reader gets in its turn.
@@ -180,10 +218,17 @@ const turnMessages = 1000
 // Next answers what one reader is to be sent now, and whether there is more to do. The events are valid until the next call. An error is the reader's
 // whose name and channel come with it: it gets nothing more.
 func (r *Readers) Next() (events []session.Event, more bool, failed *session.Event, err error) {
-	for range r.list {
-		r.turn = (r.turn + 1) % len(r.list)
-		x := r.list[r.turn]
+	for range r.turns.len() {
+		x := r.turns.take()
+		if x.ended {
+			continue
+		}
 		most := r.due(x)
+		// A Taker does not announce its room, so it is asked each turn. Other readers leave the
+		// queue until a message or a settlement brings them back.
+		if most > 0 || x.to != nil {
+			r.turns.add(x)
+		}
 		if most == 0 {
 			continue
 		}
@@ -192,12 +237,12 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			continue
 		}
 		if err != nil {
-			r.remove(r.turn)
+			r.remove(x)
 			return nil, true, &session.Event{Kind: core.EffectConsumerCancelled, Channel: x.channel, Name: x.name, Code: core.CodeInternalError}, err
 		}
 		if len(list) == 0 {
 			x.waits.Store(true)
-			if x.from.Await(func() { x.waits.Store(false); r.wake() }) {
+			if x.from.Await(func() { x.waits.Store(false); r.turns.add(x); r.wake() }) {
 				x.dry()
 				continue
 			}
@@ -256,13 +301,16 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.channels[x.channel]
+	r.noteMoved(x)
 	if x.next = list[len(list)-1].Offset + 1; x.noAck {
 		c.tag += uint64(len(list))
 		return
 	}
+	b := &batch{reader: x, first: c.tag + 1, unsettled: len(list)}
+	b.element = x.batches.PushBack(b)
 	for i := range list {
 		c.tag++
-		c.lent = append(c.lent, lent{c.tag, list[i].Offset, c.queues, x})
+		c.lent = append(c.lent, lent{c.tag, list[i].Offset, c.queues, b})
 	}
 	x.credit -= len(list)
 }
@@ -276,7 +324,7 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	if c == nil || !multiple && !OfStream(tag) {
 		return named && OfStream(tag), 0
 	}
-	at := sort.Search(len(c.lent), func(i int) bool { return c.lent[i].tag >= tag })
+	at := c.find(tag)
 	read = at < len(c.lent) && c.lent[at].tag == tag && c.lent[at].to != nil
 	switch {
 	case read:
@@ -286,31 +334,51 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	}
 	switch {
 	case !multiple:
-		c.settle(at)
+		r.settle(c, at)
 		queues = 0
 	case read:
-		c.settleUpTo(at + 1)
+		r.settleUpTo(c, at+1)
 	case tag == 0:
-		c.settleUpTo(len(c.lent))
+		r.settleUpTo(c, len(c.lent))
 	default: // a queue's: what was sent before it
-		c.settleUpTo(sort.Search(len(c.lent), func(i int) bool { return c.lent[i].queues >= tag }))
+		r.settleUpTo(c, sort.Search(len(c.lent), func(i int) bool { return c.lent[i].queues >= tag }))
 	}
 	c.tidy()
 	r.wake()
 	return read, queues
 }
 
-func (c *shelf) settle(at int) {
-	if x := &c.lent[at]; x.to != nil {
-		x.to.credit++
-		x.to = nil
-		c.settled++
+// find returns the index of the first delivery with at least that tag.
+func (c *shelf) find(tag uint64) int {
+	return sort.Search(len(c.lent), func(i int) bool { return c.lent[i].tag >= tag })
+}
+
+// release marks a delivery as settled and returns its reader, or nil if it was settled before.
+func (r *Readers) release(c *shelf, at int) *reader {
+	b := c.lent[at].to
+	if b == nil {
+		return nil
+	}
+	c.lent[at].to = nil
+	c.settled++
+	if b.unsettled--; b.unsettled == 0 {
+		b.reader.batches.Remove(b.element)
+	}
+	r.noteMoved(b.reader)
+	return b.reader
+}
+
+func (r *Readers) settle(c *shelf, at int) {
+	if x := r.release(c, at); x != nil {
+		if x.credit++; x.credit == 1 {
+			r.turns.add(x)
+		}
 	}
 }
 
-func (c *shelf) settleUpTo(n int) {
+func (r *Readers) settleUpTo(c *shelf, n int) {
 	for i := range n {
-		c.settle(i)
+		r.settle(c, i)
 	}
 }
 
@@ -324,7 +392,7 @@ func (c *shelf) tidy() {
 
 // close ends all of them. What there is to Report is left.
 func (r *Readers) close() {
-	for _, x := range r.list {
+	for _, x := range r.named {
 		_ = x.from.Close()
 	}
 }

@@ -211,7 +211,31 @@ func TestATagOfAnEarlierConnectionIsSettledAndNeverUsedAgain(t *testing.T) {
 			t.Errorf("without a reader, in a named session %v: %v", named, read)
 		}
 	}
-	if next.settledUpTo(next.list[0]) != 0 {
+	if next.settledUpTo(next.named[readerKey{1, "a"}]) != 0 {
 		t.Error("it has settled what was sent on this connection")
+	}
+}
+
+func TestIdleReadersCostNothingWhileAnotherReads(t *testing.T) {
+	r, p := &Readers{wake: func() {}}, &progress{}
+	const n = 500
+	dry := make([]toyStream, n)
+	for i := range n {
+		reading(r, fmt.Sprint("dry", i), 1, &dry[i])
+		reading(r, fmt.Sprint("full", i), 1, &toyStream{end: 2})
+	}
+	last := sends(t, r, n)
+	if r.Report(true, p); r.turns.len()+len(r.moved) != 0 {
+		t.Fatalf("%d readers are queued and %d await a report, want none", r.turns.len(), len(r.moved))
+	}
+	r.Settle(1, last, false, false)
+	dry[7].end++
+	dry[7].wake()
+	if r.turns.len() != 2 || len(r.moved) != 1 {
+		t.Errorf("%d readers are queued and %d await a report, want 2 and 1", r.turns.len(), len(r.moved))
+	}
+	sends(t, r, 2)
+	if r.Report(true, p); !slices.Equal(p.told, []string{"full499 on 1 at 1"}) {
+		t.Errorf("reported %v", p.told)
 	}
 }

@@ -1,0 +1,34 @@
+package endpoint
+
+import "sync"
+
+// turns is the queue of readers that may have something to send. It has its own lock, which is
+// never held during a call, so a stream may add a reader from any goroutine.
+type turns struct {
+	mu    sync.Mutex
+	queue []*reader
+}
+
+// add queues a reader unless it is queued already.
+func (t *turns) add(x *reader) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !x.queued {
+		x.queued, t.queue = true, append(t.queue, x)
+	}
+}
+
+func (t *turns) len() int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.queue)
+}
+
+// take removes the first reader. The queue must not be empty.
+func (t *turns) take() *reader {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	x := t.queue[0]
+	x.queued, t.queue[0], t.queue = false, nil, t.queue[1:]
+	return x
+}
