@@ -144,6 +144,9 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 		m.refuse(h, entry.KindPublish, code, text)
 		return false
 	}
+	if h.session.vhost.noLocal > 0 {
+		m.skipLocal(h.session)
+	}
 	m.countPublish(h)
 	return true
 }

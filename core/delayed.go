@@ -196,11 +196,7 @@ func (t *particulars) waited() *particulars {
 }
 
 // heldBack are the exchanges that hold the publish at hand back, none for almost all, and for how long, in milliseconds.
-// It first drops the routes to queues that skip the publisher's own messages.
 func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
-	if v.noLocal > 0 {
-		m.skipLocal(m.lastUsed) // channelOf has just found the publishing session
-	}
 	if v.delaying == 0 {
 		return nil, 0
 	}
