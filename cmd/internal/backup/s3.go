@@ -37,6 +37,9 @@ type bucket struct {
 // openBucket takes s3://BUCKET/PATH. The store, its region and who asks come from AWS' own variables and files.
 func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error) {
 	name, path, _ := strings.Cut(strings.TrimPrefix(where, s3Scheme), "/")
+	if strings.Contains(where, "@") && strings.ContainsAny(name, ":@") { // a secret key may contain a slash
+		return nil, errors.New("an s3:// URL takes no credentials: write s3://BUCKET/PATH, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	}
 	if name == "" {
 		return nil, fmt.Errorf("%s names no bucket: s3://BUCKET/PATH does", where)
 	}

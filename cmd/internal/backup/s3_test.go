@@ -101,6 +101,8 @@ func TestAnS3StoreThatCannotBeUsedIsToldAboutWithoutItsSecret(t *testing.T) {
 		}
 	}
 	refused("s3://", "names no bucket")
+	refused("s3://who:"+secretKey+"@kept/x", "takes no credentials")
+	refused("s3://who:a/"+secretKey+"@kept", "takes no credentials")
 	refused("s3://missing/x", "there is no bucket missing")
 	t.Setenv("AWS_ENDPOINT_URL", "host:9000")
 	refused("s3://kept", "AWS_ENDPOINT_URL is not")

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -61,8 +62,12 @@ func unicoded(text []byte) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
+// secretName matches the names of members whose values a fault must not quote.
+var secretName = regexp.MustCompile(`(?i)password|secret|token|uri"`)
+
 // scanner goes through a text, and writes spaces over what JSON does not have.
 type scanner struct {
+	name  []byte // of the last member, with its quotes
 	text  []byte
 	at    int
 	fault *Fault
@@ -86,6 +91,9 @@ func (s *scanner) here() string {
 	}
 	if r, n := utf8.DecodeRune(s.text[s.at:]); r == utf8.RuneError && n == 1 {
 		return notUTF8(s.text[s.at])
+	}
+	if secretName.Match(s.name) && s.next() != '"' {
+		return "unquoted text"
 	}
 	word := string(bytes.TrimFunc(s.text[s.at:min(len(s.text), s.at+40)], func(r rune) bool { return r == utf8.RuneError }))
 	if end := strings.IndexFunc(word, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }); end >= 0 {
@@ -198,7 +206,9 @@ func (s *scanner) member(depth int) {
 		s.fail(s.at, "%s where a name in double quotes (\") belongs", s.here())
 		return
 	}
+	from := s.at
 	s.string()
+	s.name = s.text[from:s.at]
 	if s.space(); s.next() != ':' {
 		s.fail(s.at, "%s where a colon belongs", s.here())
 		return
@@ -258,6 +268,8 @@ func (s *scanner) word() {
 	switch {
 	case len(word) == 0:
 		s.fail(from, "%s where a value belongs", s.here())
+	case secretName.Match(s.name):
+		s.fail(from, "this value belongs in double quotes (\")")
 	case !utf8.Valid(word):
 		s.fail(from, "%s", s.here())
 	case bytes.HasPrefix(word, []byte("```")):

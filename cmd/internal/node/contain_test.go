@@ -27,6 +27,19 @@ func TestAPanicInARequestIsA500AProblemAndAMetric(t *testing.T) {
 	})
 }
 
+// faultyDefinitions have a fault in or beside a secret.
+var faultyDefinitions = []string{
+	`{"users":[{"name":"u","password":planted}]}`,
+	`{"users":[{"name":"u","password":"a"planted"}]}`,
+	`{"users":[{"name":"u","password":["planted"]}]}`,
+	`{"users":[{"name":"u","password_hash":"planted!"}]}`,
+	`{"users":[{"name":"u","password":"planted","tags":7}]}`,
+	`{"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-uri":"amqp://u:planted/%@127.0.0.1","dest-uri":{"a":"planted"}}}]}`,
+	`{"parameters":[{"vhost":"/","component":"shovel","name":"s","value":{"src-url":"amqp://u:planted@127.0.0.1","src-uri":"u:planted@127.0.0.1"}}]}`,
+	`{"parameters":[{"vhost":"/","component":"federation-upstream","name":"f","value":{"uri":"amqp://127.0.0.1?pasword=planted"}}]}`,
+	`{"parameters":[{"vhost":"/","component":"federation-upstream","name":"f","value":"amqp://u:planted@127.0.0.1"}]}`,
+}
+
 func TestLogsAuditAndMetricsHaveNoSecretsOrControlCharacters(t *testing.T) {
 	t.Parallel()
 	const name = "odd\x1b\x7f\u009b\u202e"
@@ -45,6 +58,12 @@ func TestLogsAuditAndMetricsHaveNoSecretsOrControlCharacters(t *testing.T) {
 	n.log.Info("dial", "error", fmt.Errorf("%s: amqp://u:planted5@host", name))
 	nodetest.Call(t, n, "PUT", "/api/queues/%2F/odd%E2%80%AE", "{}", 201)
 	_, all := nodetest.Ask(t, n, "/metrics/per-object")
+	for _, file := range faultyDefinitions {
+		status, text := nodetest.Request(t, n, "guest:guest", "POST", "/api/definitions", file)
+		if all += text + "\n"; status != http.StatusBadRequest {
+			t.Errorf("%s: status %d", file, status)
+		}
+	}
 	nodetest.Stop(t, n)
 	for _, path := range []string{log.Name(), filepath.Join(o.Config.Data, "audit.jsonl")} {
 		text, err := os.ReadFile(path)

@@ -45,7 +45,7 @@ func (w Writer) Write(b []byte) (int, error) {
 
 var (
 	userinfo = regexp.MustCompile(`(://[^/:\s]*:)[^/\s]+@`)
-	query    = regexp.MustCompile(`(?i)([?&][\w-]*(?:password|secret|token|signature)=)[^&\s"']+`)
+	query    = regexp.MustCompile(`(?i)([?&][\w-]*(?:password|secret|token|signature|(?:api|access)[_-]?key)=)[^&\s"']+`)
 )
 
 // Redact replaces the passwords and tokens of the URLs in text with asterisks.

@@ -29,6 +29,7 @@ func TestSecretsInURLsAreRedacted(t *testing.T) {
 	for text, want := range map[string]string{
 		`dial "amqp://me:p@ss@host/v": refused`: `dial "amqp://me:***@host/v": refused`,
 		"https://h/?a=1&password=pw&b=2":        "https://h/?a=1&password=***&b=2",
+		"https://h/?api_key=k&routing_key=r":    "https://h/?api_key=***&routing_key=r",
 		"http://h:15672/api/nodes/understudy@1": "http://h:15672/api/nodes/understudy@1",
 	} {
 		if got := Redact(text); got != want {

@@ -38,10 +38,11 @@ type destination struct {
 // CheckEndpoint says what is wrong with the URL of a collector.
 func CheckEndpoint(text string) error {
 	u, err := url.Parse(text)
-	if err == nil && u.User != nil {
+	invalid := err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"
+	if invalid && strings.Contains(text, "@") || err == nil && u.User != nil {
 		return errors.New("has a password in its URL, which --print-config would show: set OTEL_EXPORTER_OTLP_HEADERS instead")
 	}
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if invalid {
 		return fmt.Errorf("%q is not an http:// or https:// URL of a collector, such as http://127.0.0.1:4318", text)
 	}
 	return nil
@@ -204,13 +205,32 @@ func (e *exporter) load(spans wire) error {
 func (e *exporter) note(err error) {
 	switch _, partial := rejected(err); {
 	case partial && !e.trouble:
-		e.log.Warn("the collector accepts spans only in part or with a warning", "to", e.to, "error", err)
+		e.log.Warn("the collector accepts spans only in part or with a warning", "to", e.to, "error", withoutHeaders(err))
 	case err != nil && !e.trouble:
-		e.log.Warn("spans cannot be sent", "to", e.to, "error", plain(err))
+		e.log.Warn("spans cannot be sent", "to", e.to, "error", withoutHeaders(plain(err)))
 	case err == nil && e.trouble:
 		e.log.Info("spans are sent again", "to", e.to)
 	}
 	e.trouble = err != nil
+}
+
+// secretBytesMin keeps short header values, such as a tenant's number, from garbling an error.
+const secretBytesMin = 6
+
+// withoutHeaders returns the text of err without the values of the configured headers: a collector
+// may quote the credentials that it refuses.
+func withoutHeaders(err error) string {
+	text := err.Error()
+	for header := range strings.SplitSeq(os.Getenv("OTEL_EXPORTER_OTLP_HEADERS")+","+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_HEADERS"), ",") {
+		_, value, _ := strings.Cut(header, "=")
+		decoded, _ := url.PathUnescape(value) // the client sends no header that it cannot decode
+		for word := range strings.FieldsSeq(decoded) {
+			if len(word) >= secretBytesMin {
+				text = strings.ReplaceAll(text, word, "***")
+			}
+		}
+	}
+	return text
 }
 
 // plain leaves out of an error what a URL may say, and says what helps where the collector speaks gRPC. That one greets and hangs up:

@@ -168,6 +168,8 @@ func TestSettingsOfOpenTelemetryCount(t *testing.T) {
 		"no URL of theirs":              {env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "collector:4317"}, off: true, said: "http://"},
 		"all is theirs, and not for us": {env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1", "OTEL_TRACES_SAMPLER": "xray"}, said: "OTEL_TRACES_SAMPLER"},
 		"a password, and no HTTP":       {endpoint: "grpc://me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
+		"a password, and no scheme":     {endpoint: "me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
+		"a password with a slash":       {endpoint: "http://me:secret/1@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
 		"a password":                    {endpoint: "http://me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
 	} {
 		t.Run(name, func(t *testing.T) {

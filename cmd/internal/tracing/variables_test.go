@@ -113,3 +113,23 @@ func TestSpansAreSentAsJSONOnRequest(t *testing.T) {
 		t.Errorf("the collector got %q", bodies)
 	}
 }
+
+func TestHeadersThatACollectorQuotesAreNotLogged(t *testing.T) {
+	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "authorization=Bearer%20planted1, x-key=planted%2B2")
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		http.Error(w, "refused: "+r.Header.Get("Authorization")+" "+r.Header.Get("X-Key"), http.StatusUnauthorized)
+	}))
+	defer s.Close()
+	var log strings.Builder
+	x, err := New(Options{Endpoint: s.URL, PerSecondMax: 1, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	x.Applied(steps(x)[4:], 0)
+	if err := x.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := log.String(); !strings.Contains(got, "refused: ***") || strings.Contains(got, "planted") {
+		t.Errorf("the log has %q, want the refusal without the headers", got)
+	}
+}
