@@ -454,7 +454,7 @@ func FuzzWire(f *testing.F) {
 			payload, rest, _ := encodeAppend(m)
 			return append(payload, slices.Concat(rest...)...)
 		})
-		_, _ = decodeNotice(b)
+		checkWriteBack(t, b, decodeNotice, notice.encode)
 	})
 }
 

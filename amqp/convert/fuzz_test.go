@@ -54,8 +54,36 @@ func FuzzSections(f *testing.F) {
 		if message.CheckProperties(list) != nil {
 			return
 		}
-		readable(t, &message.Record{Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(key), Properties: list})
+		checkConversion(t, readable(t, &message.Record{Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(key), Properties: list}))
 	})
+}
+
+func FuzzBody(f *testing.F) {
+	f.Add(sections(amqp10.SectionMessageAnnotations, symbols(string(keyType), "t"), amqp10.SectionData, amqp10.Binary("a"), amqp10.SectionData, amqp10.Binary("b")))
+	f.Add(sections(amqp10.SectionValue, "a", amqp10.SectionFooter, amqp10.Map{}))
+	f.Fuzz(checkConversion)
+}
+
+// checkConversion converts a whole AMQP 1.0 message to AMQP 0-9-1, and the result back.
+func checkConversion(t *testing.T, b []byte) {
+	var h amqp10.Head
+	var body amqp10.Body
+	if amqp10.ParseHead(b, &h) != nil || body.Take(b[h.Body:]) != nil || body.Whole() != nil {
+		return
+	}
+	list, err := Properties(nil, &h, message.FormSections)
+	if err != nil {
+		return
+	}
+	r := message.Record{Form: message.FormSections, Properties: list, Sections: b[:h.Body], Body: b[h.Body:]}
+	Body(&r, nil)
+	if err := message.CheckProperties(r.Properties); err != nil || r.BodySize != uint64(len(r.Body)) {
+		t.Fatalf("%x becomes %+v: %v", b, r, err)
+	}
+	r.Form, r.Sections = message.FormAMQP091, nil
+	if back := append(Sections(nil, &r, nil, Delivery{}), r.Body...); amqp10.ParseHead(back, &h) != nil {
+		t.Errorf("%x comes back as %x, which is no message", b, back)
+	}
 }
 
 // readable is what stands ahead of a record's body for a client of AMQP 1.0, and looks whether it can read that.

@@ -70,8 +70,21 @@ func FuzzParse(f *testing.F) {
 	f.Add("AMQPLAIN", []byte(table(message.Field{Key: "LOGIN", Value: "guest"})))
 	f.Add("EXTERNAL", []byte("guest"))
 	f.Fuzz(func(t *testing.T, mechanism string, response []byte) {
-		if c, err := Parse(mechanism, response, true); err != nil && c != (Credentials{}) {
+		c, err := Parse(mechanism, response, true)
+		if err != nil && c != (Credentials{}) {
 			t.Errorf("credentials %+v with %v", c, err)
+		}
+		if err != nil || c.External {
+			return
+		}
+		encoded := map[string]string{AMQPlain: table(message.Field{Key: "LOGIN", Value: c.User}, message.Field{Key: "PASSWORD", Value: c.Password})}
+		if !strings.Contains(c.User+c.Password, "\x00") {
+			encoded[Plain] = "\x00" + c.User + "\x00" + c.Password
+		}
+		for mechanism, response := range encoded {
+			if again, err := Parse(mechanism, []byte(response), true); err != nil || again != c {
+				t.Errorf("%+v comes back from %s as %+v, %v", c, mechanism, again, err)
+			}
 		}
 	})
 }

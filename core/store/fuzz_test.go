@@ -29,9 +29,13 @@ func FuzzSnapshot(f *testing.F) {
 		if !fits {
 			return
 		}
-		r.must(r.stage(b))
-		_, err := r.g.load(r.g.where.Load().generation + 1)
+		fresh := newRig(t, vfs.NewMem(), 3)
+		index, term, _, err := fresh.g.Stage(t.Context(), bytes.NewReader(b))
 		r.must(err)
+		r.must(fresh.g.Install(index, term))
+		if index > 0 && !r.decodes(fresh.stream()) {
+			t.Error("the installed snapshot is written so that it cannot be read")
+		}
 	})
 }
 

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"runtime"
@@ -69,6 +70,7 @@ func FuzzOpen(f *testing.F) {
 			t.Fatalf("%d bytes were allocated for a file of %d", n, len(b))
 		}
 		if err == nil {
+			checkHeader(t, b)
 			readAll(t, l)
 			return
 		}
@@ -92,6 +94,22 @@ func readAll(t *testing.T, l *Log) {
 	}
 	if err := l.release(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// checkHeader encodes the header of a segment, if it has one, and parses it again.
+func checkHeader(t *testing.T, b []byte) {
+	if len(b) < headerFixedBytes {
+		return
+	}
+	size, err := headerSize(b[:headerFixedBytes], int64(len(b)))
+	if err != nil {
+		return
+	}
+	if h, err := parseHeader(b[:size]); err == nil {
+		if again, err := parseHeader(h.encode()); err != nil || !bytes.Equal(again.encode(), h.encode()) {
+			t.Errorf("%+v comes back as %+v, %v", h, again, err)
+		}
 	}
 }
 

@@ -468,20 +468,35 @@ func TestMutualTLSLetsOnlyTheAuthoritysNodesIn(t *testing.T) {
 func FuzzFrames(f *testing.F) {
 	f.Add(append(appendPrefix(nil, &Frame{Kind: Raft, Payload: []byte("abc")}), "abc"...))
 	f.Add([]byte("\x00\x00\x00\x00"))
+	f.Add((&Hello{Cluster: "c", From: 1, To: 2, Address: "a"}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		fr := newFrameReader(bytes.NewReader(b))
+		var again []byte
 		for {
 			frame, err := fr.next()
 			if err != nil {
 				break
 			}
-			if frame.Kind == kindHello {
-				_, _ = decodeHello(frame.Payload)
+			if again = append(appendPrefix(again, &frame), frame.Payload...); frame.Kind == kindHello {
+				checkHello(t, frame.Payload)
 			}
+		}
+		if !bytes.HasPrefix(b, again) {
+			t.Errorf("%x comes back as %x", b, again)
 		}
 		if cap(fr.buf) > 2*readStep+2*len(b) {
 			t.Errorf("%d bytes taken for %d", cap(fr.buf), len(b))
 		}
-		_, _ = decodeHello(b)
+		checkHello(t, b)
 	})
+}
+
+// checkHello encodes the hello in b, if there is one, and decodes it again.
+func checkHello(t *testing.T, b []byte) {
+	t.Helper()
+	if h, err := decodeHello(b); err == nil {
+		if again, err := decodeHello(h.encode()); err != nil || again != h {
+			t.Errorf("%+v comes back as %+v, %v", h, again, err)
+		}
+	}
 }

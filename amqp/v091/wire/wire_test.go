@@ -177,6 +177,12 @@ func FuzzParse(f *testing.F) {
 		if n < 0 || n > len(b) || (err == nil && n > 0 && len(fr.Payload) > 4096) {
 			t.Fatalf("Parse = %d of %d, %v", n, len(b), err)
 		}
+		if err != nil || n == 0 {
+			return
+		}
+		if again := End(append(Begin(nil, fr.Type, fr.Channel), fr.Payload...), 0); !bytes.Equal(again, b[:n]) {
+			t.Fatalf("%x comes back as %x", b[:n], again)
+		}
 	})
 }
 

@@ -161,5 +161,11 @@ func FuzzMessage(f *testing.F) {
 		if at, once := whole(b, 1+size&0xff), whole(b, len(b)+1); (at == nil) != (once == nil) {
 			t.Errorf("in pieces: %v, at once: %v", at, once)
 		}
+		var h Head
+		if ParseHead(b, &h) == nil {
+			for _, s := range [][]byte{h.Header, h.MessageAnnotations, h.Properties, h.ApplicationProperties, b[h.Body:]} {
+				checkWriteBack(t, s)
+			}
+		}
 	})
 }
