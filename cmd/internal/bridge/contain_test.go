@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
@@ -87,17 +86,7 @@ func (f *fault) supervise(t *testing.T, n *node.Node, log *slog.Logger, name, va
 }
 
 func TestAPanicEndsOneRunOfABridgeAndLosesNothing(t *testing.T) {
-	n, err := node.Start(t.Context(), node.Options{
-		Config: nodetest.Settings(t, 1), Version: "test", Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) },
-		Gauges: func() alarm.Reading {
-			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}
-		},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { nodetest.Stop(t, n) })
-	nodetest.Ready(t, n)
+	n := startNode(t)
 	for _, protocol := range []string{"amqp091", "amqp10"} {
 		for _, place := range []string{"handshake", "worker", "reader", "writer", "position"} {
 			t.Run(protocol+" "+place, func(t *testing.T) {

@@ -110,8 +110,8 @@ func content(t *testing.T, protocol string, m bridge.Raw) string {
 	return fmt.Sprintf("%#v %#v %q", header, own, m.Body[h.Bare:])
 }
 
-func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
-	const messages = 40
+func startNode(t *testing.T) *node.Node {
+	t.Helper()
 	n, err := node.Start(t.Context(), node.Options{
 		Config: nodetest.Settings(t, 1), Version: "test", Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) },
 		Gauges: func() alarm.Reading {
@@ -121,8 +121,14 @@ func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer nodetest.Stop(t, n)
+	t.Cleanup(func() { nodetest.Stop(t, n) })
 	nodetest.Ready(t, n)
+	return n
+}
+
+func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
+	const messages = 40
+	n := startNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*nodetest.Patience)
 	defer cancel()
 	uri, r := "amqp://guest:guest@"+nodetest.Address(n, "amqp"), random{rand.New(rand.NewPCG(*seed, 0))}
@@ -142,6 +148,7 @@ func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
 			nodetest.Call(t, n, "PUT", "/api/parameters/shovel/%2F/"+name, fmt.Sprintf(`{"value":{"src-uri":%q,"src-protocol":%q,"src-queue":"%s.from",`+
 				`"src-address":"/queues/%[3]s.from","dest-uri":%[1]q,"dest-protocol":%[4]q,"dest-queue":"%[3]s.to","dest-address":"/queues/%[3]s.to"}}`, uri, from, name, to), 201)
 			var read [2][]bridge.Raw
+			var err error
 			for i, queue := range []string{name + ".direct", name + ".to"} {
 				if read[i], err = bridge.ReceiveRaw(ctx, uri, to, queue, messages); err != nil {
 					t.Fatalf("%s: %v", queue, err)
