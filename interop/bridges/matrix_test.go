@@ -108,6 +108,10 @@ func TestAShovelLosesNothingInAnyCellOfTheFaultMatrix(t *testing.T) {
 				s.publish(nil)
 				s.drain()
 				s.check(f)
+				s.from.active.Kill9() // ends the shovels; RabbitMQ's queues would slow its later restarts
+				for _, x := range []*side{s.from, s.to} {
+					x.call(t, false, "DELETE", "/api/vhosts/VHOST", "")
+				}
 			})
 		}
 	}
@@ -123,7 +127,6 @@ func newScenario(t *testing.T, rabbits []*harness.RabbitMQ, vhost string, f faul
 		pair := harness.StartPair(t, harness.PairOptions{Direct: true})
 		x := &side{pair: pair, active: pair.Source.Node(1), rabbit: r, vhost: vhost}
 		must(t, harness.MakeVhost(r.Admin, vhost))
-		t.Cleanup(func() { _ = r.Resume(); _ = r.Ctl("delete_vhost", vhost) }) // its queues would slow later restarts
 		if !f.restores {
 			x.call(t, true, "PUT", "/api/policies/VHOST/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`)
 		}
