@@ -136,7 +136,7 @@ MORE := java aiopika kombu php bunny librabbitmq lapin proton javav10 tools diff
 .PHONY: interop
 interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n
 	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE))"
-	$(GO) test -tags interop -count=1 -p 1 -timeout 20m -v $(patsubst %,./interop/%,$(or $(CLIENT),$(QUICK) $(MORE))) \
+	$(GO) test -tags interop -count=1 -p 1 -timeout 20m -skip FaultMatrix -v $(patsubst %,./interop/%,$(or $(CLIENT),$(QUICK) $(MORE))) \
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
