@@ -128,6 +128,7 @@ var derived = map[string]string{
 	"session.counted": "counters",
 	"vhost.arrived":   "counters", "channel.publishes": "counters",
 	"vhost.header":          "the machine's",
+	"vhost.reached":         "counters of the machine, which no result depends on",
 	"vhost.router":          "made from exchanges, queues and bindings",
 	"vhost.exchanges":       "the objects themselves are rows",
 	"vhost.exchange":        "index of exchanges",
