@@ -6,7 +6,6 @@ import (
 	"context"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
@@ -53,7 +52,7 @@ func block(s *scenario, x *side) {
 		must(s.t, x.rabbit.Ctl("set_vm_memory_high_watermark", watermark))
 	}
 	alarm("1000000TiB", "0.0001")
-	s.publish(func() {
+	s.publishAround(0, func() { // a blocked source confirms nothing
 		time.Sleep(outage)
 		alarm("0", "0.6")
 	})
@@ -112,7 +111,7 @@ func restoreTwice(s *scenario, x *side) {
 			s.t.Fatalf("%v: %v\n%s", args, err, out)
 		}
 	}
-	backup := filepath.Join(s.t.TempDir(), "backup")
+	backup := s.t.TempDir()
 	x.pair.Standby.KillAll()
 	run("backup", "run", "--source", x.active.Link, "--link-token-file", x.pair.Token, "--to", backup)
 	for range 2 {

@@ -228,8 +228,11 @@ func (s *scenario) awaitRunning() {
 
 // publish sends a batch to both source brokers, each message once, and notes the confirmed ones.
 // It calls inject, if that is not nil, at a random message while publishing continues.
-func (s *scenario) publish(inject func()) {
-	first, moment := s.next, s.next+1+s.random.IntN(batch/2)
+func (s *scenario) publish(inject func()) { s.publishAround(1+s.random.IntN(batch/2), inject) }
+
+// publishAround is publish with the number of messages that precede the call of inject.
+func (s *scenario) publishAround(before int, inject func()) {
+	first, moment := s.next, s.next+before
 	s.next += batch
 	reached := make(chan struct{})
 	reach := sync.OnceFunc(func() { close(reached) })
