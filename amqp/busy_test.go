@@ -20,7 +20,7 @@ func TestWhatABusyClientSendsLastIsServedToo(t *testing.T) {
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	body := make([]byte, 1000)
 	for round := range 10 {

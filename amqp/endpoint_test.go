@@ -44,8 +44,8 @@ func declare(t testing.TB, ch *client.Channel, name string) string {
 	return q.Name
 }
 
-// patience bounds every wait of these tests.
-const patience = time.Minute
+// timeout bounds every wait of these tests.
+const timeout = time.Minute
 
 func take(t testing.TB, d <-chan client.Delivery) client.Delivery {
 	t.Helper()
@@ -55,7 +55,7 @@ func take(t testing.TB, d <-chan client.Delivery) client.Delivery {
 			t.Fatal("the consumer was cancelled")
 		}
 		return x
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("no delivery")
 	}
 	panic("unreachable")
@@ -284,7 +284,7 @@ func TestCloseTellsEveryClient(t *testing.T) {
 	c := dial(t, address)
 	channel(t, c)
 	closed := c.NotifyClose(make(chan *client.Error, 1))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	if err := s.Close(ctx, "shutdown"); err != nil {
 		t.Error(err)
@@ -311,7 +311,7 @@ func TestOneClientTooManyIsClosedAtOnceWhetherOthersHaveLoggedInOrNot(t *testing
 		t.Fatal("a third connection was taken")
 	}
 	_ = silent.Close()
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(timeout); ; {
 		c, err := client.Dial("amqp://guest:guest@" + address + "/")
 		if err == nil {
 			_ = c.Close()

@@ -161,7 +161,7 @@ func serve(t testing.TB, change func(*amqp.Options)) (*amqp.Server, *memory, str
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(context.Background(), l, nil) }()
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		if err := s.Close(ctx, "shutdown"); err != nil {
 			t.Error(err)

@@ -212,7 +212,7 @@ type mixed091 struct {
 
 func newMixed091(x *mixed, idle string) *mixed091 {
 	c := &mixed091{rawClient: dialRaw(x.t, x.address), name: idle, gets: &taker{name: "gets of " + idle}, takers: map[uint16]*taker{}}
-	_ = c.nc.SetDeadline(time.Now().Add(patience))
+	_ = c.nc.SetDeadline(time.Now().Add(timeout))
 	c.send(1, &wire091.ConfirmSelect{})
 	c.until(wire091.IDConfirmSelectOk)
 	c.send(1, &wire091.QueueDeclare{Queue: idle})
@@ -435,7 +435,7 @@ func (c *mixed091) settle(x *mixed, channel uint16, y *taker) {
 		case requeue:
 			x.giveBack(h, how == "reject")
 		default:
-			x.bury(h.from, h.stored, "rejected")
+			x.deadLetter(h.from, h.stored, "rejected")
 		}
 	})
 }
@@ -685,7 +685,7 @@ func (c *mixed10) settle(x *mixed, y *taker) {
 			switch {
 			case how == "accepted":
 			case how == "rejected" || modified.UndeliverableHere:
-				x.bury(h.from, h.stored, "rejected")
+				x.deadLetter(h.from, h.stored, "rejected")
 			default:
 				x.giveBack(h, modified.DeliveryFailed)
 			}

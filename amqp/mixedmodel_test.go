@@ -31,7 +31,7 @@ type mixedQueue struct {
 	name        string
 	arguments   message.Table
 	priorities  int
-	most        int // messages, 0 for any
+	limit       int // messages, 0 for any
 	refuses     bool
 	ttl         int
 	failures    int // that a message may have; 0 for any
@@ -139,7 +139,7 @@ func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed
 			to = append(to, q)
 		}
 	}
-	if slices.ContainsFunc(to, func(q *mixedQueue) bool { return q.refuses && len(q.ready) >= q.most }) {
+	if slices.ContainsFunc(to, func(q *mixedQueue) bool { return q.refuses && len(q.ready) >= q.limit }) {
 		return true, false
 	}
 	for _, q := range to {
@@ -164,15 +164,15 @@ func (q *mixedQueue) rank(priority int) int {
 	return min(max(priority, 0), q.priorities)
 }
 
-// bury ends a message that nobody accepted.
-func (m *mixedModel) bury(q *mixedQueue, x *stored, reason string) {
+// deadLetter ends a message that nobody accepted.
+func (m *mixedModel) deadLetter(q *mixedQueue, x *stored, reason string) {
 	if !q.deadLetters {
 		return
 	}
 	r := x.route()
 	letter := &stored{content: x.content, exchange: q.dead, key: x.key, rank: 2*m.step + 1, remarks: x.remarks, waited: x.waited}
 	letter.death = &death{queue: q.name, reason: reason, at: m.now, exchange: x.exchange, keys: []any{x.key}, expiration: r.ttl, keyed: q.deadKey != ""}
-	letter.death.either = reason != "rejected" && q.most > 0 && x.expires > 0 && x.expires <= m.now
+	letter.death.either = reason != "rejected" && q.limit > 0 && x.expires > 0 && x.expires <= m.now
 	for _, key := range r.copies {
 		letter.death.keys = append(letter.death.keys, key)
 	}
@@ -189,7 +189,7 @@ func (m *mixedModel) giveBack(h holding, failed bool) {
 		h.failed++
 	}
 	if h.from.failures > 0 && h.failed > h.from.failures {
-		m.bury(h.from, h.stored, "delivery_limit")
+		m.deadLetter(h.from, h.stored, "delivery_limit")
 		return
 	}
 	h.from.put(h.stored)
@@ -217,7 +217,7 @@ func (m *mixedModel) expire(q *mixedQueue) (dropped bool) {
 			}
 			x := q.ready[at]
 			q.ready = slices.Delete(q.ready, at, at+1)
-			m.bury(q, x, "expired")
+			m.deadLetter(q, x, "expired")
 			dropped = true
 		}
 	}
@@ -226,12 +226,12 @@ func (m *mixedModel) expire(q *mixedQueue) (dropped bool) {
 
 // shorten drops what a queue has no room for: the oldest of the lowest priority.
 func (m *mixedModel) shorten(q *mixedQueue) (dropped bool) {
-	for q.most > 0 && !q.refuses && len(q.ready) > q.most {
+	for q.limit > 0 && !q.refuses && len(q.ready) > q.limit {
 		lowest := q.ready[len(q.ready)-1].priority
 		at := slices.IndexFunc(q.ready, func(x *stored) bool { return x.priority == lowest })
 		x := q.ready[at]
 		q.ready = slices.Delete(q.ready, at, at+1)
-		m.bury(q, x, "maxlen")
+		m.deadLetter(q, x, "maxlen")
 		dropped = true
 	}
 	return dropped
@@ -458,8 +458,8 @@ func mixedQueues() []*mixedQueue {
 	return []*mixedQueue{
 		{name: "plain"},
 		letters(&mixedQueue{name: "ranked", arguments: long("x-max-priority", 5), priorities: 5}, "letters", ""),
-		letters(&mixedQueue{name: "short", arguments: long("x-max-length", 3), most: 3}, "", "dead"),
-		{name: "full", arguments: append(long("x-max-length", 4), message.Field{Key: "x-overflow", Value: "reject-publish"}), most: 4, refuses: true},
+		letters(&mixedQueue{name: "short", arguments: long("x-max-length", 3), limit: 3}, "", "dead"),
+		{name: "full", arguments: append(long("x-max-length", 4), message.Field{Key: "x-overflow", Value: "reject-publish"}), limit: 4, refuses: true},
 		letters(&mixedQueue{name: "aged", arguments: long("x-message-ttl", 2000), ttl: 2000}, "letters", "old"),
 		letters(&mixedQueue{name: "quorum", arguments: append(long("x-delivery-limit", 2), message.Field{Key: "x-queue-type", Value: "quorum"}), failures: 2, quorum: true, priorities: 31}, "letters", ""),
 		{name: "dead"},

@@ -247,20 +247,22 @@ func TestConnectionsWithoutAHeaderDoNotHoldUpClose(t *testing.T) {
 	})
 }
 
-// deaf is a session that nothing comes from.
-type deaf struct{ endpoint.Session }
+// silentSession is a session that nothing comes from.
+type silentSession struct{ endpoint.Session }
 
-func (deaf) Flush() error      { return nil }
-func (deaf) FlushLater() error { return nil }
-func (deaf) End()              {}
-func (deaf) Detach()           {}
-func (deaf) Answered()         {}
+func (silentSession) Flush() error      { return nil }
+func (silentSession) FlushLater() error { return nil }
+func (silentSession) End()              {}
+func (silentSession) Detach()           {}
+func (silentSession) Answered()         {}
 
-func (deaf) Grant() session.Grant { return session.Grant{} }
+func (silentSession) Grant() session.Grant { return session.Grant{} }
 
 func TestClientsThatDoNotAnswerAreCutOffWhenCloseMustEnd(t *testing.T) {
 	attaches := func(o *amqp.Options) {
-		o.Endpoint.Attach = func(context.Context, session.Attach, session.Endpoint) (endpoint.Session, error) { return deaf{}, nil }
+		o.Endpoint.Attach = func(context.Context, session.Attach, session.Endpoint) (endpoint.Session, error) {
+			return silentSession{}, nil
+		}
 		o.Endpoint.Authenticate = func(user, _ string, _ net.Addr) (string, error) { return user, nil }
 	}
 	serveInMemory(t, attaches, nil, func(s *amqp.Server, l *memoryListener) {

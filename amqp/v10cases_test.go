@@ -373,7 +373,7 @@ func header10(t *testing.T, h amqp10.Head) string {
 
 func waitFor(t *testing.T, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(timeout); !done(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("it does not come to be")
 		}
@@ -604,7 +604,9 @@ func TestOneLinkTooManyIsRefusedAlone(t *testing.T) {
 // Azure/amqpnetlite#238, rabbitmq/rabbitmq-amqp1.0#6
 func TestEmptyFramesKeepAConnection(t *testing.T) {
 	attaches := func(o *amqp.Options) {
-		o.Endpoint.Attach = func(context.Context, session.Attach, session.Endpoint) (endpoint.Session, error) { return deaf{}, nil }
+		o.Endpoint.Attach = func(context.Context, session.Attach, session.Endpoint) (endpoint.Session, error) {
+			return silentSession{}, nil
+		}
 		o.Endpoint.Authenticate = func(user, _ string, _ net.Addr) (string, error) { return user, nil }
 	}
 	serveInMemory(t, attaches, nil, func(s *amqp.Server, l *memoryListener) {
@@ -684,7 +686,7 @@ func TestLoginsAreAnsweredByAnOutcome(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer nc.Close() //nolint:errcheck // the test is over
-			_ = nc.SetDeadline(time.Now().Add(patience))
+			_ = nc.SetDeadline(time.Now().Add(timeout))
 			c := &raw10{t: t, nc: nc, r: bufio.NewReader(nc)}
 			c.write(wire.AppendFrame([]byte(v10.HeaderSASL), wire.TypeSASL, 0, x.init))
 			if got := c.octets(8); string(got) != v10.HeaderSASL {

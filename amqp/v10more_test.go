@@ -82,8 +82,8 @@ func TestCountsOfALinkAgreeWhateverWasLost(t *testing.T) {
 func TestFramesAreAsLongAsTheirReceiverTakes(t *testing.T) {
 	_, _, address := serve(t, nil)
 	big := strings.Repeat("x", 300_000)
-	for _, most := range []uint32{512, 1 << 18} {
-		c := connectRaw10(t, address, &wire.Open{ContainerID: "raw", MaxFrameSize: most}).begin()
+	for _, limit := range []uint32{512, 1 << 18} {
+		c := connectRaw10(t, address, &wire.Open{ContainerID: "raw", MaxFrameSize: limit}).begin()
 		c.publishes(0, "q", 0)
 		for b := data10(big); len(b) > 0; b = b[min(len(b), 130_000):] { // as long as the broker takes, whatever the client does
 			c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}, More: len(b) > 130_000}, b[:min(len(b), 130_000)])
@@ -94,10 +94,10 @@ func TestFramesAreAsLongAsTheirReceiverTakes(t *testing.T) {
 		for more := true; more; {
 			size, code, list, _ := c.next()
 			var x wire.Transfer
-			if code != wire.CodeTransfer || wire.DecodeList(list, &x) != nil || size > int(min(most, 131_072)) {
-				t.Fatalf("a frame of %d octets with %v to a client that takes %d", size, code, most)
+			if code != wire.CodeTransfer || wire.DecodeList(list, &x) != nil || size > int(min(limit, 131_072)) {
+				t.Fatalf("a frame of %d octets with %v to a client that takes %d", size, code, limit)
 			}
-			if more = x.More; most == 512 && x.DeliveryID.Set { // it takes a thousand at a time
+			if more = x.More; limit == 512 && x.DeliveryID.Set { // it takes a thousand at a time
 				c.send(0, &wire.Flow{NextIncomingID: wire.Some(0), IncomingWindow: 1 << 20})
 			}
 		}

@@ -42,7 +42,7 @@ func connectRaw10(t *testing.T, address string, open *wire.Open) *raw10 {
 func speakRaw10(t *testing.T, nc net.Conn, open *wire.Open) *raw10 {
 	t.Helper()
 	t.Cleanup(func() { _ = nc.Close() })
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(timeout))
 	c := &raw10{t: t, nc: nc, r: bufio.NewReader(nc)}
 	c.write([]byte(v10.Header))
 	c.send(0, open)

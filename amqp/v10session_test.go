@@ -19,7 +19,7 @@ func resume10(t *testing.T, address, name string) (context.Context, *amqp10.Conn
 
 func connect10(t *testing.T, address string, properties map[string]any) (context.Context, *amqp10.Conn, *amqp10.Session, net.Conn) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	t.Cleanup(cancel)
 	nc, err := net.Dial("tcp", address)
 	if err != nil {

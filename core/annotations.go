@@ -17,12 +17,12 @@ const keptHeadersMax = 4096
 
 type annotationsRow struct {
 	sideRow
-	*particulars
+	*annotationData
 }
 
-// particulars are what annotations say. They never change once a row has them, so that rows that say the same share
+// annotationData are what annotations say. They never change once a row has them, so that rows that say the same share
 // them: a backlog of dead letters died the same death for the most part.
-type particulars struct {
+type annotationData struct {
 	Key         string   // routing key
 	CC, BCC     []string // further ones
 	Headers     []byte   // the header table, where the message may be routed by it; from level 2 on with properties: routedBy
@@ -66,13 +66,13 @@ func (t *annotations) key(dst []byte) []byte {
 
 func (t *annotationsRow) code(c *rowCoder) {
 	t.codeSide(c)
-	if t.particulars == nil {
-		t.particulars = &particulars{}
+	if t.annotationData == nil {
+		t.annotationData = &annotationData{}
 	}
-	t.particulars.code(c)
+	t.annotationData.code(c)
 }
 
-func (t *particulars) code(c *rowCoder) {
+func (t *annotationData) code(c *rowCoder) {
 	c.str(&t.Key)
 	c.strs(&t.CC)
 	c.strs(&t.BCC)
@@ -106,7 +106,7 @@ func (d *Death) code(c *rowCoder) {
 }
 
 // size is about the bytes of the row; t may be nil.
-func (t *particulars) size() int {
+func (t *annotationData) size() int {
 	if t == nil {
 		return 0
 	}
@@ -126,10 +126,10 @@ func (t *particulars) size() int {
 }
 
 // steps is the cost of making, comparing and hashing the row.
-func (t *particulars) steps() int { return t.size() / 4 }
+func (t *annotationData) steps() int { return t.size() / 4 }
 
 // equal compares what differs most often first.
-func (t *particulars) equal(o *particulars) bool {
+func (t *annotationData) equal(o *annotationData) bool {
 	return t.Key == o.Key && slices.EqualFunc(t.Deaths, o.Deaths, Death.equal) && t.Exchange == o.Exchange &&
 		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved && t.Waited == o.Waited && t.NewKey == o.NewKey && t.Priority == o.Priority && t.Lowest == o.Lowest && t.Spread == o.Spread &&
 		slices.Equal(t.CC, o.CC) && slices.Equal(t.BCC, o.BCC) && slices.Equal(t.Headers, o.Headers)
@@ -142,14 +142,14 @@ func (d Death) equal(o Death) bool {
 
 // sharing finds the newest particulars again. It is memory of this node's alone.
 type sharing struct {
-	recent [8]*particulars
+	recent [8]*annotationData
 	next   int
 }
 
 // shared answers particulars that equal p, nil for none.
-func (s *sharing) shared(p *particulars) *particulars {
+func (s *sharing) shared(p *annotationData) *annotationData {
 	if p == nil {
-		p = &particulars{}
+		p = &annotationData{}
 	}
 	for _, x := range s.recent {
 		if x != nil && x.equal(p) {
@@ -165,10 +165,10 @@ func (s *sharing) shared(p *particulars) *particulars {
 type annotationTable struct{}
 
 // lay implements sideTable. A message that is made of another one has its annotations, unless x brings new ones.
-func (annotationTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x beside) bool {
+func (annotationTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	p := x.annotations
 	if from := v.annotations.of[x.of]; p == nil && from != nil {
-		p = from.particulars
+		p = from.annotationData
 	}
 	if p == nil {
 		return false
@@ -193,7 +193,7 @@ func (annotationTable) load(m *Machine, t table, c *rowCoder) bool {
 	x := &annotations{meta: meta{stored: true}}
 	x.code(c)
 	if v := m.vhostOf(c, x.Vhost); v != nil {
-		x.particulars = v.sharing.shared(x.particulars)
+		x.annotationData = v.sharing.shared(x.annotationData)
 		v.annotations.add(x)
 	}
 	return true
@@ -201,7 +201,7 @@ func (annotationTable) load(m *Machine, t table, c *rowCoder) bool {
 
 // needsAnnotations says whether a queue that the publish at hand goes to may have to route it once more, by what only
 // its record tells. One that came by the default exchange has the queue's name for its key.
-func (m *Machine) needsAnnotations(v *vhost, x *marks) bool {
+func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
 	if v.deadLettering == 0 {
 		return false
 	}
@@ -222,8 +222,8 @@ func (m *Machine) needsAnnotations(v *vhost, x *marks) bool {
 func (m *Machine) keepsHeaders(v *vhost) bool { return v.byHeaders > 0 && m.header.Level < 2 }
 
 // newAnnotations is what routing the publish at hand again will need. whole is for one that an exchange holds back: its headers and properties, too.
-func (m *Machine) newAnnotations(v *vhost, x *marks, whole bool) *particulars {
-	p := particularsOf(&m.record, x.rank)
+func (m *Machine) newAnnotations(v *vhost, x *messageMeta, whole bool) *annotationData {
+	p := annotationDataOf(&m.record, x.rank)
 	switch {
 	case m.header.Level >= 2 && whole:
 		p.Headers = message.AppendTable(nil, routedBy(&m.record))
@@ -235,9 +235,9 @@ func (m *Machine) newAnnotations(v *vhost, x *marks, whole bool) *particulars {
 	return p
 }
 
-// particularsOf is what a record says of where its message goes, but for its headers.
-func particularsOf(r *message.Record, x rank) *particulars {
-	p := &particulars{Key: string(r.RoutingKey), Priority: x.priority, Lowest: x.lowest}
+// annotationDataOf is what a record says of where its message goes, but for its headers.
+func annotationDataOf(r *message.Record, x rank) *annotationData {
+	p := &annotationData{Key: string(r.RoutingKey), Priority: x.priority, Lowest: x.lowest}
 	if mayHaveCopies(r.Properties) {
 		headers, _ := message.PropertiesHeaders(r.Properties)
 		p.CC, p.BCC = texts(headers, copyHeaders[0]), texts(headers, copyHeaders[1])
@@ -246,11 +246,11 @@ func particularsOf(r *message.Record, x rank) *particulars {
 }
 
 // inQueues is what annotations say in the queues that a message comes to at once, while an exchange holds it back as well.
-func (t *annotationsRow) inQueues(wait int64) *particulars {
-	if wait == 0 || t.particulars == nil {
-		return t.particulars
+func (t *annotationsRow) inQueues(wait int64) *annotationData {
+	if wait == 0 || t.annotationData == nil {
+		return t.annotationData
 	}
-	p := *t.particulars
+	p := *t.annotationData
 	p.Headers = nil
 	return &p
 }
@@ -272,7 +272,7 @@ func texts(t message.Table, key string) []string {
 func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	var t *annotations
 	var said []byte
-	if r.Flags&flagBeside != 0 {
+	if r.Flags&flagSideData != 0 {
 		t, said = q.vhost.annotations.of[r.Number], q.vhost.remarks.of[r.Number].in(q.ID)
 	}
 	failed, moved, waited := r.Flags>>countShift, t != nil && t.Moved, t != nil && t.Waited

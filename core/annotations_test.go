@@ -16,7 +16,7 @@ import (
 func TestDeadLettersOfAKindAreSmall(t *testing.T) {
 	const letters, bytesMax = 20_000, 250
 	before := heap()
-	m := buried(t, letters)
+	m := withDeadLetters(t, letters)
 	each := (heap() - before) / letters
 	if each > bytesMax {
 		t.Errorf("a dead letter takes %d bytes, at most %d are allowed", each, bytesMax)
@@ -43,8 +43,8 @@ func TestDeadLettersOfAKindAreSmall(t *testing.T) {
 	runtime.KeepAlive(rows)
 }
 
-// buried is a machine with that many dead letters in a queue, of two kinds in turn.
-func buried(t *testing.T, letters int) *core.Machine {
+// withDeadLetters is a machine with that many dead letters in a queue, of two kinds in turn.
+func withDeadLetters(t *testing.T, letters int) *core.Machine {
 	d := started(t)
 	d.Batch(1, &entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "fanout"})
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dead"})

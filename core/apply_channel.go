@@ -141,7 +141,7 @@ func (m *Machine) forget(h *channel) {
 func (m *Machine) release(h *channel, how ending) {
 	outcome := m.outcome(how)
 	consumers := m.endConsumers(h)
-	m.trouble = troubles[how]
+	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		if h.failsAgain(tag, outcome) {
 			m.giveBack(h, tag, outcome)
@@ -150,7 +150,7 @@ func (m *Machine) release(h *channel, how ending) {
 	for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
 		m.giveBack(h, tag, outcome)
 	}
-	m.trouble = ""
+	m.cause = ""
 	h.flight.Clear(&m.tagPool)
 	if h.session.named() {
 		h.flight.Loaded(h.LastTag)

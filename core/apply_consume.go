@@ -22,7 +22,7 @@ const (
 	flagFragmented  // content has parts: vhost.contents
 	flagNoAck       // of a delivery: it is settled when written
 	flagNoted       // the queue has a note on it: queue.notes
-	flagBeside      // something lies beside the message: beside.go
+	flagSideData    // something lies beside the message: beside.go
 	flagGathered    // of a delivery: a transaction has its settlement
 	flagOwed        // of a delivery: it is to be sent again
 	flagAgain       // of a delivery: channel.Written does not cover it, for it was sent again or on an earlier attachment
@@ -47,7 +47,7 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 	if h == nil {
 		return
 	}
-	q, claim, code, text := m.judgeConsume(h, x)
+	q, claim, code, text := m.validateConsume(h, x)
 	if code != CodeOK {
 		m.refuse(h, entry.KindConsume, code, text)
 		return
@@ -71,8 +71,8 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 	}
 }
 
-// judgeConsume answers the queue of a new consumer and the claim that it adopts, which may be nil, or its refusal.
-func (m *Machine) judgeConsume(h *channel, x *entry.Consume) (q *queue, claim *consumer, code Code, text string) {
+// validateConsume answers the queue of a new consumer and the claim that it adopts, which may be nil, or its refusal.
+func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim *consumer, code Code, text string) {
 	if h.byTag[x.Tag] != nil {
 		return nil, nil, CodeNotAllowed, fmt.Sprintf("attempt to reuse consumer tag '%s'", x.Tag)
 	}

@@ -21,21 +21,21 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		parts = m.takeParts(h)
 	}
 	v := h.session.vhost
-	marks := m.marksOf()
+	meta := m.messageMetaOf()
 	var held []string
 	var wait int64
 	if len(x.Queue) == 0 { // else it was not routed, and its delay is over
 		held, wait = m.heldBack(v)
 	}
 	if h.Tx {
-		m.gather(h, x, loc, &marks, held, wait, parts)
+		m.gather(h, x, loc, &meta, held, wait, parts)
 		return
 	}
 	if len(held) > 0 && m.header.Level < 2 {
 		m.routes = m.routes[:0]
 	}
-	full := m.refuses(v, marks.body)
-	if m.marked && m.halts(h, x, full, marks.body, len(held) > 0) {
+	full := m.refuses(v, meta.body)
+	if m.marked && m.halts(h, x, full, meta.body, len(held) > 0) {
 		m.live.removeParts(parts)
 		return
 	}
@@ -45,7 +45,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	}
 	if len(held) > 0 && full == nil {
 		for _, exchange := range held {
-			m.delay(v, exchange, x, loc, &marks, wait, parts, traced)
+			m.delay(v, exchange, x, loc, &meta, wait, parts, traced)
 		}
 		if len(m.routes) == 0 {
 			m.live.removeParts(parts)
@@ -57,18 +57,18 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 			return
 		}
 	}
-	var with beside
+	var with sideData
 	with.parts, with.tracing = parts, traced
-	if m.needsAnnotations(v, &marks) {
-		with.annotations = m.newAnnotations(v, &marks, false)
+	if m.needsAnnotations(v, &meta) {
+		with.annotations = m.newAnnotations(v, &meta, false)
 	}
 	m.freshen(v)
 	v.Messages++
 	m.touch(v)
-	r, trouble := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}, Trouble("")
+	r, cause := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}, Trouble("")
 	switch {
 	case full != nil:
-		m.turnAway(v, r, &marks, with)
+		m.turnAway(v, r, &meta, with)
 		m.confirm(h, EffectNacked, full.Name)
 		m.routes = m.routes[:0]
 		if traced != nil {
@@ -76,16 +76,16 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		}
 		return
 	case len(m.routes) == 0:
-		trouble = m.unroutable(h, x, &r, parts)
+		cause = m.unroutable(h, x, &r, parts)
 	default:
-		m.enqueueAll(v, r, &marks, &with)
+		m.enqueueAll(v, r, &meta, &with)
 		m.rememberAtHand(h.session)
 	}
 	if e := m.confirm(h, EffectConfirmed, ""); e != nil {
 		e.Messages = m.backlog(v)
 	}
 	if traced != nil {
-		m.published(h, x, r.Number, traced, trouble)
+		m.published(h, x, r.Number, traced, cause)
 	}
 }
 
@@ -170,9 +170,9 @@ func (m *Machine) route(v *vhost) (Code, string) {
 }
 
 // enqueueAll enters a new message into all its queues.
-func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *marks, with *beside) {
+func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *messageMeta, with *sideData) {
 	if !with.nothing() {
-		m.layBeside(v, &r, len(m.routes), *with)
+		m.putSideData(v, &r, len(m.routes), *with)
 	}
 	for _, id := range m.routes {
 		m.live.add(r.Loc, r.Size)
@@ -194,7 +194,7 @@ func (m *Machine) refuses(v *vhost, body uint64) *queue {
 }
 
 // turnAway drops a message that a queue of its own has refused, or dead-letters it for those that say so.
-func (m *Machine) turnAway(v *vhost, r ready.Ref, x *marks, with beside) {
+func (m *Machine) turnAway(v *vhost, r ready.Ref, x *messageMeta, with sideData) {
 	routes := m.routes
 	m.routes = m.routes[:0]
 	for _, id := range routes {
@@ -206,10 +206,10 @@ func (m *Machine) turnAway(v *vhost, r ready.Ref, x *marks, with beside) {
 		m.live.removeParts(with.parts)
 		return
 	}
-	m.layBeside(v, &r, len(m.routes), with)
+	m.putSideData(v, &r, len(m.routes), with)
 	for _, id := range m.routes {
 		m.live.add(r.Loc, r.Size)
-		m.bury(v.queueByID(id), &r, reasonMaxLength)
+		m.deadLetter(v.queueByID(id), &r, reasonMaxLength)
 	}
 }
 
@@ -241,15 +241,15 @@ func (m *Machine) recordHeaders() message.Table {
 }
 
 // unroutable drops a message that no queue gets, or returns it where its publisher wants that.
-func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts []message.Part) (trouble Trouble) {
+func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts []message.Part) (cause Trouble) {
 	if !x.Mandatory || m.toReplies() {
 		h.session.counters().Dropped++
 	} else {
-		trouble = TroubleNoRoute
+		cause = TroubleNoRoute
 		m.giveReturn(h, Content{Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Record: x.Record}, parts)
 	}
 	m.live.removeParts(parts)
-	return trouble
+	return cause
 }
 
 // giveReturn hands a mandatory message back to its publisher.

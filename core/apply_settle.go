@@ -151,7 +151,7 @@ func (m *Machine) discard(h *channel, tag uint64) {
 		m.dispose(h.session.vhost, nil, &r.Ref)
 		return
 	}
-	m.bury(q, &r.Ref, reasonRejected)
+	m.deadLetter(q, &r.Ref, reasonRejected)
 }
 
 // drop ends a delivery and its message.
@@ -179,7 +179,7 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 		countFailure(&r.Ref)
 	}
 	if q.failedTooOften(&r.Ref) {
-		m.bury(q, &r.Ref, reasonDeliveryLimit)
+		m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
 		return
 	}
 	m.settled(StepReturned, h, tag, &r.Ref, r.Queue)

@@ -13,8 +13,8 @@ import (
 // as RabbitMQ does, and what is refused is refused then. A commit is one command, so that the whole vhost sees all of it or
 // nothing.
 
-// txMost bounds what one transaction gathers.
-const txMost = 1 << 16
+// txMax bounds what one transaction gathers.
+const txMax = 1 << 16
 
 // pending is a publish that waits for its commit.
 type pending struct {
@@ -131,14 +131,14 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 }
 
 // gather keeps the publish at hand, which is routed, for its commit.
-func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, marks *marks, held []string, wait int64, parts []message.Part) {
-	if len(h.Pending) == txMost {
+func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, meta *messageMeta, held []string, wait int64, parts []message.Part) {
+	if len(h.Pending) == txMax {
 		m.live.removeParts(parts)
-		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMost, "publishes"))
+		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMax, "publishes"))
 		return
 	}
 	p := pending{Loc: loc, Size: uint32(len(x.Record)), Mandatory: x.Mandatory && !m.toReplies(), Parts: parts,
-		Priority: marks.priority, Lowest: marks.lowest, TTL: marks.ttl, Body: marks.body}
+		Priority: meta.priority, Lowest: meta.lowest, TTL: meta.ttl, Body: meta.body}
 	p.Routes = slices.Grow(p.Routes, len(m.routes))
 	for _, id := range m.routes {
 		p.Routes = append(p.Routes, uint64(id))
@@ -151,13 +151,13 @@ func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, marks *m
 			p.Exchange += "\n"
 		}
 	}
-	if v := h.session.vhost; wait > 0 || m.needsAnnotations(v, marks) {
-		p.Annotated, p.Annotations = true, annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, marks, wait > 0)}
+	if v := h.session.vhost; wait > 0 || m.needsAnnotations(v, meta) {
+		p.Annotated, p.Annotations = true, annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, wait > 0)}
 	}
 	m.live.add(uint64(p.Loc), p.Size)
 	h.Pending = append(h.Pending, p)
 	m.touch(h)
-	m.steps += stepsDecode + len(p.Routes) + p.Annotations.particulars.steps()
+	m.steps += stepsDecode + len(p.Routes) + p.Annotations.annotationData.steps()
 	if text := m.checkGathered(h); text != "" {
 		m.work.Refused++
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, text)
@@ -181,8 +181,8 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 		h.Settled[len(h.Settled)-1].Last = tag
 		m.mark(h, tag, flagGathered, 0)
 	}
-	if m.touch(h); len(h.Settled) > txMost {
-		m.refuseSettle(h, said, tooLarge(txMost, "settlements"))
+	if m.touch(h); len(h.Settled) > txMax {
+		m.refuseSettle(h, said, tooLarge(txMax, "settlements"))
 	}
 }
 
@@ -268,8 +268,8 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(p.Loc), Size: p.Size}
-	x := marks{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body}
-	with := beside{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
+	x := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: p.TTL, body: p.Body}
+	with := sideData{parts: p.Parts, annotations: p.Annotations.inQueues(p.Wait)}
 	switch {
 	case refused:
 		m.turnAway(v, r, &x, with)

@@ -84,7 +84,7 @@ func newVhost(row vhostRow) *vhost {
 		namedOf:     make(map[string]uint32),
 	}
 	for _, x := range row.Remains {
-		v.remains = append(v.remains, &remains{remainsRow: x})
+		v.pendingPurges = append(v.pendingPurges, &pendingPurge{pendingPurgeRow: x})
 	}
 	return v
 }

@@ -55,7 +55,7 @@ func (a *audit) lists() {
 	inOrder(a, &m.sessions, func(s *session) uint64 { return s.ID }, "sessions")
 	inOrder(a, &m.dedup.windows, func(w *window) uint64 { return w.Chunk }, "windows")
 	for _, v := range m.vhosts {
-		same(a, slices.Contains(m.draining, v), v.Deleted || len(v.remains) > 0, "vhost %d is to be drained", v.Vhost)
+		same(a, slices.Contains(m.draining, v), v.Deleted || len(v.pendingPurges) > 0, "vhost %d is to be drained", v.Vhost)
 	}
 }
 
@@ -141,22 +141,22 @@ func (a *audit) traced() {
 
 // holders are what a vhost's messages are referred to by.
 type holders struct {
-	beside  map[uint32]map[uint64]uint32 // references by the flag that they have, and message
-	noted   map[uint32]map[uint64]bool   // messages with a note, by queue
-	unacked map[uint32]uint32            // by queue
-	flying  map[uint32]uint64
+	sideData map[uint32]map[uint64]uint32 // references by the flag that they have, and message
+	noted    map[uint32]map[uint64]bool   // messages with a note, by queue
+	unacked  map[uint32]uint32            // by queue
+	flying   map[uint32]uint64
 }
 
 func (a *audit) vhost(v *vhost) {
 	a.indexes(v)
 	h := &holders{
-		beside: map[uint32]map[uint64]uint32{flagFragmented: {}, flagBeside: {}},
-		noted:  map[uint32]map[uint64]bool{}, unacked: map[uint32]uint32{}, flying: map[uint32]uint64{},
+		sideData: map[uint32]map[uint64]uint32{flagFragmented: {}, flagSideData: {}},
+		noted:    map[uint32]map[uint64]bool{}, unacked: map[uint32]uint32{}, flying: map[uint32]uint64{},
 	}
 	for _, q := range v.queues {
 		q.ready.each(func(r ready.Ref) { h.hold(&r, q.ID) })
 	}
-	for _, x := range v.remains {
+	for _, x := range v.pendingPurges {
 		x.list.Each(func(r ready.Ref) { h.hold(&r, x.Queue) })
 	}
 	inOrder(a, &v.delayed, func(x *delayed) uint64 { return x.ID }, "delayed")
@@ -192,7 +192,7 @@ func (a *audit) vhost(v *vhost) {
 }
 
 func (h *holders) hold(r *ready.Ref, queue uint32) {
-	for flag, messages := range h.beside {
+	for flag, messages := range h.sideData {
 		if r.Flags&flag != 0 {
 			messages[r.Number]++
 		}
@@ -208,18 +208,18 @@ func (h *holders) hold(r *ready.Ref, queue uint32) {
 // references checks that all rows of side tables count who refers to their messages, and that nobody looks for a row
 // in vain.
 func (a *audit) references(v *vhost, h *holders) {
-	has := map[uint32]map[uint64]bool{flagFragmented: {}, flagBeside: {}}
+	has := map[uint32]map[uint64]bool{flagFragmented: {}, flagSideData: {}}
 	for _, s := range a.m.sides {
 		i := 0
 		s.each(v, func(o object) {
 			row, at := o.(sideObject).side()
 			same(a, *at, i, "place of row %x", o.key(nil))
-			same(a, row.Refs, h.beside[s.flag][row.Number], "references in row %x", o.key(nil))
+			same(a, row.Refs, h.sideData[s.flag][row.Number], "references in row %x", o.key(nil))
 			has[s.flag][row.Number] = true
 			i++
 		})
 	}
-	for flag, messages := range h.beside {
+	for flag, messages := range h.sideData {
 		for number := range messages {
 			a.must(has[flag][number], "nothing lies beside #%d, whose flags %b say that there is", number, flag)
 		}

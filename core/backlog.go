@@ -112,7 +112,7 @@ func (m *Machine) loadBacklogged(c *rowCoder) {
 		return
 	}
 	cmd, rest, err := entry.Next(x.Command)
-	if _, isModify := cmd.(*entry.Modify); err != nil || len(rest) > 0 || x.Rest && !isModify || int(x.Ending) >= len(troubles) {
+	if _, isModify := cmd.(*entry.Modify); err != nil || len(rest) > 0 || x.Rest && !isModify || int(x.Ending) >= len(causes) {
 		c.fail("a waiting command is malformed")
 		return
 	}
@@ -282,17 +282,17 @@ const (
 // settleInSlices settles a range that may be long, oldest first, and leaves to the backlog what the
 // budget does not suffice for.
 func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks []byte) {
-	most := settleTags
+	highest := settleTags
 	if len(remarks) > 0 {
-		most = remarkedTags
+		highest = remarkedTags
 	}
-	if x.First == x.Last || h.flight.Len() <= most || !m.header.guarded() {
+	if x.First == x.Last || h.flight.Len() <= highest || !m.header.guarded() {
 		m.settleRemarked(h, x, until, remarks)
 		return
 	}
 	for rest := *x; ; {
 		part := rest
-		if beyond := h.flight.After(rest.First, most); beyond != 0 && beyond <= rest.Last {
+		if beyond := h.flight.After(rest.First, highest); beyond != 0 && beyond <= rest.Last {
 			part.Last, rest.First = beyond-1, beyond
 		}
 		if m.settleRemarked(h, &part, until, remarks); part.Last == rest.Last {

@@ -7,30 +7,30 @@ import (
 
 // Some messages have more than a record: the pieces of a big body, annotations. Each such thing lies beside the
 // message: in a row of a side table, under the message's number, for as long as queues and deliveries refer to the
-// message. The flags of a reference say whether there is anything: flagFragmented for pieces, flagBeside for all
+// message. The flags of a reference say whether there is anything: flagFragmented for pieces, flagSideData for all
 // else. So side tables cost a plain message one test of its flags.
 //
 // Side rows come and go by this file alone. A new table is a type that implements sideTable, a line in sideTables,
 // and a field in beside for what its rows are made of.
 
-// beside is what is to lie beside a message that is about to enter queues; the zero value is nothing.
-type beside struct {
+// sideData is what is to lie beside a message that is about to enter queues; the zero value is nothing.
+type sideData struct {
 	of          uint64         // the message that this one is made of: what lies beside it is passed on; 0 for none
 	parts       []message.Part // of a big body
-	annotations *particulars
+	annotations *annotationData
 	queue       uint32   // that has the message, or had the one that it is made of; 0 for none
 	remarked    bool     // there will be remarks
 	tracing     *tracing // of a message that begins to be traced
 }
 
-func (x *beside) nothing() bool {
+func (x *sideData) nothing() bool {
 	return x.of == 0 && len(x.parts) == 0 && x.annotations == nil && x.tracing == nil
 }
 
 // sideTable is a table of rows that lie beside messages.
 type sideTable interface {
 	// lay makes the row of a message that gets refs references; false if the table has none for it.
-	lay(m *Machine, v *vhost, number uint64, refs uint32, x beside) bool
+	lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool
 	// find answers the row of a message, nil for none.
 	find(v *vhost, number uint64) sideObject
 	// drop ends one reference to a message.
@@ -46,10 +46,10 @@ type flagged struct {
 	sideTable
 }
 
-var sideTables = []flagged{{flagFragmented, contentTable{}}, {flagBeside, annotationTable{}}, {flagBeside, remarkTable{}}}
+var sideTables = []flagged{{flagFragmented, contentTable{}}, {flagSideData, annotationTable{}}, {flagSideData, remarkTable{}}}
 
-// layBeside has x lie beside r, a new message that refs queues are about to get.
-func (m *Machine) layBeside(v *vhost, r *ready.Ref, refs int, x beside) {
+// putSideData has x lie beside r, a new message that refs queues are about to get.
+func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 	if x.nothing() {
 		return
 	}
@@ -65,12 +65,12 @@ func (m *Machine) layBeside(v *vhost, r *ready.Ref, refs int, x beside) {
 
 // layMore has x lie beside r, one reference to a message that is in its queues already. All rows count the references with
 // the flag.
-func (m *Machine) layMore(v *vhost, r *ready.Ref, x beside) {
+func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
 	refs := uint32(1)
 	for i := range m.sides {
-		if o := m.sides[i].find(v, r.Number); m.sides[i].flag == flagBeside && o != nil {
+		if o := m.sides[i].find(v, r.Number); m.sides[i].flag == flagSideData && o != nil {
 			row, _ := o.side()
-			if r.Flags&flagBeside == 0 {
+			if r.Flags&flagSideData == 0 {
 				row.Refs++
 				m.touch(o)
 			}
@@ -78,15 +78,15 @@ func (m *Machine) layMore(v *vhost, r *ready.Ref, x beside) {
 		}
 	}
 	for i := range m.sides {
-		if s := &m.sides[i]; s.flag == flagBeside && s.find(v, r.Number) == nil {
+		if s := &m.sides[i]; s.flag == flagSideData && s.find(v, r.Number) == nil {
 			s.lay(m, v, r.Number, refs, x)
 		}
 	}
-	r.Flags |= flagBeside
+	r.Flags |= flagSideData
 }
 
-// dropBeside ends one reference to what lies beside a message.
-func (m *Machine) dropBeside(v *vhost, r *ready.Ref) {
+// dropSideData ends one reference to what lies beside a message.
+func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 	for i := range m.sides {
 		if s := &m.sides[i]; r.Flags&s.flag != 0 {
 			s.drop(m, v, r.Number)

@@ -16,7 +16,7 @@ import (
 func Witnessed(make func(group uint64) *Machine) func(group uint64) *Machine {
 	return func(group uint64) *Machine {
 		m := make(group)
-		m.sides = append(slices.Clip(m.sides), flagged{flagBeside, witnesses{}})
+		m.sides = append(slices.Clip(m.sides), flagged{flagSideData, witnesses{}})
 		return m
 	}
 }
@@ -52,7 +52,7 @@ func (w witnesses) rows(v *vhost) *sideRows[*witness] {
 	return w[v]
 }
 
-func (w witnesses) lay(m *Machine, v *vhost, number uint64, refs uint32, x beside) bool {
+func (w witnesses) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	origin := cmp.Or(x.of, number)
 	if from := w.rows(v).of[x.of]; from != nil {
 		origin = from.Origin
@@ -89,7 +89,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 		look := func(r *ready.Ref) {
 			x := w.rows(v).of[r.Number]
 			if x == nil {
-				if r.Flags&(flagFragmented|flagBeside) != 0 {
+				if r.Flags&(flagFragmented|flagSideData) != 0 {
 					wrong = append(wrong, fmt.Errorf("#%d has lost its witness", r.Number))
 				}
 				return
@@ -110,7 +110,7 @@ func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
 	for _, q := range v.queues {
 		q.ready.each(func(r ready.Ref) { visit(&r) })
 	}
-	for _, x := range v.remains {
+	for _, x := range v.pendingPurges {
 		x.list.Each(func(r ready.Ref) { visit(&r) })
 	}
 	v.delayed.each(func(x *delayed) {
@@ -131,16 +131,16 @@ func TestAMessageThatIsMadeOfAnotherHasWhatLiesBesideIt(t *testing.T) {
 	m := populated(t)
 	v := m.vhosts[0]
 	big, annotated := v.contents.list[0], v.annotations.list[0]
-	for of, flag := range map[uint64]uint32{big.Number: flagFragmented, annotated.Number: flagBeside} {
+	for of, flag := range map[uint64]uint32{big.Number: flagFragmented, annotated.Number: flagSideData} {
 		r := ready.Ref{Number: 1000 + of}
-		if m.layBeside(v, &r, 2, beside{of: of}); r.Flags != flag {
+		if m.putSideData(v, &r, 2, sideData{of: of}); r.Flags != flag {
 			t.Errorf("flags are %b, want %b", r.Flags, flag)
 		}
 	}
 	if x := v.contents.of[1000+big.Number]; x.Refs != 2 || !slices.Equal(x.Parts, big.Parts) {
 		t.Errorf("the content is %+v, want that of %+v", x.contentRow, big.contentRow)
 	}
-	if x := v.annotations.of[1000+annotated.Number]; x.Refs != 2 || !x.equal(annotated.particulars) {
-		t.Errorf("the annotations are %+v, want those of %+v", x.particulars, annotated.particulars)
+	if x := v.annotations.of[1000+annotated.Number]; x.Refs != 2 || !x.equal(annotated.annotationData) {
+		t.Errorf("the annotations are %+v, want those of %+v", x.annotationData, annotated.annotationData)
 	}
 }

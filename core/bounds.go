@@ -25,7 +25,7 @@ type bounds struct {
 }
 
 var ourBounds = bounds{queues: 500_000, exchanges: 500_000, bindings: 500_000, consumers: 10_000, copies: 1_000, windowIDs: 20_000, groupIDs: 2_000_000,
-	numbering: 100_000, tombstones: tombstonesMost, clears: 2_000, dues: 5_000, unread: 10_000, trims: 1_000, cascades: 1 << 14, traced: 100_000}
+	numbering: 100_000, tombstones: tombstonesMax, clears: 2_000, dues: 5_000, unread: 10_000, trims: 1_000, cascades: 1 << 14, traced: 100_000}
 
 // The texts are RabbitMQ's where it has such a limit.
 

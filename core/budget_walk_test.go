@@ -21,7 +21,7 @@ var (
 // that it varies is drawn from r, and is the same for n and 10 n.
 type load struct {
 	name  string
-	most  int // n in long runs; short ones go up to a tenth of it
+	limit int // n in long runs; short ones go up to a tenth of it
 	build func(x *tenant, n int, r *rand.Rand) func()
 }
 
@@ -225,9 +225,9 @@ func TestWorkIsBounded(t *testing.T) {
 	for more := true; more && !t.Failed(); seed, more = seed+1, time.Now().Before(until) {
 		for i := range loads {
 			l := &loads[i]
-			n := l.most / 100
+			n := l.limit / 100
 			if *workFor > 0 {
-				n = l.most/20 + int(seed%uint64(l.most/20+1))
+				n = l.limit/20 + int(seed%uint64(l.limit/20+1))
 			}
 			small, refused := l.measure(t, n, seed)
 			large, _ := l.measure(t, 10*n, seed)
@@ -247,7 +247,7 @@ func BenchmarkStep(b *testing.B) {
 			var took time.Duration
 			for seed := uint64(0); b.Loop(); seed++ {
 				x := newTenant(b, entry.Level)
-				run := l.build(x, l.most/10, rand.New(rand.NewPCG(seed, 0)))
+				run := l.build(x, l.limit/10, rand.New(rand.NewPCG(seed, 0)))
 				before, began := x.m.Work().Steps, processorTime(b)
 				run()
 				steps, took = steps+x.m.Work().Steps-before, took+processorTime(b)-began

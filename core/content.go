@@ -33,7 +33,7 @@ type contentTable struct{}
 
 // lay implements sideTable. A message that is made of another one shares its pieces, and has references of its own to
 // them.
-func (contentTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x beside) bool {
+func (contentTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	parts := x.parts
 	if from := v.contents.of[x.of]; from != nil {
 		parts = from.Parts
@@ -115,8 +115,8 @@ func (v *vhost) partBytes(number uint64) (n uint64) {
 func (m *Machine) dropContent(v *vhost, r *ready.Ref) {
 	m.steps += stepsVisit
 	m.live.remove(r.Loc, r.Size)
-	if r.Flags&(flagFragmented|flagBeside) != 0 {
-		m.dropBeside(v, r)
+	if r.Flags&(flagFragmented|flagSideData) != 0 {
+		m.dropSideData(v, r)
 	}
 	if m.follows() {
 		m.lose(v.tracedBy(r.Number))

@@ -175,7 +175,7 @@ func (c *Counters) counts() []*uint64 {
 }
 
 // Counters are a vhost's, by node in no order; those of things that no client did are node 0's.
-func (m *Machine) Counters(vhost string) (list []Counters, buried Buried) {
+func (m *Machine) Counters(vhost string) (list []Counters, deadLettered Buried) {
 	v := m.vhost[vhost]
 	if v == nil {
 		return nil, Buried{}
@@ -183,7 +183,7 @@ func (m *Machine) Counters(vhost string) (list []Counters, buried Buried) {
 	for _, c := range v.counted {
 		list = append(list, *c)
 	}
-	b := &v.buried
+	b := &v.deadLettered
 	return list, Buried{Rejected: b[reasonRejected], Expired: b[reasonExpired], MaxLength: b[reasonMaxLength], DeliveryLimit: b[reasonDeliveryLimit],
 		Arrived: v.arrived}
 }

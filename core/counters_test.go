@@ -10,14 +10,14 @@ import (
 )
 
 // countersOf are the counters of vhost / for a node.
-func countersOf(m *core.Machine, node uint64) (mine core.Counters, buried core.Buried) {
-	list, buried := m.Counters("/")
+func countersOf(m *core.Machine, node uint64) (mine core.Counters, deadLettered core.Buried) {
+	list, deadLettered := m.Counters("/")
 	for _, c := range list {
 		if c.Node == node {
 			mine = c
 		}
 	}
-	return mine, buried
+	return mine, deadLettered
 }
 
 func TestCountersCountWhatPasses(t *testing.T) {
@@ -45,12 +45,12 @@ func TestCountersCountWhatPasses(t *testing.T) {
 		Redelivered: 1, Acknowledged: 1, Delivered: 2, DeliveredNoAck: 1, ChannelsOpened: 1, QueuesDeclared: 3, QueuesCreated: 2,
 	}
 	want.Sizes[0] = 9
-	mine, buried := countersOf(d.Machine, 1)
+	mine, deadLettered := countersOf(d.Machine, 1)
 	if mine != want {
 		t.Errorf("node 1:\n got %+v\nwant %+v", mine, want)
 	}
-	if nobody, _ := countersOf(d.Machine, 0); nobody.QueuesDeleted != 1 || buried != (core.Buried{MaxLength: 1, Arrived: 1}) {
-		t.Errorf("nobody's: %+v, buried %+v, want one queue deleted and one message too many", nobody, buried)
+	if nobody, _ := countersOf(d.Machine, 0); nobody.QueuesDeleted != 1 || deadLettered != (core.Buried{MaxLength: 1, Arrived: 1}) {
+		t.Errorf("nobody's: %+v, buried %+v, want one queue deleted and one message too many", nobody, deadLettered)
 	}
 	q := coretest.Queues(d.Machine, "/")[0].Counters
 	if want := (core.QueueCounters{Published: 8, Delivered: 2, DeliveredNoAck: 1, Redelivered: 1, Got: 2, GotNoAck: 1, GotEmpty: 1, Acknowledged: 1}); q != want {

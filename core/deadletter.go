@@ -31,8 +31,8 @@ func (l *letterRow) code(c *rowCoder) {
 	c.str(&l.ToKey)
 }
 
-// bury ends a message that no consumer has accepted: it is dead-lettered where its queue says so.
-func (m *Machine) bury(q *queue, r *ready.Ref, why reason) {
+// deadLetter ends a message that no consumer has accepted: it is dead-lettered where its queue says so.
+func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 	switch why {
 	case reasonExpired:
 		m.ends(StepExpired, q.vhost, r, q.ID, "")
@@ -42,13 +42,13 @@ func (m *Machine) bury(q *queue, r *ready.Ref, why reason) {
 		m.ends(StepDropped, q.vhost, r, q.ID, TroubleDeliveryLimit)
 	}
 	if q.set.deadLetters && !q.vhost.Deleted {
-		q.vhost.buried[why]++
+		q.vhost.deadLettered[why]++
 		m.steps += stepsLetter
 		x := delayedRow{Vhost: q.Vhost, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags, Body: q.bodyOf(r),
 			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
 		q.address(&x)
-		if lacks := m.post(q, &x); lacks != nothing {
-			m.keepLetter(q.vhost, &x, lacks)
+		if missing := m.post(q, &x); missing != nothing {
+			m.keepLetter(q.vhost, &x, missing)
 			return
 		}
 	}
@@ -60,18 +60,18 @@ func (q *queue) address(x *delayedRow) {
 	x.Exchange, x.Keyed, x.ToKey = q.set.deadExchange, q.set.hasDeadKey, q.set.deadKey
 }
 
-// lack is what a dead letter has to wait for.
-type lack uint8
+// missingPart is what a dead letter has to wait for.
+type missingPart uint8
 
 const (
-	nothing lack = iota
-	aReader      // somebody has to say what its record says
-	aWay         // there is none, and its queue lets go of it only once there is
-	aBudget      // routing it is over budget
+	nothing missingPart = iota
+	aReader             // somebody has to say what its record says
+	aWay                // there is none, and its queue lets go of it only once there is
+	aBudget             // routing it is over budget
 )
 
 // post is publishLetter for a message that has died in this very step.
-func (m *Machine) post(q *queue, x *delayedRow) lack {
+func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	r := x.ref()
 	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread has replaced this
 		if m.cascade++; m.cascade > m.bounds.cascades {
@@ -85,19 +85,19 @@ func (m *Machine) post(q *queue, x *delayedRow) lack {
 	if m.lettersSpent() { // the reader's commands carry it on, in order
 		return aReader
 	}
-	lacks := m.publishLetter(q.vhost, x, nil)
-	if lacks == aReader && !m.lettersSpent() {
+	missing := m.publishLetter(q.vhost, x, nil)
+	if missing == aReader && !m.lettersSpent() {
 		if said := m.readAtHand(x); said != nil {
 			m.steps += len(said.Headers)
-			lacks = m.publishLetter(q.vhost, x, said)
+			missing = m.publishLetter(q.vhost, x, said)
 		}
 	}
-	return lacks
+	return missing
 }
 
 // noWay is what becomes of a dead letter that cannot arrive: it is dropped, unless its queue lets go of none that would be lost. What was
 // too much for a queue cannot stay there, though. q may be nil.
-func (m *Machine) noWay(q *queue, x *delayedRow) lack {
+func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 	if m.header.Level >= 2 && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
 		return aWay
 	}
@@ -107,7 +107,7 @@ func (m *Machine) noWay(q *queue, x *delayedRow) lack {
 // publishLetter publishes a dead letter, or says what it lacks for that; said is what its record says, nil where nobody has read it. It is dropped
 // where the exchange is missing, where it leads nowhere, for each queue that turns it away, and for each queue that it has come from by itself,
 // without a client's reject; or it waits (noWay).
-func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *particulars) lack {
+func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
 	q := v.queue[x.Queue]
 	noWay := m.noWay(q, x)
 	if x.Exchange != "" && v.exchange[x.Exchange] == nil {
@@ -115,14 +115,14 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *particulars) lack
 	}
 	old := said
 	if a := v.annotations.of[x.Number]; a != nil {
-		old = a.particulars
+		old = a.annotationData
 	}
 	if old == nil && m.header.Level >= 2 && (q == nil || !q.set.deadAlways) {
 		return aReader
 	}
 	p := afterDeath(x, old)
 	routes := m.routeLetter(v, x, p, old, said)
-	m.buried = routes[:0]
+	m.deadLetterRoutes = routes[:0]
 	size := p.size()
 	m.steps += size / 4
 	if !m.routed(v, len(routes), size+said.size()) {
@@ -166,7 +166,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *particulars) lack
 }
 
 // deliverLetter enters a dead letter into its queues.
-func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *particulars, routes []uint32) {
+func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, routes []uint32) {
 	v.arrived++
 	m.freshen(v)
 	v.Messages++
@@ -175,11 +175,11 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *particulars, routes 
 	if t := v.tracedBy(x.Number); t != nil {
 		m.dies(t, x.Queue, len(routes), n.Number)
 	}
-	m.layBeside(v, &n, len(routes), beside{of: x.Number, queue: x.Queue, annotations: p})
-	marks := marks{rank: rank{p.Priority, p.Lowest}, ttl: none, body: x.Body}
+	m.putSideData(v, &n, len(routes), sideData{of: x.Number, queue: x.Queue, annotations: p})
+	meta := messageMeta{rank: rank{p.Priority, p.Lowest}, ttl: none, body: x.Body}
 	for _, id := range routes {
 		m.live.add(n.Loc, n.Size)
-		m.enter(v.queueByID(id), n, &marks)
+		m.enter(v.queueByID(id), n, &meta)
 	}
 }
 
@@ -190,9 +190,9 @@ func (q *queue) turnsAway(body uint64) bool {
 }
 
 // afterDeath is what a message becomes by dying; old is what was known of it, nil for one that came by the default exchange.
-func afterDeath(x *delayedRow, old *particulars) *particulars {
+func afterDeath(x *delayedRow, old *annotationData) *annotationData {
 	d := Death{Queue: x.From, Reason: reasonNames[x.Reason], Count: 1, Time: x.Died / 1000, Published: true}
-	p := &particulars{
+	p := &annotationData{
 		Moved: true, Exchange: x.Exchange, Key: x.From, FirstQueue: x.From, FirstReason: x.Reason,
 	}
 	if old != nil {
@@ -225,7 +225,7 @@ func died(deaths []Death, d Death) []Death {
 
 // routeLetter finds the queues of a dead letter and gives it its key. Machine.unread says afterwards whether its headers were asked for
 // and nobody has read them.
-func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *particulars) []uint32 {
+func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationData) []uint32 {
 	var more [][]string
 	switch {
 	case x.Keyed:
@@ -235,20 +235,20 @@ func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *particulars
 	}
 	m.unread = false
 	if m.header.Level < 2 {
-		return m.routeKeys(v, p.Exchange, p.Key, p.tableOfHeaders, m.buried[:0], more...)
+		return m.routeKeys(v, p.Exchange, p.Key, p.tableOfHeaders, m.deadLetterRoutes[:0], more...)
 	}
 	p.Headers = nil
 	headers := m.noHeaders
 	if said != nil {
 		headers = said.tableOfHeaders
 	}
-	return m.routeKeys(v, p.Exchange, p.Key, headers, m.buried[:0], more...)
+	return m.routeKeys(v, p.Exchange, p.Key, headers, m.deadLetterRoutes[:0], more...)
 }
 
-func (t *particulars) tableOfHeaders() message.Table { return tableOf(t.Headers) }
+func (t *annotationData) tableOfHeaders() message.Table { return tableOf(t.Headers) }
 
-// lackHeaders stands for headers that nobody has read.
-func (m *Machine) lackHeaders() message.Table {
+// missingHeaders stands for headers that nobody has read.
+func (m *Machine) missingHeaders() message.Table {
 	m.unread = true
 	return nil
 }
@@ -270,7 +270,7 @@ func (m *Machine) routeKeys(v *vhost, exchange, key string, headers func() messa
 }
 
 // delayLetter has a dead letter wait at an exchange that delays.
-func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, said *particulars) {
+func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, said *annotationData) {
 	waiting := *p
 	waiting.Headers = said.Headers
 	if !x.Keyed {
@@ -297,10 +297,10 @@ func cyclesOf(deaths []Death) func(queue string) bool {
 		deaths = deaths[:at]
 	}
 	var index map[string]bool
-	const scansMost = 8 // before an index pays
+	const scansMax = 8 // before an index pays
 	scans := 0
 	return func(queue string) bool {
-		if scans++; scans <= scansMost || len(deaths) <= scansMost {
+		if scans++; scans <= scansMax || len(deaths) <= scansMax {
 			return slices.ContainsFunc(deaths, func(d Death) bool { return d.Queue == queue })
 		}
 		if index == nil {

@@ -73,7 +73,7 @@ func (x *delayedRow) visit(visit func(message.Loc, uint32)) {
 }
 
 func (v *vhost) addDelayed(row delayedRow) *delayed {
-	row.Annotations.particulars = v.sharing.shared(row.Annotations.particulars)
+	row.Annotations.annotationData = v.sharing.shared(row.Annotations.annotationData)
 	x := &delayed{delayedRow: row, vhost: v}
 	// What returns at one time returns in its order: each is offered to consumers before the next.
 	x.timer = timer{table: tableDelayed, vhost: v.Vhost, rank: row.Number, id: row.ID, owner: x}
@@ -88,7 +88,7 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 
 // addDelay keeps a message until its time. Its reference to the content is the caller's.
 func (m *Machine) addDelay(v *vhost, row delayedRow) {
-	m.steps += stepsObject + row.Annotations.particulars.steps() + len(row.Parts)*stepsVisit
+	m.steps += stepsObject + row.Annotations.annotationData.steps() + len(row.Parts)*stepsVisit
 	v.Delayed++
 	m.touch(v)
 	row.Vhost, row.ID = v.Vhost, v.Delayed
@@ -132,7 +132,7 @@ func (x *delayed) due(m *Machine) {
 		m.enqueue(v.queue[x.Queue], x.ref())
 		return
 	}
-	p := x.Annotations.particulars
+	p := x.Annotations.annotationData
 	v.router.Waited(true)
 	m.routes = m.routeKeys(v, x.Exchange, p.Key, p.tableOfHeaders, m.routes[:0], p.CC, p.BCC)
 	v.router.Waited(false)
@@ -164,8 +164,8 @@ func (m *Machine) arrive(x *delayed) {
 	v.Messages++
 	m.touch(v)
 	r := ready.Ref{Number: v.Messages, Loc: uint64(x.Loc), Size: x.Size}
-	marks := marks{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body}
-	with := beside{parts: x.Parts, annotations: x.Annotations.particulars}
+	meta := messageMeta{rank: rank{x.Annotations.Priority, x.Annotations.Lowest}, ttl: x.TTL, body: x.Body}
+	with := sideData{parts: x.Parts, annotations: x.Annotations.annotationData}
 	if x.Trace != "" {
 		with.tracing = &x.tracing
 	}
@@ -173,11 +173,11 @@ func (m *Machine) arrive(x *delayed) {
 		with.annotations = x.Annotations.waited()
 		with.annotations.Spread = spread
 	}
-	if m.refuses(v, marks.body) != nil {
-		m.turnAway(v, r, &marks, with)
+	if m.refuses(v, meta.body) != nil {
+		m.turnAway(v, r, &meta, with)
 		return
 	}
-	m.enqueueAll(v, r, &marks, &with)
+	m.enqueueAll(v, r, &meta, &with)
 }
 
 func (x *delayedRow) ref() ready.Ref {
@@ -186,7 +186,7 @@ func (x *delayedRow) ref() ready.Ref {
 
 // waited is what annotations say behind an exchange that has held the message back: nothing routes it by its headers here any more, and a client
 // sees that it has waited.
-func (t *particulars) waited() *particulars {
+func (t *annotationData) waited() *annotationData {
 	p := *t
 	p.Headers, p.Waited = nil, true
 	if p.Moved {
@@ -217,11 +217,11 @@ func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 }
 
 // delay has the publish at hand wait at an exchange.
-func (m *Machine) delay(v *vhost, exchange string, x *entry.Publish, loc message.Loc, marks *marks, wait int64, parts []message.Part, t *tracing) {
+func (m *Machine) delay(v *vhost, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing) {
 	row := delayedRow{
 		Until: m.header.Stamp + wait, Loc: loc, Size: uint32(len(x.Record)),
-		Exchange: exchange, TTL: marks.ttl, Body: marks.body, Parts: parts,
-		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, marks, true)},
+		Exchange: exchange, TTL: meta.ttl, Body: meta.body, Parts: parts,
+		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, true)},
 	}
 	if t != nil {
 		row.tracing = *t

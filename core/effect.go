@@ -116,7 +116,7 @@ type Effects struct {
 	Linked bool
 	// Unread says that there are dead letters whose records are to be read: Machine.Unread.
 	Unread bool
-	// Steps are those of traced messages that Node is to tell of, and StepsOver how many there were beyond stepsMost.
+	// Steps are those of traced messages that Node is to tell of, and StepsOver how many there were beyond stepsMax.
 	Steps     []*Step
 	StepsOver uint64
 }

@@ -141,7 +141,7 @@ func (m *Machine) refHashes() uint64 {
 			q.ready.each(func(r ready.Ref) { sum += readyHash(q, &r) })
 			q.notes.Each(func(x ready.Note) { sum += noteHash(q, &x) })
 		}
-		for _, x := range v.remains {
+		for _, x := range v.pendingPurges {
 			x.list.Each(func(r ready.Ref) { sum += refHash(v.Vhost, x.Queue, &r) })
 		}
 	}

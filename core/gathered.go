@@ -60,10 +60,10 @@ func (m *Machine) digest(h *channel) *gathered {
 }
 
 // commitSteps is the cost of committing a publish, besides its copies. The rows of ordinary
-// annotations are left out: a transaction of txMost messages may have them.
+// annotations are left out: a transaction of txMax messages may have them.
 func (p *pending) commitSteps() int {
 	const ordinary = 16
-	steps := p.Annotations.particulars.steps()
+	steps := p.Annotations.annotationData.steps()
 	return stepsCommand + max(steps-ordinary, 0) + strings.Count(p.Exchange, "\n")*(stepsObject+stepsRow+steps)
 }
 

@@ -15,13 +15,13 @@ type MessageInfo struct {
 
 // Messages lists up to so many of a queue's ready messages in the order of delivery, from a place on, and counts them all; false for a
 // queue that is not there.
-func (m *Machine) Messages(vhost, queue string, from, most int) (list []MessageInfo, all int, there bool) {
+func (m *Machine) Messages(vhost, queue string, from, limit int) (list []MessageInfo, all int, there bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil {
 		return nil, 0, false
 	}
 	q := v.queueByName[queue]
-	for i, r := range q.ready.part(from, most) {
+	for i, r := range q.ready.part(from, limit) {
 		list = append(list, MessageInfo{Place: from + i, Redelivered: r.Flags&flagRedelivered != 0, Content: Content{
 			Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Parts: v.partsOf(&r), Extra: m.extraOf(q, &r),
 		}})
@@ -43,7 +43,7 @@ func (q *queue) leadsWithLetter() bool {
 		return false
 	}
 	r := q.ready.top().Head()
-	if r.Flags&flagBeside == 0 {
+	if r.Flags&flagSideData == 0 {
 		return false
 	}
 	a := q.vhost.annotations.of[r.Number]
@@ -72,7 +72,7 @@ type Held struct {
 
 // Deliveries lists a vhost's deliveries that await a settlement, by session, channel and tag. It looks at up to so many sessions, channels
 // and deliveries.
-func (m *Machine) Deliveries(vhost string, of Held, at *Place, most int) (list []DeliveryInfo) {
+func (m *Machine) Deliveries(vhost string, of Held, at *Place, limit int) (list []DeliveryInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
 		at.ended = true
@@ -86,14 +86,14 @@ func (m *Machine) Deliveries(vhost string, of Held, at *Place, most int) (list [
 		sessions = nil
 	}
 	for _, s := range sessions {
-		if most <= 0 {
+		if limit <= 0 {
 			return list
 		}
 		if s.ID != at.id {
 			at.id, at.in, at.tag = s.ID, 0, 0
-			most--
+			limit--
 		}
-		if !s.gone && s.vhost == v && !s.holds(&of, at, &most, &list) {
+		if !s.gone && s.vhost == v && !s.holds(&of, at, &limit, &list) {
 			return list
 		}
 	}
@@ -102,18 +102,18 @@ func (m *Machine) Deliveries(vhost string, of Held, at *Place, most int) (list [
 }
 
 // holds adds a session's deliveries to a list; false if there are more than may be looked at.
-func (s *session) holds(of *Held, at *Place, most *int, list *[]DeliveryInfo) bool {
+func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) bool {
 	first, _ := placeIn(s.channels, at.in)
 	for _, h := range s.channels[first:] {
 		if h.number() != at.in {
 			at.in, at.tag = h.number(), 0
-			*most--
+			*limit--
 		}
 		for tag := h.flight.Next(at.tag + 1); tag != 0; tag = h.flight.Next(tag + 1) {
-			if *most <= 0 {
+			if *limit <= 0 {
 				return false
 			}
-			*most--
+			*limit--
 			at.tag = tag
 			since := h.madeBy(tag) - runMillis
 			if of.Before != 0 && since >= of.Before {

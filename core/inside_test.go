@@ -14,10 +14,10 @@ import (
 )
 
 // numbersOf lists a queue's messages so many at a time.
-func numbersOf(t *testing.T, m *core.Machine, queue string, most int) (list []uint64) {
+func numbersOf(t *testing.T, m *core.Machine, queue string, limit int) (list []uint64) {
 	for {
-		part, all, there := m.Messages("/", queue, len(list), most)
-		if !there || len(part) > most || len(part) == 0 && all != len(list) {
+		part, all, there := m.Messages("/", queue, len(list), limit)
+		if !there || len(part) > limit || len(part) == 0 && all != len(list) {
 			t.Fatalf("%s from %d on: %d of %d, %v", queue, len(list), len(part), all, there)
 		}
 		if len(part) == 0 {
@@ -68,11 +68,11 @@ func TestMessagesAreSeenInTheOrderInWhichTheyAreServed(t *testing.T) {
 }
 
 // deliveries lists them so many at a time.
-func deliveries(t *testing.T, m *core.Machine, of core.Held, most int) (list []core.DeliveryInfo) {
+func deliveries(t *testing.T, m *core.Machine, of core.Held, limit int) (list []core.DeliveryInfo) {
 	for at := (core.Place{}); !at.Ended(); {
-		part := m.Deliveries("/", of, &at, most)
-		if len(part) > most {
-			t.Fatalf("%d at once, at most %d were asked for", len(part), most)
+		part := m.Deliveries("/", of, &at, limit)
+		if len(part) > limit {
+			t.Fatalf("%d at once, at most %d were asked for", len(part), limit)
 		}
 		list = append(list, part...)
 	}
@@ -99,9 +99,9 @@ func TestDeliveriesAreListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 	d.Stamp += 10_000
 	d.Batch(1, &entry.Settle{Ref: entry.Ref{Session: 2, Epoch: 1, Channel: 1}, First: 1, Last: 1}, publish("late"))
 	all := core.Copies(d.Machine)
-	for most := 1; most < 30; most++ {
+	for limit := 1; limit < 30; limit++ {
 		found := map[uint64]core.DeliveryInfo{}
-		list := deliveries(t, d.Machine, core.Held{}, most)
+		list := deliveries(t, d.Machine, core.Held{}, limit)
 		for _, x := range list {
 			found[x.Number] = x
 		}
@@ -112,11 +112,11 @@ func TestDeliveriesAreListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 			}
 			flying++
 			if got := found[key.Number]; got.Tag != x.Tag || got.Channel != x.Channel || got.Size != uint64(x.Size) {
-				t.Fatalf("%d at a time: message %d is listed as %+v", most, key.Number, got)
+				t.Fatalf("%d at a time: message %d is listed as %+v", limit, key.Number, got)
 			}
 		}
 		if len(list) != flying || len(found) != flying || flying != total {
-			t.Fatalf("%d at a time: %d deliveries of %d messages are listed, %d are in flight", most, len(list), len(found), flying)
+			t.Fatalf("%d at a time: %d deliveries of %d messages are listed, %d are in flight", limit, len(list), len(found), flying)
 		}
 	}
 	for _, c := range []struct {

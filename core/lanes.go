@@ -39,9 +39,9 @@ type lanes struct {
 func (l *lanes) len() int { return l.n }
 
 // open makes the lanes of priorities up to most.
-func (l *lanes) open(most uint8) {
-	if most > 0 {
-		l.more = make([]ready.List, most)
+func (l *lanes) open(limit uint8) {
+	if limit > 0 {
+		l.more = make([]ready.List, limit)
 	}
 }
 
@@ -146,14 +146,14 @@ func (l *lanes) each(visit func(ready.Ref)) {
 }
 
 // part are up to so many messages in the order of delivery, from a place on.
-func (l *lanes) part(from, most int) (refs []ready.Ref) {
+func (l *lanes) part(from, limit int) (refs []ready.Ref) {
 	if l.more == nil {
-		return l.zero.Part(from, most)
+		return l.zero.Part(from, limit)
 	}
-	for rest := *l; rest.used != [4]uint64{} && len(refs) < most; {
+	for rest := *l; rest.used != [4]uint64{} && len(refs) < limit; {
 		i := rest.highest()
 		rest.used[i>>6] &^= 1 << (i & 63)
-		refs = append(refs, l.lane(i).Part(from, most-len(refs))...)
+		refs = append(refs, l.lane(i).Part(from, limit-len(refs))...)
 		from = max(0, from-l.lane(i).Len())
 	}
 	return refs

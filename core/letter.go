@@ -27,10 +27,10 @@ type Unread struct {
 
 // Unread lists the first of them, in the order in which their records are to be read: an entry.LetterRead each is what they wait for.
 // Effects.Unread tells when there are any.
-func (m *Machine) Unread(most int) (list []Unread) {
+func (m *Machine) Unread(limit int) (list []Unread) {
 	vhosts := slices.DeleteFunc(slices.Clone(m.vhosts), func(v *vhost) bool { return v.toRead == 0 })
 	for i, v := range vhosts {
-		share := len(list) + (most-len(list)+len(vhosts)-i-1)/(len(vhosts)-i) // no vhost waits for all of another's
+		share := len(list) + (limit-len(list)+len(vhosts)-i-1)/(len(vhosts)-i) // no vhost waits for all of another's
 		for _, x := range v.unread {
 			if len(list) == share {
 				break
@@ -59,40 +59,40 @@ func (x Unread) Read(record []byte) *entry.LetterRead {
 
 func (x *delayed) isUnread() bool { return x.Died != 0 && x.Until == 0 && !x.gone }
 
-// patienceMost is how long a dead letter without a way waits at most for its next try, in milliseconds; where a queue has very many, longer.
-const patienceMost = 10_000
+// consumerTimeoutMax is how long a dead letter without a way waits at most for its next try, in milliseconds; where a queue has very many, longer.
+const consumerTimeoutMax = 10_000
 
 // keepLetter has a message that has died stay in its queue.
-func (m *Machine) keepLetter(v *vhost, x *delayedRow, lacks lack) {
-	x.Until = m.waitOfLetter(v, x, lacks)
+func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
+	x.Until = m.waitOfLetter(v, x, missing)
 	m.addDelay(v, *x)
-	m.fx.Unread = m.fx.Unread || lacks == aReader
+	m.fx.Unread = m.fx.Unread || missing == aReader
 }
 
 // waitOfLetter is the Until of a dead letter.
-func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, lacks lack) int64 {
-	if lacks == aReader {
+func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, missing missingPart) int64 {
+	if missing == aReader {
 		return 0
 	}
-	if lacks == aBudget {
+	if missing == aBudget {
 		return m.nextTry(v)
 	}
-	most := int64(patienceMost)
+	limit := int64(consumerTimeoutMax)
 	if q := v.queue[x.Queue]; q != nil {
-		most += int64(len(q.delayed) / 10)
+		limit += int64(len(q.delayed) / 10)
 	}
-	return m.header.Stamp + min(max(m.header.Stamp-x.Died, 1000), most)
+	return m.header.Stamp + min(max(m.header.Stamp-x.Died, 1000), limit)
 }
 
 // tryLetter tries to publish a dead letter that has waited.
-func (m *Machine) tryLetter(x *delayed, said *particulars) {
+func (m *Machine) tryLetter(x *delayed, said *annotationData) {
 	v := x.vhost
 	q := v.queue[x.Queue]
 	if q != nil && q.set.deadLetters {
 		q.address(&x.delayedRow)
 	}
-	if lacks := m.publishLetter(v, &x.delayedRow, said); lacks != nothing {
-		m.postpone(x, lacks)
+	if missing := m.publishLetter(v, &x.delayedRow, said); missing != nothing {
+		m.postpone(x, missing)
 		return
 	}
 	m.endDelay(x)
@@ -100,11 +100,11 @@ func (m *Machine) tryLetter(x *delayed, said *particulars) {
 	m.dispose(v, q, &r)
 }
 
-func (m *Machine) postpone(x *delayed, lacks lack) {
+func (m *Machine) postpone(x *delayed, missing missingPart) {
 	x.vhost.countUnread(x, -1)
-	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, lacks)
+	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
 	x.vhost.countUnread(x, 1)
-	m.fx.Unread = m.fx.Unread || lacks == aReader
+	m.fx.Unread = m.fx.Unread || missing == aReader
 	m.touch(x)
 }
 
@@ -166,7 +166,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 }
 
 // readAtHand is readLetter where the entry at hand carries the record.
-func (m *Machine) readAtHand(x *delayedRow) *particulars {
+func (m *Machine) readAtHand(x *delayedRow) *annotationData {
 	if x.Loc.Index() != m.index {
 		return nil
 	}
@@ -175,14 +175,14 @@ func (m *Machine) readAtHand(x *delayedRow) *particulars {
 }
 
 // readLetter is what a record says of where its message goes, nil where it is none.
-func readLetter(record []byte) *particulars {
+func readLetter(record []byte) *annotationData {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
 		return nil
 	}
-	x := marks{}
+	x := messageMeta{}
 	x.read(r.Properties, true)
-	p := particularsOf(&r, x.rank)
+	p := annotationDataOf(&r, x.rank)
 	p.Headers = message.AppendTable(nil, routedBy(&r))
 	return p
 }

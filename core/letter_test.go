@@ -30,7 +30,7 @@ func crowd(t *testing.T, n int) *coretest.Driver {
 }
 
 func TestManyLettersAreReadInPiecesAndKeepTheirOrder(t *testing.T) {
-	const n, most = 300, 2 // of a narrow machine
+	const n, limit = 300, 2 // of a narrow machine
 	d := crowd(t, n)
 	d.Stamp += 1000
 	waited := 0
@@ -39,10 +39,10 @@ func TestManyLettersAreReadInPiecesAndKeepTheirOrder(t *testing.T) {
 			d.Control(&entry.Tick{})
 		}
 		q, _ := d.Machine.Queue("/", "q")
-		if waited = max(waited, q.Waiting); waited > most+1 {
+		if waited = max(waited, q.Waiting); waited > limit+1 {
 			t.Fatalf("%d dead letters wait at once", q.Waiting)
 		}
-		if q.Waiting < most && q.Ready > 0 {
+		if q.Waiting < limit && q.Ready > 0 {
 			continue
 		}
 		if read%7 == 0 {
@@ -53,7 +53,7 @@ func TestManyLettersAreReadInPiecesAndKeepTheirOrder(t *testing.T) {
 		d.Control(cmds...)
 		read += len(cmds)
 	}
-	if waited < most {
+	if waited < limit {
 		t.Errorf("%d dead letters have waited at once", waited)
 	}
 	if q, _ := d.Machine.Queue("/", "dlq"); q.Ready != n {

@@ -5,8 +5,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// marks is what of a message's properties a queue asks for.
-type marks struct {
+// messageMeta is what of a message's properties a queue asks for.
+type messageMeta struct {
 	rank
 	ttl  int64 // none where the message says nothing
 	body uint64
@@ -18,14 +18,14 @@ type rank struct {
 	lowest   bool
 }
 
-// marksOf reads the properties of the publish at hand. Most messages have none of them.
-func (m *Machine) marksOf() marks {
-	x := marks{ttl: none, body: m.record.BodySize}
+// messageMetaOf reads the properties of the publish at hand. Most messages have none of them.
+func (m *Machine) messageMetaOf() messageMeta {
+	x := messageMeta{ttl: none, body: m.record.BodySize}
 	x.read(m.record.Properties, m.header.Level >= 2)
 	return x
 }
 
-func (x *marks) read(props []byte, ranked bool) {
+func (x *messageMeta) read(props []byte, ranked bool) {
 	if !message.HasAny(props, message.PropPriority|message.PropExpiration) {
 		return
 	}
@@ -51,7 +51,7 @@ func milliseconds(text []byte) int64 {
 }
 
 // enter adds a message that is new to a queue, with the lane and the note that it needs.
-func (m *Machine) enter(q *queue, r ready.Ref, x *marks) {
+func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	q.counters.Published++
 	if q.stream != nil {
 		m.keep(q, &r)
@@ -144,7 +144,7 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 		}
 		m.dueLeft--
 		m.takeFrom(q, lane)
-		m.bury(q, &r, reasonExpired)
+		m.deadLetter(q, &r, reasonExpired)
 	}
 	return true
 }
@@ -174,7 +174,7 @@ func (m *Machine) trim(q *queue) {
 		if !m.isFresh(q.vhost, &r) {
 			old++
 		}
-		m.bury(q, &r, reasonMaxLength)
+		m.deadLetter(q, &r, reasonMaxLength)
 	}
 }
 

@@ -77,6 +77,6 @@ func (m *Machine) windowSpansPromotion(s *session) bool {
 	if len(s.windows) > 0 && s.windows[0].Stamp < m.link.Stamp {
 		return true
 	}
-	young := m.header.Stamp < m.link.Stamp+int64(s.Expiry)*1000+windowAge
-	return young && (len(s.windows)+1)*chunkIDs < m.bounds.windowIDs && len(m.dedup.seen) < m.bounds.groupIDs/2
+	recent := m.header.Stamp < m.link.Stamp+int64(s.Expiry)*1000+windowAge
+	return recent && (len(s.windows)+1)*chunkIDs < m.bounds.windowIDs && len(m.dedup.seen) < m.bounds.groupIDs/2
 }

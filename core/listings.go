@@ -23,8 +23,8 @@ type Place struct {
 func (p *Place) Ended() bool { return p.ended }
 
 // Queues lists up to so many of a vhost's queues, the oldest first; none for a vhost that the group does not have.
-func (m *Machine) Queues(vhost string, at *Place, most int) []QueueInfo {
-	part := next(at, m.queuesOf(vhost), most)
+func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
+	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]QueueInfo, 0, len(part))
 	for _, q := range part {
 		if !isReplies(q.Name) {
@@ -35,8 +35,8 @@ func (m *Machine) Queues(vhost string, at *Place, most int) []QueueInfo {
 }
 
 // QueueNames lists names as Queues does queues.
-func (m *Machine) QueueNames(vhost string, at *Place, most int) []string {
-	part := next(at, m.queuesOf(vhost), most)
+func (m *Machine) QueueNames(vhost string, at *Place, limit int) []string {
+	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]string, 0, len(part))
 	for _, q := range part {
 		if !isReplies(q.Name) {
@@ -54,7 +54,7 @@ func (m *Machine) queuesOf(vhost string) []*queue {
 }
 
 // Exchanges lists up to so many of a vhost's exchanges, by name; the default exchange is "".
-func (m *Machine) Exchanges(vhost string, at *Place, most int) (list []ExchangeInfo) {
+func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
 		at.ended = true
@@ -68,7 +68,7 @@ func (m *Machine) Exchanges(vhost string, at *Place, most int) (list []ExchangeI
 	if there {
 		from++
 	}
-	to := min(from+most-len(list), len(v.exchanges))
+	to := min(from+limit-len(list), len(v.exchanges))
 	for _, x := range v.exchanges[from:to] {
 		list = append(list, ExchangeInfo{Vhost: v.Name, Name: x.Name, Type: x.typeName(), Durable: x.Durable,
 			AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
@@ -81,24 +81,24 @@ func (m *Machine) Exchanges(vhost string, at *Place, most int) (list []ExchangeI
 
 // Bindings lists up to so many of a vhost's bindings, in no order. They are read from the end of their list: into the place of one that
 // goes the last one comes, which has been read then, or is still ahead.
-func (m *Machine) Bindings(vhost string, at *Place, most int) []BindingInfo {
+func (m *Machine) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	if v == nil {
 		at.ended = true
 		return nil
 	}
-	return v.infos(v.bindings, at, most)
+	return v.infos(v.bindings, at, limit)
 }
 
 // BindingsTo lists those that lead to a queue, or to an exchange, as Bindings does.
-func (m *Machine) BindingsTo(vhost, destination string, toQueue bool, at *Place, most int) []BindingInfo {
+func (m *Machine) BindingsTo(vhost, destination string, toQueue bool, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	switch {
 	case v == nil:
 	case toQueue && v.queueByName[destination] != nil:
-		return v.infos(v.queueByName[destination].bindings, at, most)
+		return v.infos(v.queueByName[destination].bindings, at, limit)
 	case !toQueue && v.exchange[destination] != nil:
-		return v.infos(v.exchange[destination].to, at, most)
+		return v.infos(v.exchange[destination].to, at, limit)
 	}
 	at.ended = true
 	return nil
@@ -110,12 +110,12 @@ func (m *Machine) HasBindings(vhost, exchange string) bool {
 	return v != nil && v.exchange[exchange] != nil && len(v.exchange[exchange].from) > 0
 }
 
-func (v *vhost) infos(bindings []*binding, at *Place, most int) []BindingInfo {
+func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 	if !at.begun {
 		at.id, at.begun = uint64(len(bindings)), true
 	}
 	to := min(int(at.id), len(bindings))
-	from := max(0, to-most)
+	from := max(0, to-limit)
 	list := make([]BindingInfo, 0, to-from)
 	for _, b := range bindings[from:to] {
 		list = append(list, b.info(v))
@@ -125,14 +125,14 @@ func (v *vhost) infos(bindings []*binding, at *Place, most int) []BindingInfo {
 }
 
 // Sessions lists a vhost's sessions by id. It looks at up to so many of the group's.
-func (m *Machine) Sessions(vhost string, at *Place, most int) []SessionInfo {
+func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.sessions == 0 {
 		at.ended = true
 		return nil
 	}
 	var list []SessionInfo
-	for _, s := range next(at, m.sessions.list, most) {
+	for _, s := range next(at, m.sessions.list, limit) {
 		if s.vhost == v && !s.gone {
 			list = append(list, s.info())
 		}
@@ -150,7 +150,7 @@ func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 }
 
 // Channels lists a vhost's open channels, by session and number. It looks at up to so many of the group's sessions and channels.
-func (m *Machine) Channels(vhost string, at *Place, most int) []ChannelInfo {
+func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.sessions == 0 {
 		at.ended = true
@@ -158,7 +158,7 @@ func (m *Machine) Channels(vhost string, at *Place, most int) []ChannelInfo {
 	}
 	var list []ChannelInfo
 	var of SessionInfo
-	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.vhost == v }), most, func(s *session, h *channel) {
+	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.vhost == v }), limit, func(s *session, h *channel) {
 		if h.Parked {
 			return
 		}
@@ -182,9 +182,9 @@ func channelsOf(are func(*session) bool) func(*session) []*channel {
 }
 
 // Consumers lists a vhost's consumers by age of their queue, and then by their own. It looks at up to so many queues and consumers.
-func (m *Machine) Consumers(vhost string, at *Place, most int) []ConsumerInfo {
+func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 	var list []ConsumerInfo
-	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers }, most, func(q *queue, c *consumer) {
+	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers }, limit, func(q *queue, c *consumer) {
 		s := c.channel.session
 		list = append(list, ConsumerInfo{Vhost: q.vhost.Name, Queue: q.Name, Tag: c.Tag, User: s.User, Connection: s.Connection, Node: s.Node,
 			Session: c.Session, Channel: c.Channel, NoAck: c.NoAck, Exclusive: c.Exclusive, Active: !q.set.singleActive || q.Active == c.Number, SingleActive: q.set.singleActive,
@@ -197,8 +197,8 @@ func (m *Machine) Consumers(vhost string, at *Place, most int) []ConsumerInfo {
 type Clients struct{ Publishers, Consumers int }
 
 // CountClients adds up what the clients of a node have. It looks at up to so many of the group's sessions and channels.
-func (m *Machine) CountClients(node uint64, to *Clients, at *Place, most int) {
-	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), most, func(_ *session, h *channel) {
+func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
+	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), limit, func(_ *session, h *channel) {
 		to.Consumers += len(h.consumers)
 		if h.publishes {
 			to.Publishers++
@@ -208,8 +208,8 @@ func (m *Machine) CountClients(node uint64, to *Clients, at *Place, most int) {
 
 // HeldBy counts a user's attached sessions and their open channels in this group, those of one node left out. Detached ones
 // have no connection that could be one too many: a client must not be kept from its own session by it. It looks at up to so many sessions.
-func (m *Machine) HeldBy(user string, exceptNode uint64, at *Place, most int) (sessions, channels int) {
-	for _, s := range next(at, m.sessions.list, most) {
+func (m *Machine) HeldBy(user string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {
+	for _, s := range next(at, m.sessions.list, limit) {
 		if s.gone || s.User != user || !s.attached() || s.Node == exceptNode {
 			continue
 		}
@@ -246,9 +246,9 @@ func behind[T listed](list []T, last uint64) []T {
 }
 
 // next takes the part of a list that is to be read now.
-func next[T listed](at *Place, list []T, most int) []T {
+func next[T listed](at *Place, list []T, limit int) []T {
 	rest := behind(list, at.id)
-	part := rest[:min(most, len(rest))]
+	part := rest[:min(limit, len(rest))]
 	if len(part) > 0 {
 		at.id = part[len(part)-1].number()
 	}
@@ -257,17 +257,17 @@ func next[T listed](at *Place, list []T, most int) []T {
 }
 
 // within visits what owners have, owner by owner. An owner counts as well: there may be many that have nothing.
-func within[O, T listed](at *Place, owners []O, has func(O) []T, most int, visit func(O, T)) {
+func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visit func(O, T)) {
 	from, _ := placeIn(owners, at.id)
 	for _, o := range owners[from:] {
 		if o.number() != at.id {
-			if most--; most < 0 {
+			if limit--; limit < 0 {
 				return
 			}
 			at.id, at.in = o.number(), 0
 		}
 		for _, x := range behind(has(o), at.in) {
-			if most--; most < 0 {
+			if limit--; limit < 0 {
 				return
 			}
 			visit(o, x)

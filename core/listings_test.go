@@ -60,12 +60,12 @@ func (c *comings) step() {
 }
 
 // listing is a listing of one kind, as keys.
-type listing func(at *core.Place, most int) []string
+type listing func(at *core.Place, limit int) []string
 
 // keys makes a listing of one of a machine's.
-func keys[T any](read func(vhost string, at *core.Place, most int) []T, key func(T) string) listing {
-	return func(at *core.Place, most int) (list []string) {
-		for _, x := range read("/", at, most) {
+func keys[T any](read func(vhost string, at *core.Place, limit int) []T, key func(T) string) listing {
+	return func(at *core.Place, limit int) (list []string) {
+		for _, x := range read("/", at, limit) {
 			list = append(list, key(x))
 		}
 		return list
@@ -105,14 +105,14 @@ func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 				return there
 			}
 			stays, seen := whole(), map[string]int{}
-			most := 1 + c.random.IntN(5)
+			limit := 1 + c.random.IntN(5)
 			if len(stays) < 4 {
 				t.Fatalf("seed %d: %d %s are too few", seed, len(stays), name)
 			}
 			for at := (core.Place{}); !at.Ended(); {
-				part := read(&at, most)
-				if len(part) > most {
-					t.Fatalf("seed %d: %d %s at once, at most %d were asked for", seed, len(part), name, most)
+				part := read(&at, limit)
+				if len(part) > limit {
+					t.Fatalf("seed %d: %d %s at once, at most %d were asked for", seed, len(part), name, limit)
 				}
 				for _, key := range part {
 					seen[key]++
@@ -125,7 +125,7 @@ func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 			}
 			for key := range stays {
 				if n := seen[key]; n == 0 || n > 1 && name != "bindings" {
-					t.Errorf("seed %d: %s, %d at a time: %q is listed %d times", seed, name, most, key, n)
+					t.Errorf("seed %d: %s, %d at a time: %q is listed %d times", seed, name, limit, key, n)
 				}
 			}
 		}

@@ -133,7 +133,7 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		for _, q := range v.queues {
 			q.ready.each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
-		for _, x := range v.remains {
+		for _, x := range v.pendingPurges {
 			x.list.Each(func(r ready.Ref) { visit(message.Loc(r.Loc), r.Size) })
 		}
 		v.delayed.each(func(x *delayed) { x.visit(visit) })

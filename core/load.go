@@ -104,8 +104,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 	case tableSegment:
 		m.loadSegment(c)
 	default:
-		beside := slices.ContainsFunc(m.sides, func(s flagged) bool { return s.load(m, t, c) })
-		if !beside && !m.access.load(t, c) && !m.vhostRegistry.load(t, c) {
+		isSideData := slices.ContainsFunc(m.sides, func(s flagged) bool { return s.load(m, t, c) })
+		if !isSideData && !m.access.load(t, c) && !m.vhostRegistry.load(t, c) {
 			c.fail(fmt.Sprintf("table %d is not known to this version", t))
 		}
 	}
@@ -244,7 +244,7 @@ func (m *Machine) loadReady(c *rowCoder) {
 			return
 		}
 	}
-	q, aside := v.queue[uint32(owner[1])], v.remainsIn(uint32(owner[1]), uint32(lane), uint32(owner[2]))
+	q, aside := v.queue[uint32(owner[1])], v.pendingPurgeIn(uint32(owner[1]), uint32(lane), uint32(owner[2]))
 	switch {
 	case q == nil && aside == nil || len(refs) == 0:
 		c.fail("queue of a chunk is missing, or the chunk is empty")
@@ -324,7 +324,7 @@ func (m *Machine) loadFlight(c *rowCoder) {
 // Loaded ends loading: what is derived from rows is made anew. Errors: ErrRow.
 func (m *Machine) Loaded() error {
 	for _, v := range m.vhosts {
-		if err := m.linkRemains(v); err != nil {
+		if err := m.linkPurges(v); err != nil {
 			return err
 		}
 		if err := v.linkPolicies(); err != nil {

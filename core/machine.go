@@ -74,24 +74,24 @@ type Machine struct {
 	resumed    *backlogged // the command at hand, if it has waited
 	unfinished bool        // it is to be resumed again
 	reading    reading     // dead letters whose records have come with the entry
-	trouble    Trouble     // why deliveries go back that no client has settled
+	cause      Trouble     // why deliveries go back that no client has settled
 	multiple   bool        // all up to a tag are settled
 	notBefore  int64       // when what the settlement at hand gives back is there again, where its client says so
 
 	// Scratch, so that nothing is allocated per message.
-	publish   entry.Publish
-	marked    bool  // the publish at hand has a token
-	token     token // of the publish at hand
-	hashing   []byte
-	settle    entry.Settle
-	written   entry.Written
-	record    message.Record
-	routes    []uint32
-	buried    []uint32 // routes of a dead letter
-	headers   func() message.Table
-	fields    func() message.Table
-	unread    bool // the headers of a dead letter were asked for, and nobody has read them:
-	noHeaders func() message.Table
+	publish          entry.Publish
+	marked           bool  // the publish at hand has a token
+	token            token // of the publish at hand
+	hashing          []byte
+	settle           entry.Settle
+	written          entry.Written
+	record           message.Record
+	routes           []uint32
+	deadLetterRoutes []uint32 // routes of a dead letter
+	headers          func() message.Table
+	fields           func() message.Table
+	unread           bool // the headers of a dead letter were asked for, and nobody has read them:
+	noHeaders        func() message.Table
 }
 
 // New makes the empty state of a group.
@@ -107,7 +107,7 @@ func New(group uint64) *Machine {
 	}
 	m.local.local, m.link.local = true, true
 	m.muted, m.fence = mutedFence(), &m.link.Fence
-	m.headers, m.fields, m.noHeaders = m.recordHeaders, m.recordFields, m.lackHeaders
+	m.headers, m.fields, m.noHeaders = m.recordHeaders, m.recordFields, m.missingHeaders
 	m.fingerprint = m.Recompute()
 	m.each(func(o object) { o.state().hash = m.rowHash(o) })
 	return m

@@ -35,8 +35,8 @@ type modelWait struct {
 
 // retry is a queue's delayed retry.
 type retry struct {
-	which       string // "" for none
-	least, most int
+	which          string // "" for none
+	minimum, limit int
 }
 
 var retryKinds = []string{"all", "failed", "returned"}
@@ -48,7 +48,7 @@ func (r retry) wait(failed int, outcome entry.Outcome) int {
 	case r.which == "", r.which == "failed" && !failure, r.which == "returned" && failure:
 		return 0
 	}
-	return min(r.least*max(failed, 1), r.most)
+	return min(r.minimum*max(failed, 1), r.limit)
 }
 
 func (m *model) waitFor(millis int, q *modelQueue, rank uint64, come func()) {
@@ -190,14 +190,14 @@ func (m *model) nobodyIsLate() {
 
 // modelPolicy gives limits to one queue.
 type modelPolicy struct {
-	queue          string
-	most, failures int // 0 for none
+	queue           string
+	limit, failures int // 0 for none
 }
 
 // limited says whether a policy limits a queue's length.
 func (m *model) limited(queue string) bool {
 	for _, p := range m.policies {
-		if p.queue == queue && p.most > 0 {
+		if p.queue == queue && p.limit > 0 {
 			return true
 		}
 	}
@@ -216,7 +216,7 @@ func (m *model) configure(q *modelQueue) {
 	}
 	for _, p := range m.policies {
 		if p.queue == q.name && (p.failures == 0 || q.own.quorum) {
-			q.most, q.failures = smaller(q.most, p.most), smaller(q.failures, p.failures)
+			q.limit, q.failures = smaller(q.limit, p.limit), smaller(q.failures, p.failures)
 		}
 	}
 }
@@ -255,8 +255,8 @@ func (w *walk) setPolicy(*modelChannel) {
 		p := modelPolicy{queue: w.queue()}
 		var fields []any
 		if w.pick("limit", 2) == 0 && (w.m.queues[p.queue].priorities == 0 || !w.m.mortal(w.m.queues[p.queue])) {
-			p.most = 2
-			fields = append(fields, "max-length", int32(p.most))
+			p.limit = 2
+			fields = append(fields, "max-length", int32(p.limit))
 		}
 		if len(fields) == 0 || w.pick("failures", 2) == 0 {
 			p.failures = 2

@@ -52,12 +52,12 @@ type modelQueue struct {
 // features of a queue. Where messages of several priorities may expire it has no maximal length: whether an expired one of a higher
 // priority makes room in time is no promise.
 type features struct {
-	ttl, most, priorities, failures int // 0 for none
-	deadLetters, single, quorum     bool
-	retry                           retry  // of what is given back
-	timeout                         int    // of its consumers, 0 for half an hour
-	overflow                        string // where it has a maximal length of its own
-	inBytes                         bool   // the maximal length of its own is one of bytes, of as many messages
+	ttl, limit, priorities, failures int // 0 for none
+	deadLetters, single, quorum      bool
+	retry                            retry  // of what is given back
+	timeout                          int    // of its consumers, 0 for half an hour
+	overflow                         string // where it has a maximal length of its own
+	inBytes                          bool   // the maximal length of its own is one of bytes, of as many messages
 }
 
 // bodyBytes is how long every message's body is.
@@ -156,7 +156,7 @@ func (m *model) enter(priority, expiration int, queues []*modelQueue) bool {
 	if m.refused(queues) {
 		for _, q := range queues {
 			if q.overflow == "reject-publish-dlx" && m.full(q) {
-				m.bury(q, "maxlen")
+				m.deadLetter(q, "maxlen")
 			}
 		}
 		return false
@@ -179,7 +179,7 @@ func (m *model) refused(queues []*modelQueue) bool { return slices.ContainsFunc(
 
 // full says whether a queue has no room and would rather not have a message than drop another.
 func (m *model) full(q *modelQueue) bool {
-	return m.alive(q) && q.most > 0 && q.rejects() && len(q.ready) >= q.most
+	return m.alive(q) && q.limit > 0 && q.rejects() && len(q.ready) >= q.limit
 }
 
 func (f *features) rejects() bool { return f.overflow != "" && f.overflow != "drop-head" }
@@ -200,7 +200,7 @@ func (m *model) end(h *modelChannel, tag uint64, outcome entry.Outcome) {
 		return
 	}
 	if outcome == entry.Rejected {
-		m.bury(d.queue, "rejected")
+		m.deadLetter(d.queue, "rejected")
 		return
 	}
 	d.redelivered = true
@@ -211,7 +211,7 @@ func (m *model) end(h *modelChannel, tag uint64, outcome entry.Outcome) {
 	case d.death != "":
 		d.queue.dead[d.death]++
 	case d.queue.failures > 0 && d.failed > d.queue.failures:
-		m.bury(d.queue, "delivery_limit")
+		m.deadLetter(d.queue, "delivery_limit")
 	case d.queue.retry.wait(d.failed, outcome) > 0:
 		m.retryLater(d.queue, d.modelMessage, d.queue.retry.wait(d.failed, outcome))
 	default:
@@ -219,12 +219,12 @@ func (m *model) end(h *modelChannel, tag uint64, outcome entry.Outcome) {
 	}
 }
 
-// bury is the end of a message that nobody accepted.
-func (m *model) bury(q *modelQueue, why string) {
+// deadLetter is the end of a message that nobody accepted.
+func (m *model) deadLetter(q *modelQueue, why string) {
 	if !q.deadLetters {
 		return
 	}
-	if q.most > 0 && (why == "expired" || why == "maxlen") { // which of both comes first is no promise
+	if q.limit > 0 && (why == "expired" || why == "maxlen") { // which of both comes first is no promise
 		why = "expired or maxlen"
 	}
 	m.last++
@@ -235,11 +235,11 @@ func (m *model) bury(q *modelQueue, why string) {
 func (m *model) cleanUp() {
 	for _, name := range slices.Sorted(maps.Keys(m.queues)) {
 		q := m.queues[name]
-		for q.most > 0 && !q.rejects() && len(q.ready) > q.most {
+		for q.limit > 0 && !q.rejects() && len(q.ready) > q.limit {
 			lowest := q.ready[len(q.ready)-1].priority
 			at := slices.IndexFunc(q.ready, func(x modelMessage) bool { return x.priority == lowest })
 			q.ready = slices.Delete(q.ready, at, at+1)
-			m.bury(q, "maxlen")
+			m.deadLetter(q, "maxlen")
 		}
 		m.expire(q, q.priorities)
 	}
@@ -254,7 +254,7 @@ func (m *model) expire(q *modelQueue, highest int) {
 				break
 			}
 			q.ready = slices.Delete(q.ready, at, at+1)
-			m.bury(q, "expired")
+			m.deadLetter(q, "expired")
 		}
 	}
 }

@@ -59,16 +59,16 @@ func (m *Machine) applyMove(x *entry.Move) {
 // rehouse enters a message that was taken out of a queue into another one.
 func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
 	v := from.vhost
-	marks := marks{ttl: none, body: from.bodyOf(r)}
-	var p *particulars
+	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
+	var p *annotationData
 	if t := v.annotations.of[r.Number]; t != nil {
-		p = t.particulars
+		p = t.annotationData
 	}
-	if published := asPublished(head, &marks, p); published != nil {
+	if published := asPublished(head, &meta, p); published != nil {
 		p = published
 	}
 	if p != nil {
-		marks.rank = rank{p.Priority, p.Lowest}
+		meta.rank = rank{p.Priority, p.Lowest}
 	}
 	if !to.set.deadLetters && (p == nil || !p.Moved) {
 		p = nil // nobody will ask
@@ -80,20 +80,20 @@ func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
 	if t := v.tracedBy(r.Number); t != nil {
 		m.dies(t, from.ID, 1, n.Number)
 	}
-	m.layBeside(v, &n, 1, beside{of: r.Number, queue: from.ID, annotations: p})
+	m.putSideData(v, &n, 1, sideData{of: r.Number, queue: from.ID, annotations: p})
 	m.live.add(n.Loc, n.Size)
-	m.enter(to, n, &marks)
+	m.enter(to, n, &meta)
 	m.dispose(v, from, r)
 }
 
 // asPublished is what a message is known by that goes by what it was published with, but for the deaths that it has died: nil without a head.
-func asPublished(head []byte, x *marks, old *particulars) *particulars {
+func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationData {
 	var r message.Record
 	if len(head) == 0 || message.ParseRecord(head, &r) != nil {
 		return nil
 	}
 	x.read(r.Properties, true)
-	p := particularsOf(&r, x.rank)
+	p := annotationDataOf(&r, x.rank)
 	if old != nil {
 		p.Waited = old.Waited
 	}

@@ -35,12 +35,12 @@ type policyRow struct {
 type policy struct {
 	meta
 	policyRow
-	pattern    *pattern.Pattern
-	ofVhost    bool             // it applies to the vhost itself
-	users      *pattern.Pattern // that a session policy is for
-	definition message.Table
-	arguments  message.Table // the part of it that stands for arguments
-	lack       queueTypes    // that have not all that it sets
+	pattern     *pattern.Pattern
+	ofVhost     bool             // it applies to the vhost itself
+	users       *pattern.Pattern // that a session policy is for
+	definition  message.Table
+	arguments   message.Table // the part of it that stands for arguments
+	unsupported queueTypes    // that have not all that it sets
 }
 
 func (p *policy) key(dst []byte) []byte {
@@ -65,21 +65,21 @@ func (p *policyRow) code(c *rowCoder) {
 // feature, the argument that a key stands for where it counts here, and since which feature level it does.
 type policyKey struct {
 	key, argument string
-	lack          queueTypes
+	unsupported   queueTypes
 	check         argumentCheck
 	since         uint64
 }
 
 var policyKeys = []policyKey{
-	{key: "message-ttl", argument: "x-message-ttl", lack: stream, check: checkTime},
-	{key: "expires", argument: "x-expires", lack: stream, check: checkExpires},
-	{key: "max-length", argument: "x-max-length", lack: stream, check: checkNotNegative},
+	{key: "message-ttl", argument: "x-message-ttl", unsupported: stream, check: checkTime},
+	{key: "expires", argument: "x-expires", unsupported: stream, check: checkExpires},
+	{key: "max-length", argument: "x-max-length", unsupported: stream, check: checkNotNegative},
 	{key: "max-length-bytes", argument: "x-max-length-bytes", check: checkNotNegative},
-	{key: "overflow", argument: "x-overflow", lack: stream, check: oneOf("invalid_overflow", overflowNames...)},
-	{key: "dead-letter-exchange", argument: "x-dead-letter-exchange", lack: stream, check: checkText},
-	{key: "dead-letter-routing-key", argument: "x-dead-letter-routing-key", lack: stream, check: checkText},
-	{key: "dead-letter-strategy", argument: argumentStrategy, lack: classic | stream, check: checkStrategy, since: 2},
-	{key: "delivery-limit", argument: argumentDeliveryLimit, lack: classic | stream, check: checkInteger},
+	{key: "overflow", argument: "x-overflow", unsupported: stream, check: oneOf("invalid_overflow", overflowNames...)},
+	{key: "dead-letter-exchange", argument: "x-dead-letter-exchange", unsupported: stream, check: checkText},
+	{key: "dead-letter-routing-key", argument: "x-dead-letter-routing-key", unsupported: stream, check: checkText},
+	{key: "dead-letter-strategy", argument: argumentStrategy, unsupported: classic | stream, check: checkStrategy, since: 2},
+	{key: "delivery-limit", argument: argumentDeliveryLimit, unsupported: classic | stream, check: checkInteger},
 	{key: "consumer-timeout", argument: "x-consumer-timeout", check: checkExpires},
 	{key: "delayed-retry-type", argument: "x-delayed-retry-type", check: checkRetry, since: 2},
 	{key: "delayed-retry-min", argument: "x-delayed-retry-min", check: checkTime, since: 2},
@@ -91,25 +91,25 @@ var policyKeys = []policyKey{
 	{key: "federation-upstream"},
 	{key: "federation-upstream-pattern"},
 	{key: "federation-upstream-set"},
-	{key: "ha-mode", lack: quorum | stream},
-	{key: "ha-params", lack: quorum | stream},
-	{key: "ha-promote-on-failure", lack: quorum | stream},
-	{key: "ha-promote-on-shutdown", lack: quorum | stream},
-	{key: "ha-sync-batch-size", lack: quorum | stream},
-	{key: "ha-sync-mode", lack: quorum | stream},
-	{key: "initial-cluster-size", lack: classic | quorum},
-	{key: "max-age", argument: argumentMaxAge, lack: classic | quorum, check: checkAge, since: entry.LevelStreams},
-	{key: "max-in-memory-bytes", lack: classic | stream},
-	{key: "max-in-memory-length", lack: classic | stream},
+	{key: "ha-mode", unsupported: quorum | stream},
+	{key: "ha-params", unsupported: quorum | stream},
+	{key: "ha-promote-on-failure", unsupported: quorum | stream},
+	{key: "ha-promote-on-shutdown", unsupported: quorum | stream},
+	{key: "ha-sync-batch-size", unsupported: quorum | stream},
+	{key: "ha-sync-mode", unsupported: quorum | stream},
+	{key: "initial-cluster-size", unsupported: classic | quorum},
+	{key: "max-age", argument: argumentMaxAge, unsupported: classic | quorum, check: checkAge, since: entry.LevelStreams},
+	{key: "max-in-memory-bytes", unsupported: classic | stream},
+	{key: "max-in-memory-length", unsupported: classic | stream},
 	{key: "queue-leader-locator"},
-	{key: "queue-master-locator", lack: quorum | stream},
-	{key: "queue-mode", lack: quorum | stream},
+	{key: "queue-master-locator", unsupported: quorum | stream},
+	{key: "queue-mode", unsupported: quorum | stream},
 	{key: "queue-version"},
 	{key: "routing-key"},
 	{key: "shards-per-node"},
 	{key: "stream-filter-size-bytes"},
-	{key: "stream-max-segment-size-bytes", argument: argumentSegment, lack: classic | quorum, check: checkNotNegative, since: entry.LevelStreams},
-	{key: "target-group-size", lack: classic | stream},
+	{key: "stream-max-segment-size-bytes", argument: argumentSegment, unsupported: classic | quorum, check: checkNotNegative, since: entry.LevelStreams},
+	{key: "target-group-size", unsupported: classic | stream},
 }
 
 // UnknownPolicyKeys names the keys of a definition that mean nothing to any version of RabbitMQ, its plugins, or here: somebody has
@@ -244,7 +244,7 @@ func (p *policy) read() (err error) {
 	p.users = patternOf(p.definition, keyUser)
 	for i := range policyKeys {
 		if _, ok := p.definition.Get(policyKeys[i].key); ok {
-			p.lack |= policyKeys[i].lack
+			p.unsupported |= policyKeys[i].unsupported
 		}
 	}
 	p.arguments = slices.DeleteFunc(slices.Clone(p.definition), func(f message.Field) bool {
@@ -284,7 +284,7 @@ func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Tabl
 
 // counts says whether a key's value has an effect. A policy from before the key meant something may say anything there.
 func (k *policyKey) counts(value any, all message.Table, of queueTypes, level uint64) bool {
-	return k.since == 0 || k.since <= level && !of.lacks(k.argument) && (k.check == nil || k.check(value, all) == "")
+	return k.since == 0 || k.since <= level && !of.rejects(k.argument) && (k.check == nil || k.check(value, all) == "")
 }
 
 // MergeDefinitions merges the definitions of a policy and an operator policy: of numbers the smaller counts, of all else the

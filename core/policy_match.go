@@ -79,7 +79,7 @@ func (q *queue) subject() subject {
 // applies reports whether a policy is for a subject, whatever its pattern. One with a key that a
 // queue of the type lacks is passed over.
 func (p *policy) applies(s subject, level uint64) bool {
-	if level >= 2 && (p.lack&s.of != 0 || isReplies(s.name)) {
+	if level >= 2 && (p.unsupported&s.of != 0 || isReplies(s.name)) {
 		return false
 	}
 	return p.ApplyTo == s.target || p.ApplyTo == "all" && s.target != "vhost" || p.ApplyTo == "queues" && s.of != 0

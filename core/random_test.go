@@ -116,7 +116,7 @@ func (w *walk) publish(h *modelChannel) {
 			p.Set, p.Priority = message.PropPriority, uint8(w.pick("priority", 5))
 		}
 		expiration := 0
-		if q := w.m.queues[name]; (q.most == 0 || q.priorities == 0) && w.pick("expires", 4) == 0 {
+		if q := w.m.queues[name]; (q.limit == 0 || q.priorities == 0) && w.pick("expires", 4) == 0 {
 			expiration = 1 + w.pick("expiration", 80)
 			p.Set |= message.PropExpiration
 			p.Expiration = strconv.Itoa(expiration)
@@ -319,17 +319,17 @@ func (w *walk) features(name string) features {
 		f.ttl = 30
 	}
 	if w.pick("limit", 3) == 0 {
-		f.most, f.inBytes = 3, w.pick("in bytes", 3) == 0
+		f.limit, f.inBytes = 3, w.pick("in bytes", 3) == 0
 		f.overflow = rapid.SampledFrom([]string{"", "drop-head", "reject-publish", "reject-publish-dlx"}).Draw(w.t, "overflow")
 	}
-	if (f.ttl == 0 || f.most == 0 && !w.m.limited(name)) && w.pick("priorities", 3) == 0 {
+	if (f.ttl == 0 || f.limit == 0 && !w.m.limited(name)) && w.pick("priorities", 3) == 0 {
 		f.priorities = 3
 	}
 	if w.pick("failures", 3) == 0 {
 		f.failures = 1
 	}
 	if w.pick("retries", 3) == 0 {
-		f.retry = retry{which: rapid.SampledFrom(retryKinds).Draw(w.t, "retry"), least: 20, most: 50}
+		f.retry = retry{which: rapid.SampledFrom(retryKinds).Draw(w.t, "retry"), minimum: 20, limit: 50}
 	}
 	if w.pick("time-out", 4) == 0 {
 		f.timeout = 700
@@ -342,15 +342,15 @@ func (w *walk) features(name string) features {
 
 func (f *features) arguments() []byte {
 	var fields []any
-	length, bytes := f.most, 0
+	length, bytes := f.limit, 0
 	if f.inBytes {
-		length, bytes = 0, f.most*bodyBytes
+		length, bytes = 0, f.limit*bodyBytes
 	}
 	for _, x := range []struct {
 		key   string
 		value int
 	}{{"x-message-ttl", f.ttl}, {"x-max-length", length}, {"x-max-length-bytes", bytes}, {"x-max-priority", f.priorities}, {"x-delivery-limit", f.failures},
-		{"x-delayed-retry-min", f.retry.least}, {"x-delayed-retry-max", f.retry.most}, {"x-consumer-timeout", f.timeout}} {
+		{"x-delayed-retry-min", f.retry.minimum}, {"x-delayed-retry-max", f.retry.limit}, {"x-consumer-timeout", f.timeout}} {
 		if x.value > 0 {
 			fields = append(fields, x.key, int32(x.value))
 		}

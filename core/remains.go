@@ -11,21 +11,21 @@ import (
 // messages would stall everybody else. They are set aside, out of sight, which takes no time; Ticks take the remains apart,
 // a bounded amount in each entry.
 
-// remainsRow is the messages of one lane of a queue that was cleared. They lie in the chunks that they were in before, under
+// pendingPurgeRow is the messages of one lane of a queue that was cleared. They lie in the chunks that they were in before, under
 // the queue's id, whether that queue is still there or not.
-type remainsRow struct {
+type pendingPurgeRow struct {
 	Queue uint32
 	Lane  uint32
 	Last  uint32 // newest of the chunks, a local fact; what the queue has got since is in later ones
 	First uint64 // number of the first message that is left
 }
 
-type remains struct {
-	remainsRow
+type pendingPurge struct {
+	pendingPurgeRow
 	list ready.List
 }
 
-func (x *remainsRow) code(c *rowCoder) {
+func (x *pendingPurgeRow) code(c *rowCoder) {
 	c.u32(&x.Queue)
 	c.u32(&x.Lane)
 	if !c.hashing {
@@ -38,9 +38,9 @@ func (x *remainsRow) code(c *rowCoder) {
 func (v *vhost) code(c *rowCoder) {
 	if c.encoding {
 		v.Remains = v.Remains[:0]
-		for _, x := range v.remains {
+		for _, x := range v.pendingPurges {
 			x.First = x.list.First()
-			v.Remains = append(v.Remains, x.remainsRow)
+			v.Remains = append(v.Remains, x.pendingPurgeRow)
 		}
 	}
 	v.vhostRow.code(c)
@@ -69,7 +69,7 @@ func (m *Machine) clearQueue(q *queue) {
 func (m *Machine) setAside(q *queue) {
 	v := q.vhost
 	q.ready.detach(func(lane int, list ready.List, last uint32) {
-		v.remains = append(v.remains, &remains{remainsRow{Queue: q.ID, Lane: uint32(lane), Last: last}, list})
+		v.pendingPurges = append(v.pendingPurges, &pendingPurge{pendingPurgeRow{Queue: q.ID, Lane: uint32(lane), Last: last}, list})
 	})
 	m.touch(v)
 	m.drainLater(v)
@@ -88,17 +88,17 @@ func (m *Machine) drain() {
 	for len(m.draining) > 0 && m.clearLeft > 0 {
 		v := m.draining[0]
 		m.touch(v)
-		if !m.drainRemains(v) || v.Deleted && !m.takeApart(v) {
+		if !m.drainPurges(v) || v.Deleted && !m.takeApart(v) {
 			return
 		}
 		m.draining = slices.Delete(m.draining, 0, 1)
 	}
 }
 
-// drainRemains lets go of what was set aside; false if the budget did not suffice.
-func (m *Machine) drainRemains(v *vhost) bool {
-	for len(v.remains) > 0 {
-		x := v.remains[0]
+// drainPurges lets go of what was set aside; false if the budget did not suffice.
+func (m *Machine) drainPurges(v *vhost) bool {
+	for len(v.pendingPurges) > 0 {
+		x := v.pendingPurges[0]
 		for ; x.list.Len() > 0; m.clearLeft-- {
 			if m.clearLeft <= 0 {
 				return false
@@ -108,7 +108,7 @@ func (m *Machine) drainRemains(v *vhost) bool {
 			m.ends(StepDropped, v, &r, x.Queue, "")
 			m.dispose(v, v.queue[x.Queue], &r)
 		}
-		v.remains[0], v.remains = nil, v.remains[1:]
+		v.pendingPurges[0], v.pendingPurges = nil, v.pendingPurges[1:]
 		v.drained = append(v.drained, x)
 	}
 	return true
@@ -124,7 +124,7 @@ func (m *Machine) takeApart(v *vhost) bool {
 			return false
 		}
 		m.deleteQueue(v.queues[len(v.queues)-1])
-		if !m.drainRemains(v) {
+		if !m.drainPurges(v) {
 			return false
 		}
 	}
@@ -153,9 +153,9 @@ func (m *Machine) takeApart(v *vhost) bool {
 	return true
 }
 
-// remainsIn answers the remains that a chunk belongs to, nil if it is the queue's own.
-func (v *vhost) remainsIn(queue, lane, chunk uint32) *remains {
-	for _, x := range v.remains { // the oldest first: their chunks have the lowest ids
+// pendingPurgeIn answers the remains that a chunk belongs to, nil if it is the queue's own.
+func (v *vhost) pendingPurgeIn(queue, lane, chunk uint32) *pendingPurge {
+	for _, x := range v.pendingPurges { // the oldest first: their chunks have the lowest ids
 		if x.Queue == queue && x.Lane == lane && chunk <= x.Last {
 			return x
 		}
@@ -163,9 +163,9 @@ func (v *vhost) remainsIn(queue, lane, chunk uint32) *remains {
 	return nil
 }
 
-// linkRemains ends the loading of what was set aside.
-func (m *Machine) linkRemains(v *vhost) error {
-	for _, x := range v.remains {
+// linkPurges ends the loading of what was set aside.
+func (m *Machine) linkPurges(v *vhost) error {
+	for _, x := range v.pendingPurges {
 		if q := v.queue[x.Queue]; q != nil && q.ready.has(int(x.Lane)) {
 			q.ready.lane(int(x.Lane)).Behind(x.Last)
 		}
@@ -173,15 +173,15 @@ func (m *Machine) linkRemains(v *vhost) error {
 			return fmt.Errorf("%w: remains of queue %d in vhost '%s' have a first message %d, their chunks another", ErrRow, x.Queue, v.Name, x.First)
 		}
 	}
-	if len(v.remains) > 0 || v.Deleted {
+	if len(v.pendingPurges) > 0 || v.Deleted {
 		m.drainLater(v)
 	}
 	return nil
 }
 
-// remains reports the chunks of what was set aside.
-func (c *checkpoint) remains(v *vhost) {
-	for _, list := range [][]*remains{v.drained, v.remains} {
+// pendingPurge reports the chunks of what was set aside.
+func (c *checkpoint) pendingPurge(v *vhost) {
+	for _, list := range [][]*pendingPurge{v.drained, v.pendingPurges} {
 		for _, x := range list {
 			c.lane(chunkOwner{uint64(v.Vhost), uint64(x.Queue)}, uint64(x.Lane), &x.list)
 		}

@@ -79,7 +79,7 @@ func (t *remarksRow) say(queue uint32, b []byte) {
 type remarkTable struct{}
 
 // lay implements sideTable. Of a message that another one is made of it takes what was said in the queue that it comes from.
-func (remarkTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x beside) bool {
+func (remarkTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	row := remarksRow{sideRow: sideRow{v.Vhost, number, refs}}
 	if b := v.remarks.of[x.of].in(x.queue); b != nil {
 		row.say(0, b)
@@ -136,11 +136,11 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 		v.noteQueueLimit(&m.work.Limits.Annotations, "queue", r.Queue)
 		return
 	}
-	m.layMore(v, &r.Ref, beside{remarked: true})
+	m.layMore(v, &r.Ref, sideData{remarked: true})
 	t := v.remarks.of[r.Number]
 	t.say(r.Queue, all)
 	m.touch(t)
-	m.mark(h, tag, flagBeside, 0)
+	m.mark(h, tag, flagSideData, 0)
 }
 
 // joined is a table with the fields of more, which come before its own.

@@ -33,7 +33,7 @@ func Render(r *message.Record, extra *Extra) { RenderWithin(r, extra, 0) }
 
 // RenderWithin is Render for a client that takes properties of at most so many octets, 0 for any: of what the broker adds, the oldest deaths are left out
 // first, and then all that is not in x-death.
-func RenderWithin(r *message.Record, extra *Extra, most int) {
+func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	hidden := message.HasAny(r.Properties, message.PropHeaders) && bytes.Contains(r.Properties, []byte("\x03BCC"))
 	if extra != nil && !extra.Moved && !extra.Counted && !extra.Waited && extra.Remarks == nil {
 		extra = nil
@@ -60,7 +60,7 @@ func RenderWithin(r *message.Record, extra *Extra, most int) {
 	p.Set |= message.PropHeaders
 	p.Headers = message.AppendTable(nil, headers)
 	r.Properties = message.AppendProperties(nil, &p)
-	if over := len(r.Properties) - most; most > 0 && over > 0 && extra != nil && extra.Moved {
+	if over := len(r.Properties) - limit; limit > 0 && over > 0 && extra != nil && extra.Moved {
 		p.Headers = message.AppendTable(nil, shortened(headers, over))
 		r.Properties = message.AppendProperties(nil, &p)
 	}

@@ -249,16 +249,16 @@ func TestDeathsAreShortenedToWhatAClientTakes(t *testing.T) {
 	for i := range 10 {
 		extra.Deaths = append(extra.Deaths, core.Death{Queue: fmt.Sprint("q", i), Reason: "rejected", Count: 1, Exchange: "x", Keys: []string{"k"}})
 	}
-	for _, x := range []struct{ most, deaths, others int }{{0, 10, 6}, {4060, 3, 6}, {3700, 0, 5}, {3600, 0, 2}, {100, 0, 0}} {
+	for _, x := range []struct{ limit, deaths, others int }{{0, 10, 6}, {4060, 3, 6}, {3700, 0, 5}, {3600, 0, 2}, {100, 0, 0}} {
 		var r message.Record
 		if err := message.ParseRecord(record, &r); err != nil {
 			t.Fatal(err)
 		}
-		core.RenderWithin(&r, extra, x.most)
+		core.RenderWithin(&r, extra, x.limit)
 		p, _ := message.ParseProperties(r.Properties)
 		headers, err := message.ParseTable(p.Headers)
-		if err != nil || x.most > 100 && len(r.Properties) > x.most {
-			t.Errorf("%d octets: %d (%v)", x.most, len(r.Properties), err)
+		if err != nil || x.limit > 100 && len(r.Properties) > x.limit {
+			t.Errorf("%d octets: %d (%v)", x.limit, len(r.Properties), err)
 		}
 		value, there := headers.Get("x-death")
 		deaths, _ := value.([]any)
@@ -267,7 +267,7 @@ func TestDeathsAreShortenedToWhatAClientTakes(t *testing.T) {
 			others--
 		}
 		if there != (x.deaths > 0) || len(deaths) != x.deaths || others != x.others {
-			t.Errorf("within %d octets: %d deaths and %d other headers, in %d", x.most, len(deaths), others, len(r.Properties))
+			t.Errorf("within %d octets: %d deaths and %d other headers, in %d", x.limit, len(deaths), others, len(r.Properties))
 		}
 		if x.deaths > 0 {
 			newest, _ := deaths[0].(message.Table).Get("queue")

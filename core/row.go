@@ -119,10 +119,10 @@ func (c *rowCoder) u32(v *uint32) { narrow(c, v, 1<<32-1) }
 func (c *rowCoder) u16(v *uint16) { narrow(c, v, 1<<16-1) }
 func (c *rowCoder) u8(v *uint8)   { narrow(c, v, 1<<8-1) }
 
-func narrow[T ~uint8 | uint16 | uint32](c *rowCoder, v *T, most uint64) {
+func narrow[T ~uint8 | uint16 | uint32](c *rowCoder, v *T, limit uint64) {
 	u := uint64(*v)
 	c.u64(&u)
-	if u > most {
+	if u > limit {
 		c.fail("number too large")
 		return
 	}

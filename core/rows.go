@@ -105,7 +105,7 @@ func (m *Machine) Checkpoint(put func(key, value []byte), del func(key []byte)) 
 		case *channel:
 			c.flightChunks(x)
 		case *vhost:
-			c.remains(x)
+			c.pendingPurge(x)
 		}
 	}
 	clear(m.dirty)
@@ -121,7 +121,7 @@ func (m *Machine) Exact() {
 				m.changed(q)
 			}
 		}
-		for _, x := range v.remains {
+		for _, x := range v.pendingPurges {
 			if x.list.Exact() {
 				m.changed(v)
 			}
@@ -276,11 +276,11 @@ func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {
 }
 
 // chunkOf decodes a chunk's owner and its things, at most so many: the count is checked before memory is taken.
-func chunkOf[T any](c *rowCoder, most uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
+func chunkOf[T any](c *rowCoder, limit uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
 	var owner chunkOwner
 	var n uint64
 	owner.code(c, &n)
-	if n > most || n > uint64(len(c.buf)) {
+	if n > limit || n > uint64(len(c.buf)) {
 		c.fail(count)
 		return owner, nil
 	}

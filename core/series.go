@@ -9,8 +9,8 @@ type series[T object] struct {
 	gone int // of the list
 }
 
-// goneMost is how many that are gone may stay in any case.
-const goneMost = 64
+// goneMax is how many that are gone may stay in any case.
+const goneMax = 64
 
 func (s *series[T]) add(o T) { s.list = append(s.list, o) }
 
@@ -45,7 +45,7 @@ func (s *series[T]) tidy() {
 		s.list = s.list[1:]
 		s.gone--
 	}
-	if s.gone > goneMost && s.gone > len(s.list)/2 {
+	if s.gone > goneMax && s.gone > len(s.list)/2 {
 		s.list = slices.DeleteFunc(s.list, func(o T) bool { return o.state().gone })
 		s.gone = 0
 	}

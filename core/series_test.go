@@ -37,7 +37,7 @@ func TestASeriesKeepsItsOrderWhateverGoes(t *testing.T) {
 		if len(model) > 0 && (s.oldest() != model[0] || s.newest() != model[len(model)-1]) {
 			t.Fatalf("after %d steps: from %d to %d", i, s.oldest().number, s.newest().number)
 		}
-		if len(s.list) > 2*len(model)+goneMost+1 {
+		if len(s.list) > 2*len(model)+goneMax+1 {
 			t.Fatalf("after %d steps: %d places for %d", i, len(s.list), len(model))
 		}
 	}

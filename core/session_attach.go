@@ -32,7 +32,7 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	if x.Key != "" {
 		s = v.byKey[sessionKey{x.User, x.Key}]
 	}
-	if code, text := m.judgeAttach(v, s, x); code != CodeOK {
+	if code, text := m.validateAttach(v, s, x); code != CodeOK {
 		m.refuseAttach(x, code, text)
 		return
 	}
@@ -54,8 +54,8 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	}
 }
 
-// judgeAttach answers the refusal of an attach; s is the session that has its key, nil for none.
-func (m *Machine) judgeAttach(v *vhost, s *session, x *entry.Attach) (Code, string) {
+// validateAttach answers the refusal of an attach; s is the session that has its key, nil for none.
+func (m *Machine) validateAttach(v *vhost, s *session, x *entry.Attach) (Code, string) {
 	switch {
 	case len(x.Key) > keyBytesMax || len(x.Process) > keyBytesMax || len(x.Address) > keyBytesMax:
 		return CodeNotAllowed, fmt.Sprintf("session id or incarnation is longer than %d bytes", keyBytesMax)

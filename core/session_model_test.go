@@ -235,7 +235,7 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 				if f.failed++; f.queue.limit >= 0 && f.failed > f.queue.limit {
 					released++
 					delete(h.flight, tag)
-					w.bury(f.queue)
+					w.deadLetter(f.queue)
 				}
 			}
 			f.redelivered = f.redelivered || f.owed
@@ -370,7 +370,7 @@ func (w *world) settle(h *wChannel, tag uint64, how entry.Outcome) {
 		return
 	}
 	if how == entry.Rejected {
-		w.bury(q)
+		w.deadLetter(q)
 		return
 	}
 	f.redelivered = true
@@ -378,7 +378,7 @@ func (w *world) settle(h *wChannel, tag uint64, how entry.Outcome) {
 		f.failed++
 	}
 	if q.limit >= 0 && f.failed > q.limit {
-		w.bury(q)
+		w.deadLetter(q)
 		return
 	}
 	q.put(f.wMessage)
@@ -389,8 +389,8 @@ func (q *wQueue) put(x wMessage) {
 	slices.SortFunc(q.ready, func(a, b wMessage) int { return int(a.number) - int(b.number) })
 }
 
-// bury makes a dead letter, where the queue has them.
-func (w *world) bury(q *wQueue) {
+// deadLetter makes a dead letter, where the queue has them.
+func (w *world) deadLetter(q *wQueue) {
 	if q.limit >= 0 || q.ttl > 0 {
 		w.last++
 		w.queues[deadQueue].dead++
@@ -400,7 +400,7 @@ func (w *world) bury(q *wQueue) {
 func (w *world) expire(q *wQueue) {
 	for len(q.ready) > 0 && q.ttl > 0 && q.ready[0].expires <= w.now {
 		q.ready = q.ready[1:]
-		w.bury(q)
+		w.deadLetter(q)
 	}
 }
 

@@ -139,7 +139,7 @@ func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) {
 		if countFailure(&r.Ref); q.failedTooOften(&r.Ref) {
 			m.mark(h, tag, 0, flagOwed)
 			m.takeFlight(h, tag)
-			m.bury(q, &r.Ref, reasonDeliveryLimit)
+			m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
 			h.session.Released++
 			return
 		}
@@ -252,7 +252,7 @@ func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 func (m *Machine) giveUp(s *session) {
 	s.Adopt = 0
 	m.touch(s)
-	m.trouble = TroubleConnection
+	m.cause = TroubleConnection
 	for _, h := range s.channels {
 		var left []*queue
 		var claims []*consumer
@@ -271,5 +271,5 @@ func (m *Machine) giveUp(s *session) {
 		}
 		m.autoDelete(left...)
 	}
-	m.trouble = ""
+	m.cause = ""
 }

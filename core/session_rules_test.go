@@ -415,14 +415,14 @@ func (w *world) check(effects []core.Effect) {
 
 // late judges a refusal for want of a settlement.
 func (w *world) late(h *wChannel) {
-	if !h.waits(w.now - patience) {
+	if !h.waits(w.now - timeout) {
 		w.t.Fatalf("s%d.%d has no delivery that is late", h.session.id, h.number)
 	}
 	w.failAs(h, entry.Released) // who took too long
 }
 
-// patience is how long a delivery may await its settlement, in milliseconds.
-const patience = 30 * 60 * 1000
+// timeout is how long a delivery may await its settlement, in milliseconds.
+const timeout = 30 * 60 * 1000
 
 // waits says whether the client holds a delivery that was sent before a time, or then.
 func (h *wChannel) waits(then int64) bool {
@@ -475,12 +475,12 @@ func (w *world) again(e *core.Effect, h *wChannel, of func(*wFlight) bool) {
 	if tag := h.nextOwed(of); tag != e.Tag || f.number != e.Number || !e.Redelivered {
 		w.t.Fatalf("delivery %d of #%d sent again, want %d of #%d", e.Tag, e.Number, tag, f.number)
 	}
-	w.judgeFailures(e, f.queue, &f.wMessage)
+	w.validateFailures(e, f.queue, &f.wMessage)
 	f.owed, f.sentAt = false, w.now
 	h.sent[e.Tag] = h.session.epoch
 }
 
-func (w *world) judgeFailures(e *core.Effect, q *wQueue, x *wMessage) {
+func (w *world) validateFailures(e *core.Effect, q *wQueue, x *wMessage) {
 	if q.limit >= 0 && failures(e) != x.failed {
 		w.t.Fatalf("delivery of #%d shows %d failures, want %d", e.Number, failures(e), x.failed)
 	}
@@ -492,7 +492,7 @@ func (w *world) take(e *core.Effect, h *wChannel, q *wQueue, c *wConsumer) {
 	if len(q.ready) == 0 || q.ready[0].number != e.Number || q.ready[0].redelivered != e.Redelivered || e.Tag != h.last+1 {
 		w.t.Fatalf("delivery %d of #%d (redelivered %v) is not the next of %v after %d", e.Tag, e.Number, e.Redelivered, q.ready, h.last)
 	}
-	w.judgeFailures(e, q, &q.ready[0])
+	w.validateFailures(e, q, &q.ready[0])
 	h.last++
 	h.flight[h.last] = &wFlight{wMessage: q.ready[0], queue: q, consumer: c, noAck: e.NoAck, sentAt: w.now}
 	h.sent[h.last] = h.session.epoch
@@ -551,7 +551,7 @@ func (w *world) compare(m *core.Machine) {
 		}
 		want = append(want, fmt.Sprintf("s%d on %d epoch %d until %d in-flight %d", s.id, s.node, s.epoch, until, s.inFlight()))
 		for _, h := range s.channels {
-			if h.waits(w.now - patience - 2000) {
+			if h.waits(w.now - timeout - 2000) {
 				w.t.Fatalf("s%d.%d has a delivery that is late", h.session.id, h.number)
 			}
 			for _, f := range h.flight {

@@ -179,8 +179,8 @@ func TestACheckpointWritesOfAWindowWhatIsNew(t *testing.T) {
 	identified(d, ref, 10_000, 10_009)
 	bytes := 0
 	d.Machine.Checkpoint(func(k, v []byte) { bytes += len(k) + len(v) }, func([]byte) {})
-	if most := 16 << 10; bytes > most {
-		t.Errorf("10 new ids cost a checkpoint of %d bytes, want %d at most", bytes, most)
+	if limit := 16 << 10; bytes > limit {
+		t.Errorf("10 new ids cost a checkpoint of %d bytes, want %d at most", bytes, limit)
 	}
 }
 

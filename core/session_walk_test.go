@@ -81,8 +81,8 @@ func (x *ramble) note(format string, args ...any) {
 	x.log = append(x.log, fmt.Sprintf("%d: ", x.d.Stamp)+fmt.Sprintf(format, args...))
 }
 
-// judge has the world look at the effects of a command, and at those of the ticks that are due then.
-func (x *ramble) judge(effects []core.Effect) {
+// validate has the world look at the effects of a command, and at those of the ticks that are due then.
+func (x *ramble) validate(effects []core.Effect) {
 	for i := range effects {
 		x.log = append(x.log, "    "+coretest.Format(&effects[i]))
 	}
@@ -98,7 +98,7 @@ func (x *ramble) do(h *wChannel, cmds ...entry.Command) {
 	for _, c := range cmds {
 		x.note("%T %+v", c, c)
 	}
-	x.judge(x.d.Batch(h.session.node, cmds...))
+	x.validate(x.d.Batch(h.session.node, cmds...))
 }
 
 func (x *ramble) one(n int) int { return x.r.IntN(n) }
@@ -188,7 +188,7 @@ func (x *ramble) attachOn(node uint64, a entry.Attach) {
 	a.Vhost, a.User = "/", "u"
 	x.w.attach(node, &a)
 	x.note("on %d %+v", node, a)
-	x.judge(x.d.Batch(node, &a))
+	x.validate(x.d.Batch(node, &a))
 }
 
 func (x *ramble) someAttach() {
@@ -212,7 +212,7 @@ func (x *ramble) lose(s *wSession) {
 	ref, node := entry.Ref{Session: s.id, Epoch: s.epoch}, s.node
 	x.w.detach(s)
 	x.note("s%d detach", s.id)
-	x.judge(x.d.Batch(node, &entry.Detach{Ref: ref}))
+	x.validate(x.d.Batch(node, &entry.Detach{Ref: ref}))
 }
 
 func (x *ramble) end() {
@@ -224,7 +224,7 @@ func (x *ramble) end() {
 			x.w.end(s, entry.Modified)
 		}
 		x.note("s%d end", s.id)
-		x.judge(x.d.Batch(node, &entry.End{Ref: ref}))
+		x.validate(x.d.Batch(node, &entry.End{Ref: ref}))
 	}
 }
 
@@ -235,7 +235,7 @@ func (x *ramble) closeSession() {
 		}
 		x.w.end(s, entry.Modified)
 		x.note("s%d closed", s.id)
-		x.judge(x.d.Control(&entry.SessionClose{Session: s.id}))
+		x.validate(x.d.Control(&entry.SessionClose{Session: s.id}))
 	}
 }
 
@@ -250,8 +250,8 @@ func (x *ramble) down(node uint64) {
 	}
 	incarnation, _, _ := x.d.Machine.Incarnation(node)
 	x.note("node %d down", node)
-	x.judge(x.d.Control(&entry.NodeDown{Node: node, Incarnation: incarnation}))
-	x.judge(x.d.Control(&entry.NodeUp{Node: node, Nonce: x.r.Uint64() | 1}))
+	x.validate(x.d.Control(&entry.NodeDown{Node: node, Incarnation: incarnation}))
+	x.validate(x.d.Control(&entry.NodeUp{Node: node, Nonce: x.r.Uint64() | 1}))
 }
 
 // crash has two sessions on one node take turns at a queue's messages and lose their connections at once, while a third waits for what
@@ -372,7 +372,7 @@ func (x *ramble) leaderUp() {
 		}
 	}
 	x.note("leader up")
-	x.judge(x.d.Control(&entry.LeaderUp{Node: 1, Term: x.r.Uint64()}))
+	x.validate(x.d.Control(&entry.LeaderUp{Node: 1, Term: x.r.Uint64()}))
 }
 
 // answer reports that the connection of an earlier attachment was alive, whether it was or not.
@@ -385,7 +385,7 @@ func (x *ramble) answer() {
 func (x *ramble) answerFor(s *wSession, epoch uint64) {
 	x.w.answered(s, epoch)
 	x.note("s%d answered %d", s.id, epoch)
-	x.judge(x.d.Batch(1, &entry.Answered{Ref: entry.Ref{Session: s.id, Epoch: epoch}}))
+	x.validate(x.d.Batch(1, &entry.Answered{Ref: entry.Ref{Session: s.id, Epoch: epoch}}))
 }
 
 func (x *ramble) wait() {
@@ -402,7 +402,7 @@ func (x *ramble) waitFor(millis int64) {
 		x.d.Stamp = max(x.d.Stamp, due)
 		x.w.pass(x.d.Stamp)
 		x.note("tick")
-		x.judge(x.d.Control(&entry.Tick{}))
+		x.validate(x.d.Control(&entry.Tick{}))
 	}
 }
 
@@ -422,10 +422,10 @@ func (x *ramble) stale() {
 		return
 	}
 	if s.node != 0 { // nor does another node speak for it
-		x.judge(x.d.Batch(3-s.node, &entry.Publish{Ref: entry.Ref{Session: s.id, Epoch: s.epoch, Channel: 1}, Record: coretest.Record("", "a", nil, "of another node")}))
+		x.validate(x.d.Batch(3-s.node, &entry.Publish{Ref: entry.Ref{Session: s.id, Epoch: s.epoch, Channel: 1}, Record: coretest.Record("", "a", nil, "of another node")}))
 	}
 	x.note("s%d stale", s.id)
-	x.judge(x.d.Batch(1, &entry.Publish{Ref: entry.Ref{Session: s.id, Epoch: s.epoch - 1, Channel: 1}, Record: coretest.Record("", "a", nil, "stale")}))
+	x.validate(x.d.Batch(1, &entry.Publish{Ref: entry.Ref{Session: s.id, Epoch: s.epoch - 1, Channel: 1}, Record: coretest.Record("", "a", nil, "stale")}))
 }
 
 func (x *ramble) queue() string { return pick(x, slices.Sorted(maps.Keys(x.w.queues))...) }
@@ -585,7 +585,7 @@ func (x *ramble) declare(h *wChannel) {
 	if len(effects) == 0 || effects[0].Name != name {
 		x.Fatalf("got queue %+v, want %s", effects, name)
 	}
-	x.judge(effects)
+	x.validate(effects)
 }
 
 func (x *ramble) remove(h *wChannel) {

@@ -154,8 +154,8 @@ var queueChecks = []struct {
 	{"x-stream-max-segment-size-bytes", stream, nil},
 }
 
-// lacks says whether queues of the types have no such argument, while others have it. What no type has is nobody's business.
-func (of queueTypes) lacks(argument string) bool {
+// rejects says whether queues of the types have no such argument, while others have it. What no type has is nobody's business.
+func (of queueTypes) rejects(argument string) bool {
 	for i := range queueChecks {
 		if x := &queueChecks[i]; x.key == argument {
 			return x.of&of == 0
@@ -166,19 +166,19 @@ func (of queueTypes) lacks(argument string) bool {
 
 // SplitArguments parts a queue's arguments: the names of those that its type lacks, for which a client that declares it is
 // refused, and a table of all others. Definitions of other versions may have some.
-func SplitArguments(arguments []byte) (known []byte, lacked []string) {
+func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
 	t := tableOf(arguments)
 	of := typeOf(t)
-	rest := slices.DeleteFunc(slices.Clone(t), func(f message.Field) bool { return of.lacks(f.Key) })
+	rest := slices.DeleteFunc(slices.Clone(t), func(f message.Field) bool { return of.rejects(f.Key) })
 	if len(rest) == len(t) {
 		return arguments, nil
 	}
 	for _, f := range t {
-		if of.lacks(f.Key) {
-			lacked = append(lacked, f.Key)
+		if of.rejects(f.Key) {
+			unsupported = append(unsupported, f.Key)
 		}
 	}
-	return message.AppendTable(nil, rest), lacked
+	return message.AppendTable(nil, rest), unsupported
 }
 
 // checkQueueArguments refuses arguments of a new queue that are malformed, of the wrong type or out of range, or that its type
@@ -209,7 +209,7 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 		}
 	}
 	for _, f := range t {
-		if v.header.Level >= 2 && of.lacks(f.Key) {
+		if v.header.Level >= 2 && of.rejects(f.Key) {
 			return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s of queue type rabbit_%s_queue", f.Key, what, of)
 		}
 	}

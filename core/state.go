@@ -90,7 +90,7 @@ type vhostRow struct {
 	Deleted                   bool   // it goes in pieces
 	QueueType                 string // of queues that do not name theirs, "" for classic
 	MaxQueues, MaxConnections int64  // none for no limit
-	Remains                   []remainsRow
+	Remains                   []pendingPurgeRow
 	Busy                      int64 // Unix microseconds until which it has used its share of the group's time
 	rollout
 }
@@ -101,12 +101,12 @@ type vhost struct {
 	header                   *header // of the machine, which says the feature level
 	reached                  *Limits // of the machine
 	delayed                  series[*delayed]
-	remains                  []*remains // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
-	drained                  []*remains // remains without messages, whose rows the next checkpoint deletes
-	unread                   []*delayed // dead letters that wait for a reader, and some that did:
-	toRead                   int        // how many do
-	delaying                 int        // number of exchanges that delay
-	policies                 []*policy  // operator policies behind the others, each by name
+	pendingPurges            []*pendingPurge // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
+	drained                  []*pendingPurge // remains without messages, whose rows the next checkpoint deletes
+	unread                   []*delayed      // dead letters that wait for a reader, and some that did:
+	toRead                   int             // how many do
+	delaying                 int             // number of exchanges that delay
+	policies                 []*policy       // operator policies behind the others, each by name
 	ranking, operatorRanking ranking
 	change                   *policyChange     // that is under way
 	backlog                  []line            // by session
@@ -137,7 +137,7 @@ type vhost struct {
 	lastConsumer             *consumer
 	lastExchange             *exchange
 	counted                  []*Counters // by node, in no order
-	buried                   [len(reasonNames)]uint64
+	deadLettered             [len(reasonNames)]uint64
 	arrived                  uint64                  // dead letters that came to a queue
 	fresh                    uint64                  // number of the newest message from before the command that freshIn tells
 	freshIn                  uint64                  // Machine.commands when fresh was set
@@ -166,7 +166,7 @@ func (v *vhostRow) code(c *rowCoder) {
 	c.i64(&v.MaxConnections)
 	n := uint64(len(v.Remains))
 	if c.count(&n); !c.encoding {
-		v.Remains = make([]remainsRow, n)
+		v.Remains = make([]pendingPurgeRow, n)
 	}
 	for i := range v.Remains {
 		v.Remains[i].code(c)

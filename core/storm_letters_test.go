@@ -99,14 +99,14 @@ func (q *inquest) findVictims() {
 			v.annotations = &p.annotations
 		}
 		var other bool
-		v.reasons, other = q.fates(&old, &look)
+		v.reasons, other = q.outcomes(&old, &look)
 		v.certain = !other && there && len(v.reasons) > 0
 		q.victims[old.Loc] = append(q.victims[old.Loc], v)
 	}
 }
 
-// fates are the deaths that a message may have died, and whether something else may have become of it.
-func (q *inquest) fates(old *core.Copy, look *core.QueueLook) (reasons []string, other bool) {
+// outcomes are the deaths that a message may have died, and whether something else may have become of it.
+func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []string, other bool) {
 	if old.Place == core.CopyUnwritten {
 		return nil, true
 	}
@@ -241,8 +241,8 @@ type corpse struct {
 	died        int64
 }
 
-// corpsesMost is how many messages that may have died in passing are looked at.
-const corpsesMost = 400
+// corpsesMax is how many messages that may have died in passing are looked at.
+const corpsesMax = 400
 
 // inPassing looks for a message that was made and died in this very entry, and whose letter this is; the keys are those that sent it on. It
 // may not have looked at all.
@@ -257,7 +257,7 @@ func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc mes
 		list = append(list, q.published(at.Vhost)...)
 	}
 	seen := map[string]bool{}
-	for i := 0; i < len(list) && i < corpsesMost; i++ {
+	for i := 0; i < len(list) && i < corpsesMax; i++ {
 		c := list[i]
 		look := q.looks[[2]uint32{at.Vhost, c.queue}]
 		for _, reason := range c.reasons {
@@ -275,7 +275,7 @@ func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc mes
 			}
 		}
 	}
-	return nil, false, len(list) <= corpsesMost
+	return nil, false, len(list) <= corpsesMax
 }
 
 // corpse is a message as it may die at once in a queue that it has come to.

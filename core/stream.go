@@ -21,8 +21,8 @@ const segmentParts = 8
 // A segment is a file on every node. However small its limits are, it does not end for its size before it has so many bytes or is so
 // many milliseconds old: a file for each message would hold up the whole group.
 const (
-	segmentBytesLeast  = 128 << 10
-	segmentMillisLeast = 1000
+	segmentBytesMin  = 128 << 10
+	segmentMillisMin = 1000
 )
 
 // segment is a run of a stream's messages.
@@ -220,11 +220,11 @@ const (
 // Kept is what the last entry has meant for streams, in order. It is valid until the next one is applied.
 func (m *Machine) Kept() []Kept { return m.kept }
 
-// keptMost bounds what is kept of the list for the next entry.
-const keptMost = 4096
+// keptMax bounds what is kept of the list for the next entry.
+const keptMax = 4096
 
 func (m *Machine) forgetKept() {
-	if clear(m.kept); cap(m.kept) > keptMost {
+	if clear(m.kept); cap(m.kept) > keptMax {
 		m.kept = nil
 	}
 	m.kept = m.kept[:0]
@@ -269,7 +269,7 @@ func (s *streamState) full(stamp int64) bool {
 	set, age := s.queue.set, stamp-s.Since
 	big := int64(s.Bytes) >= set.segmentBytes || set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts
 	old := set.maxAge != none && age >= set.maxAge/segmentParts
-	return s.Since != 0 && (old || big && (s.Bytes >= segmentBytesLeast || age >= segmentMillisLeast))
+	return s.Since != 0 && (old || big && (s.Bytes >= segmentBytesMin || age >= segmentMillisMin))
 }
 
 func (m *Machine) closeSegment(s *streamState) {

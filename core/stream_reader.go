@@ -16,8 +16,8 @@ import (
 // argumentOffset says where a reader begins.
 const argumentOffset = "x-stream-offset"
 
-// unsettledMost is how many deliveries a reader without a prefetch may have unsettled: its node keeps a note of each.
-const unsettledMost = 1<<16 - 1
+// unsettledMax is how many deliveries a reader without a prefetch may have unsettled: its node keeps a note of each.
+const unsettledMax = 1<<16 - 1
 
 // checkReader refuses what a reader cannot have.
 func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
@@ -117,8 +117,8 @@ func parseAge(text string) (int64, bool) {
 	if err != nil || n == 0 || unit == 0 {
 		return 0, false
 	}
-	most := 100 * ageUnits["Y"]
-	return int64(min(n, uint64(most/unit))) * unit, true
+	limit := 100 * ageUnits["Y"]
+	return int64(min(n, uint64(limit/unit))) * unit, true
 }
 
 // progress is how far a reader has come.
@@ -153,7 +153,7 @@ func (m *Machine) beginReading(c *consumer) {
 		c.place, _ = s.place(tableOf(c.Arguments), m.header.Stamp)
 	}
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
-		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), cmp.Or(c.Limit, unsettledMost)
+		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), cmp.Or(c.Limit, unsettledMax)
 		e.Record, e.Incarnation, e.NoAck = c.Arguments, uint64(m.header.Stamp), c.NoAck
 	}
 }

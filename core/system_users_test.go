@@ -185,15 +185,15 @@ func TestParametersAreKeptAndProtectVhosts(t *testing.T) {
 	if got := fmt.Sprint(d.Machine.Parameters()); got != "[{a 2} {b 3}]" {
 		t.Errorf("parameters %s", got)
 	}
-	bury := func(id string) core.Code { return d.Control(&entry.VhostBury{Request: 1, ID: id})[0].Code }
-	if code := bury("v1"); code != core.CodePreconditionFailed {
+	tombstone := func(id string) core.Code { return d.Control(&entry.VhostBury{Request: 1, ID: id})[0].Code }
+	if code := tombstone("v1"); code != core.CodePreconditionFailed {
 		t.Errorf("a protected vhost is deleted: %v", code)
 	}
 	if v, ok := d.Machine.RegisteredVhost("/"); !ok || !v.Protected {
 		t.Errorf("%+v, want a protected one", v)
 	}
 	d.Control(&entry.Parameter{Vhost: "v1", Name: core.ParameterProtected})
-	if code := bury("v1"); code != core.CodeOK {
+	if code := tombstone("v1"); code != core.CodeOK {
 		t.Errorf("a vhost that is not protected any more stays: %v", code)
 	}
 }

@@ -11,9 +11,9 @@ const (
 	tableRegistered
 )
 
-// tombstonesMost bounds the tombstones that are kept; the oldest goes first. A data group that has not heard of a deletion
+// tombstonesMax bounds the tombstones that are kept; the oldest goes first. A data group that has not heard of a deletion
 // while so many others came after it brings its vhost back.
-const tombstonesMost = 1 << 14
+const tombstonesMax = 1 << 14
 
 // vhostRegistryRow counts changes: whoever made something of the list sees by it whether that is still good.
 type vhostRegistryRow struct{ Version uint64 }
@@ -74,8 +74,8 @@ func (s *vhostRegistry) add(row registeredRow) *registered {
 	return r
 }
 
-// leastLoaded is the one of groups 1 to n that has the fewest vhosts.
-func (s *vhostRegistry) leastLoaded(n uint64) uint64 {
+// idlest is the one of groups 1 to n that has the fewest vhosts.
+func (s *vhostRegistry) idlest(n uint64) uint64 {
 	best := uint64(1)
 	for g := uint64(2); g <= n; g++ {
 		if s.inGroup[g] < s.inGroup[best] {

@@ -12,7 +12,7 @@ func (m *Machine) applyVhosts(cmd entry.Command) bool {
 	case *entry.VhostPut:
 		m.applyVhostPut(x)
 	case *entry.VhostBury:
-		m.applyVhostBury(x)
+		m.applyVhostTombstone(x)
 	case *entry.VhostFound:
 		m.applyVhostFound(x)
 	case *entry.Parameter:
@@ -47,7 +47,7 @@ func (m *Machine) applyVhostPut(x *entry.VhostPut) {
 	default:
 		group := x.Group
 		if group == 0 {
-			group = s.leastLoaded(x.Groups)
+			group = s.idlest(x.Groups)
 		}
 		m.register(registeredRow{ID: x.ID, Name: x.Name, Group: group, Description: x.Description, Tags: x.Tags, QueueType: x.QueueType})
 		made = true
@@ -62,7 +62,7 @@ func (m *Machine) applyVhostPut(x *entry.VhostPut) {
 	}
 }
 
-func (m *Machine) applyVhostBury(x *entry.VhostBury) {
+func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 	s := &m.vhostRegistry
 	r := s.byID[x.ID]
 	if r == nil || r.Buried != 0 {

@@ -160,11 +160,11 @@ func (m *Machine) tearDownChannel(r *entry.Ref, how ending, finish func(*channel
 
 // returnSlice gives back a channel's oldest deliveries, and reports whether none is left.
 func (m *Machine) returnSlice(h *channel, how ending) bool {
-	m.trouble = troubles[how]
+	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0 && !m.sliceSpent(); tag = h.flight.Next(tag + 1) {
 		m.giveBack(h, tag, m.outcome(how))
 	}
-	m.trouble = ""
+	m.cause = ""
 	return h.flight.Len() == 0
 }
 

@@ -65,11 +65,11 @@ const (
 	TroubleNode          Trouble = "node-down"
 )
 
-// troubles are those of deliveries that go back when a channel or session ends.
-var troubles = [...]Trouble{closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode}
+// causes are those of deliveries that go back when a channel or session ends.
+var causes = [...]Trouble{closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode}
 
-// stepsMost bounds the steps that are told at once: one command may settle a hundred thousand deliveries.
-const stepsMost = 1000
+// stepsMax bounds the steps that are told at once: one command may settle a hundred thousand deliveries.
+const stepsMax = 1000
 
 // tracing is what a message brings along that begins to be traced.
 type tracing struct {
@@ -110,8 +110,8 @@ type tracedRow struct {
 	Attempts []attempts
 }
 
-// attemptsMost is for how many queues of a message that is counted: one may go to all that there are. Deliveries of the others have no number.
-const attemptsMost = 64
+// attemptsMax is for how many queues of a message that is counted: one may go to all that there are. Deliveries of the others have no number.
+const attemptsMax = 64
 
 // attempts is how often a queue has given a message out.
 type attempts struct{ Queue, Count uint32 }
@@ -168,7 +168,7 @@ type sieve [sieveSize]uint32
 const sieveSize = 1021
 
 // follow begins to follow a message that refs queues are about to get, where x says that it is traced, or is made of one that is.
-func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *beside) {
+func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *sideData) {
 	of := tracing{}
 	if from := v.tracedBy(x.of); from != nil {
 		of.Trace = from.Trace
@@ -239,7 +239,7 @@ func (m *Machine) tell(node uint64, x Step) *Step {
 
 // addStep adds a step to those that are told; nil if there are too many.
 func (m *Machine) addStep(fx *Effects, x Step) *Step {
-	if len(fx.Steps) >= stepsMost {
+	if len(fx.Steps) >= stepsMax {
 		fx.StepsOver++
 		return nil
 	}
@@ -258,14 +258,14 @@ func (t *traced) step(kind StepKind, queue uint32) Step {
 }
 
 // published tells what became of a publish, which the queues in m.routes have got.
-func (m *Machine) published(h *channel, x *entry.Publish, number uint64, t *tracing, trouble Trouble) {
+func (m *Machine) published(h *channel, x *entry.Publish, number uint64, t *tracing, cause Trouble) {
 	if m.replaying {
 		m.replicated(h.session.vhost, number, t)
 		return
 	}
 	s := h.session
 	step := m.tell(s.Node, Step{Kind: StepPublished, Trace: t.Trace, Vhost: s.vhost.Name, Number: number, Origin: cmp.Or(t.Origin, number),
-		Queues: uint32(len(m.routes)), Trouble: trouble})
+		Queues: uint32(len(m.routes)), Trouble: cause})
 	if step == nil {
 		return
 	}
@@ -292,7 +292,7 @@ func (m *Machine) countAttempt(q *queue, number uint64) {
 			return
 		}
 	}
-	if len(t.Attempts) < attemptsMost {
+	if len(t.Attempts) < attemptsMax {
 		t.Attempts = append(t.Attempts, attempts{q.ID, 1})
 		m.touch(t)
 	}
@@ -327,18 +327,18 @@ func (m *Machine) tellSettled(kind StepKind, h *channel, tag uint64, r *ready.Re
 		return
 	}
 	x, node := t.step(kind, queue), h.session.Node
-	x.Tag, x.Multiple, x.Trouble = tag, m.multiple, m.trouble
-	if node == 0 || m.trouble == TroubleNode {
+	x.Tag, x.Multiple, x.Trouble = tag, m.multiple, m.cause
+	if node == 0 || m.cause == TroubleNode {
 		node = m.header.Leader
 	}
 	m.tell(node, x)
 }
 
 // ends tells how a message has left a queue.
-func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, trouble Trouble) {
+func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, cause Trouble) {
 	if t := v.tracedBy(r.Number); t != nil {
 		x := t.step(kind, queue)
-		x.Trouble = trouble
+		x.Trouble = cause
 		m.tell(m.header.Leader, x)
 	}
 }

@@ -60,7 +60,7 @@ func TestATracedMessageIsCountedForSoManyQueuesOnly(t *testing.T) {
 	apply, ref := applierOf(t, m), entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	apply(0, &entry.LevelRaise{Level: entry.Level}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	apply(1, &entry.Attach{Vhost: "/", User: "u"}, &entry.ChannelOpen{Ref: ref})
-	const queues = 3 * attemptsMost
+	const queues = 3 * attemptsMax
 	for i := range queues {
 		name := fmt.Sprint("q", i)
 		apply(1, &entry.QueueDeclare{Ref: ref, Name: name}, &entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: name, Source: "amq.fanout"}})
@@ -75,7 +75,7 @@ func TestATracedMessageIsCountedForSoManyQueuesOnly(t *testing.T) {
 		name := fmt.Sprint("q", i)
 		apply(1, &entry.Get{Ref: ref, Queue: name}, &entry.Get{Ref: ref, Queue: name})
 	}
-	if x := m.traced.newest(); x.Refs != queues || len(x.Attempts) != attemptsMost {
+	if x := m.traced.newest(); x.Refs != queues || len(x.Attempts) != attemptsMax {
 		t.Errorf("%d queues have the message, %d are counted", x.Refs, len(x.Attempts))
 	}
 }

@@ -20,7 +20,7 @@ var traits = []struct {
 	{"full, rejects", func(v *queueView) bool { return v.rejects() && v.full() }},
 	{"limit of bytes", func(v *queueView) bool { return v.set.maxBytes != none }},
 	{"dead-letters", func(v *queueView) bool { return v.set.deadLetters }},
-	{"holds dead letters", func(v *queueView) bool { return v.flags&flagBeside != 0 }},
+	{"holds dead letters", func(v *queueView) bool { return v.flags&flagSideData != 0 }},
 	{"failed deliveries", func(v *queueView) bool { return v.flags>>countShift != 0 && v.set.deliveryLimit != none }},
 	{"waits for its retry", func(v *queueView) bool { return len(v.delayed) > 0 }},
 	{"expires itself", func(v *queueView) bool { return v.set.expires != none }},
@@ -34,7 +34,7 @@ var traits = []struct {
 	{"claimed consumer", func(v *queueView) bool { return v.claims }},
 	{"consumer priorities", func(v *queueView) bool { return v.ranks }},
 	{"limit of a channel", func(v *queueView) bool { return v.global }},
-	{"purged, in pieces", func(v *queueView) bool { return v.remains }},
+	{"purged, in pieces", func(v *queueView) bool { return v.pendingPurges }},
 	{"policy", func(v *queueView) bool { return v.policy != nil || v.operator != nil }},
 	{"vhost waits to route", func(v *queueView) bool { return v.routing }},
 }
@@ -42,9 +42,9 @@ var traits = []struct {
 // queueView is a queue with what is gathered of its messages and consumers.
 type queueView struct {
 	*queue
-	flags                                                   uint32 // of any of its messages
-	expiring, gets, claims, ranks, global, remains, routing bool
-	lanes                                                   int
+	flags                                                         uint32 // of any of its messages
+	expiring, gets, claims, ranks, global, pendingPurges, routing bool
+	lanes                                                         int
 }
 
 func (v *queueView) full() bool {
@@ -110,8 +110,8 @@ func viewOf(m *Machine, q *queue) *queueView {
 		v.ranks = v.ranks || c.Priority != q.consumers[0].Priority
 		v.global = v.global || c.channel.Limit > 0
 	}
-	for _, x := range q.vhost.remains {
-		v.remains = v.remains || x.Queue == q.ID
+	for _, x := range q.vhost.pendingPurges {
+		v.pendingPurges = v.pendingPurges || x.Queue == q.ID
 	}
 	q.vhost.delayed.each(func(x *delayed) { v.routing = v.routing || x.Queue == 0 })
 	return v

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	dutyInterval  = 50 * time.Millisecond  // between looks at what a standby's leaders have to do
-	proposePause  = 500 * time.Millisecond // before a command whose effect does not show is proposed again
-	drainPause    = 100 * time.Millisecond // between questions to a source that drains
-	fencePause    = time.Second            // between tries to fence a former source
-	fenceAgain    = 30 * time.Second       // and once it is fenced: it may come back from a backup
-	exchangeLimit = 10 * time.Second       // of one exchange with a source node about a switch
-	nobodyLimit   = 15 * time.Second       // for a source to say anything at all to a switch, or to a standby that is new
+	maintenanceInterval = 50 * time.Millisecond  // between looks at what a standby's leaders have to do
+	proposePause        = 500 * time.Millisecond // before a command whose effect does not show is proposed again
+	drainPause          = 100 * time.Millisecond // between questions to a source that drains
+	fencePause          = time.Second            // between tries to fence a former source
+	fenceAgain          = 30 * time.Second       // and once it is fenced: it may come back from a backup
+	exchangeLimit       = 10 * time.Second       // of one exchange with a source node about a switch
+	nobodyLimit         = 15 * time.Second       // for a source to say anything at all to a switch, or to a standby that is new
 )
 
 // Errors of a promotion.
@@ -104,7 +104,7 @@ func (c *Conductor) Run(ctx context.Context) {
 	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.takeBack) })
 	for ctx.Err() == nil {
 		c.duties()
-		sleep(ctx, dutyInterval)
+		sleep(ctx, maintenanceInterval)
 	}
 	wait.Wait()
 }
@@ -213,7 +213,7 @@ func (c *Conductor) promote(ctx context.Context, step func(Standing) error) erro
 		case first.Role == Promoted && c.cluster.Serves() == nil && c.whole():
 			return nil
 		}
-		sleep(ctx, dutyInterval)
+		sleep(ctx, maintenanceInterval)
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("the promotion is not complete (system group: %s): %w; it goes on, ask again", first.Role, err)
 		}
@@ -256,17 +256,17 @@ func (c *Conductor) whole() bool {
 // that is still possible. Errors: ErrNoStandby; ErrCancelled, and why it did not come to it.
 func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 	id, last, begun, heard := uuid.NewString(), time.Time{}, c.now(), false
-	var trouble error
+	var lastErr error
 	err := c.promote(ctx, func(first Standing) error {
 		if first.Cancelled && first.Switch == id {
 			return ErrCancelled
 		}
 		if c.now().Sub(last) >= drainPause {
 			last = c.now()
-			trouble = c.drain(ctx, wire.Drain{
+			lastErr = c.drain(ctx, wire.Drain{
 				Standby: c.cluster.ID(), Cluster: first.Source, Switch: id, Millis: drain.Milliseconds(), Hosts: c.cluster.Hosts(),
 			})
-			heard = heard || trouble == nil || errors.As(trouble, new(*refusal))
+			heard = heard || lastErr == nil || errors.As(lastErr, new(*refusal))
 		}
 		if !heard && c.now().Sub(begun) >= nobodyLimit {
 			return errNoSource
@@ -276,13 +276,13 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 	switch {
 	case err == nil || errors.Is(err, ErrNoStandby) || errors.Is(err, ErrCancelled):
 		return err
-	case trouble == nil:
-		trouble = errors.New("it was not complete in time")
+	case lastErr == nil:
+		lastErr = errors.New("it was not complete in time")
 	}
 	if errors.Is(err, errNoSource) {
-		trouble = fmt.Errorf("%w (%w)", errNoSource, trouble)
+		lastErr = fmt.Errorf("%w (%w)", errNoSource, lastErr)
 	}
-	return c.cancel(id, trouble)
+	return c.cancel(id, lastErr)
 }
 
 // Cancel ends a switchover that is under way, whichever node was asked for it: this standby will not promote itself for it, and the source goes
@@ -325,7 +325,7 @@ func (c *Conductor) cancel(id string, reason error) error {
 	ctx, stop := context.WithTimeout(context.Background(), 2*exchangeLimit)
 	defer stop()
 	system, last := c.cluster.Groups()[0], errNoMajority
-	for ; ctx.Err() == nil; sleep(ctx, dutyInterval) {
+	for ; ctx.Err() == nil; sleep(ctx, maintenanceInterval) {
 		first := c.cluster.Standing(system)
 		switch {
 		case first.Role == Promoted:

@@ -139,7 +139,7 @@ func conduct(t *testing.T, a *assembly, id int) (c *Conductor, stop func()) {
 }
 
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -27,14 +27,14 @@ const (
 )
 
 const (
-	readBytes    = 8 << 20
-	windowBytes  = 16 << 20 // of entries handed to the leader and not yet applied here
-	windowItems  = 512
-	waitMillis   = 1000 // a long poll
-	backOffLeast = 100 * time.Millisecond
-	backOffMost  = 5 * time.Second
-	haltedPause  = 10 * time.Second
-	idlePause    = 50 * time.Millisecond // between looks at whether this node is to read
+	readBytes   = 8 << 20
+	windowBytes = 16 << 20 // of entries handed to the leader and not yet applied here
+	windowItems = 512
+	waitMillis  = 1000 // a long poll
+	backOffMin  = 100 * time.Millisecond
+	backOffMax  = 5 * time.Second
+	haltedPause = 10 * time.Second
+	idlePause   = 50 * time.Millisecond // between looks at whether this node is to read
 	// stallTimeout is how long entries that were handed to the leader may take to show here before they are read again:
 	// the leader, or the word to it, was lost.
 	stallTimeout = time.Second
@@ -170,7 +170,7 @@ func (f *follower) concluded(ctx context.Context, err error) {
 		err = errors.New("a source node has dropped what is needed next, and the others do not answer")
 	}
 	f.show(Waiting, err.Error())
-	f.pause = min(max(2*f.pause, backOffLeast), backOffMost)
+	f.pause = min(max(2*f.pause, backOffMin), backOffMax)
 	f.endRound(ctx, f.pause)
 }
 

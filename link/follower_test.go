@@ -66,8 +66,8 @@ func TestNoMoreThanAWindowIsHandedOverUnapplied(t *testing.T) {
 	})
 	r.hold(0)
 	eventually(t, "all is replayed", func() bool { return same(r, h) })
-	if r.most > windowItems {
-		t.Errorf("%d entries were handed over and not applied, %d are the most", r.most, windowItems)
+	if r.limit > windowItems {
+		t.Errorf("%d entries were handed over and not applied, %d are the most", r.limit, windowItems)
 	}
 }
 

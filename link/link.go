@@ -50,7 +50,7 @@ type Link struct {
 
 	mu      sync.Mutex
 	sources []SourceNode
-	told    []trouble // by source node
+	told    []failure // by source node
 }
 
 // shared is what the followers of a node have in common.
@@ -87,7 +87,7 @@ func New(o Options) *Link {
 			addresses: o.Addresses, client: newClient(o.TokenFile, o.TLS, o.Dial), view: newView(time.Now), name: o.Name, cluster: o.Cluster,
 			readable: o.Readable, level: o.Level,
 		},
-		sources: make([]SourceNode, len(o.Addresses)), told: make([]trouble, len(o.Addresses)),
+		sources: make([]SourceNode, len(o.Addresses)), told: make([]failure, len(o.Addresses)),
 	}
 	for i, a := range o.Addresses {
 		l.sources[i].Address = a
@@ -179,8 +179,8 @@ func (l *Link) beat(outer context.Context, i int, positions []wire.Position) err
 	return nil
 }
 
-// trouble is what the log was told last of a source node.
-type trouble struct {
+// failure is what the log was told last of a source node.
+type failure struct {
 	text string // "" for none
 	at   time.Time
 }
@@ -198,7 +198,7 @@ func (l *Link) tell(i int) {
 	default:
 		l.o.Logger.Warn("no use of a node of the source", "address", n.Address, "reason", n.Error)
 	}
-	*was = trouble{n.Error, time.Now()}
+	*was = failure{n.Error, time.Now()}
 }
 
 // toProve are the groups of which the source node at address i is to prove what is committed.

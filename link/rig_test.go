@@ -18,13 +18,13 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// patience bounds every wait of these tests.
-const patience = time.Minute
+// timeout bounds every wait of these tests.
+const timeout = time.Minute
 
 // eventually waits until what is true.
 func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !is(); time.Sleep(2 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !is(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("never: %s", what)
 		}
@@ -162,7 +162,7 @@ type replica struct {
 	lose      int // so many of what is handed over next are lost
 	slow      int // so many are kept back
 	kept      []entry.Replay
-	most      int // the most that were ever kept back
+	limit     int // the most that were ever kept back
 	moved     chan struct{}
 	diverging uint64 // the index at which the state differs
 }
@@ -192,7 +192,7 @@ func (r *replica) Replay(entries []entry.Replay) error {
 			continue
 		}
 		r.kept = append(r.kept, e)
-		r.most = max(r.most, len(r.kept))
+		r.limit = max(r.limit, len(r.kept))
 	}
 	r.apply()
 	return nil

@@ -66,7 +66,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
 		return Fetched{}, fmt.Errorf("seed: %w", err)
 	}
-	pause, at := backOffLeast, max(slices.Index(o.Addresses, known.Address), 0)
+	pause, at := backOffMin, max(slices.Index(o.Addresses, known.Address), 0)
 	for try := 1; ; try++ {
 		err := f.from(ctx, o.Addresses[at])
 		if err == nil {
@@ -80,7 +80,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 			at = (at + 1) % len(o.Addresses)
 		}
 		sleep(ctx, pause)
-		pause = min(2*pause, backOffMost)
+		pause = min(2*pause, backOffMax)
 	}
 }
 

@@ -81,7 +81,7 @@ func fetchFrom(t *testing.T, s *seedServer, dir string, known Fetched) (Fetched,
 	t.Helper()
 	h := httptest.NewServer(s)
 	defer h.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	var saved []Fetched
 	f, err := FetchSeed(ctx, SeedOptions{
@@ -216,7 +216,7 @@ func TestTheLogIsHeldForASeedBeforeItIsCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = serve(t, h, func(o *source.Options) { o.Seeds = seeds })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	go FetchSeed(ctx, SeedOptions{Addresses: []string{n.address()}, Reader: "reader", Dir: t.TempDir(), Logger: discard()}, //nolint:errcheck // there is no seed
 		Fetched{}, func(Fetched) error { return nil })

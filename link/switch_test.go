@@ -204,7 +204,7 @@ func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
 	}
 	select {
 	case <-taken: // a second time would panic
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("the source was never told")
 	}
 }
@@ -250,7 +250,7 @@ func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T
 		select {
 		case id := <-taken:
 			told[id] = true
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatalf("the source was told of %v, not of each of %v", told, ids)
 		}
 	}

@@ -44,19 +44,19 @@ func (t *Tap) Seed(ctx context.Context, address string) (wire.Seed, error) {
 // checksum is right is for the caller to see.
 func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.SeedFile, to io.Writer, progress func(done int64)) error {
 	f := fetch{client: t.client, seed: Fetched{s, address}}
-	pause, tries := backOffLeast, 0
+	pause, tries := backOffMin, 0
 	for have := int64(0); have < x.Bytes; {
 		n, err := f.part(ctx, address, x, to, have, progress)
 		have += n
 		if n > 0 {
-			pause, tries = backOffLeast, 0
+			pause, tries = backOffMin, 0
 		}
 		if tries++; err != nil && (tries >= seedTries || ctx.Err() != nil || errors.Is(err, errSeedGone)) {
 			return err
 		}
 		if err != nil {
 			sleep(ctx, pause)
-			pause = min(2*pause, backOffMost)
+			pause = min(2*pause, backOffMax)
 		}
 	}
 	return nil

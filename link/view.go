@@ -30,7 +30,7 @@ type view struct {
 type groupView struct {
 	known     []sighting // entries beyond the position, and since when they are known to be there: ascending in both
 	proofs    []sighting // entries beyond it, and when nothing beyond them was committed: ascending in both
-	most      uint64     // the furthest entry heard of
+	limit     uint64     // the furthest entry heard of
 	contact   time.Time  // when the newest answer was asked for
 	proven    time.Time  // when the newest proof was asked for
 	prover    int        // the address of the source node that is to prove what is committed
@@ -60,8 +60,8 @@ func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
 	if s := g.byAddress[i]; index > s.index {
 		g.byAddress[i] = sighting{index, now}
 	}
-	if index > g.most {
-		g.most = index
+	if index > g.limit {
+		g.limit = index
 		g.known = thinned(append(g.known, sighting{index, now}))
 	}
 }
@@ -195,8 +195,8 @@ func (v *view) lag(group, position uint64) Lag {
 	g := v.group(group)
 	g.settle(position)
 	l := Lag{ContactAge: -1, CaughtUp: g.caughtUp}
-	if g.most > position {
-		l.Entries = g.most - position
+	if g.limit > position {
+		l.Entries = g.limit - position
 	}
 	now := v.now()
 	if len(g.known) > 0 {

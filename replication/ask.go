@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	asksMost        = 16       // questions of peers that are answered at once; more are not answered
-	answerBytesMost = 32 << 20 // of one answer; a longer one is not sent
+	asksMax        = 16       // questions of peers that are answered at once; more are not answered
+	answerBytesMax = 32 << 20 // of one answer; a longer one is not sent
 )
 
 // Ask puts a question to a peer's Options.Answer and waits for what it says. Questions and answers mean nothing to
@@ -68,7 +68,7 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 		defer panics.Recover(n.logger, panics.Peer, nil)
 		defer func() { <-n.answering }()
 		answer := n.opts.Answer(from, q.text)
-		if len(answer) > answerBytesMost {
+		if len(answer) > answerBytesMax {
 			n.logger.Warn("an answer is too long to be sent", "peer", from, "bytes", len(answer))
 			return
 		}

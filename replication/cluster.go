@@ -14,8 +14,8 @@ import (
 const (
 	balanceTicks = 300 // between two looks at who leads how much
 	// askAgain is the pause before a change is asked again of a group that is without a leader.
-	askAgain   = 50 * time.Millisecond
-	answerMost = 10 * time.Second
+	askAgain  = 50 * time.Millisecond
+	answerMax = 10 * time.Second
 )
 
 // AddMember adds a node as a learner, in every group. Repeating it does nothing. It fails for an id that is a member at
@@ -113,7 +113,7 @@ func (n *Node) askOnce(ctx context.Context, g *Group, q request) (err error, ret
 			return nil, false
 		}
 		return errors.New(a.text), a.retry
-	case <-time.After(answerMost):
+	case <-time.After(answerMax):
 		return errNoAnswer, true
 	case <-ctx.Done():
 		return ctx.Err(), false

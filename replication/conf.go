@@ -13,8 +13,8 @@ import (
 // confVersion is the format of a membership blob.
 const confVersion = 1
 
-// confMost bounds each list of a blob read from a peer or from disk.
-const confMost = 1024
+// confMax bounds each list of a blob read from a peer or from disk.
+const confMax = 1024
 
 // membership is a group's members: raft's own record, their peer addresses, and the ids that were removed, so that a
 // leader can end a removed node's registration. It is what the machine keeps, opaque to it, as Conf.
@@ -75,8 +75,8 @@ func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membershi
 			next.addresses[id] = a
 		}
 	}
-	if n := len(next.removed); n > confMost {
-		next.removed = next.removed[n-confMost:]
+	if n := len(next.removed); n > confMax {
+		next.removed = next.removed[n-confMax:]
 	}
 	return next
 }
@@ -122,13 +122,13 @@ func decodeMembership(b []byte) (membership, error) {
 	}
 	r := reader{b: b[1:]}
 	for _, ids := range []*[]uint64{&m.raft.Voters, &m.raft.Learners, &m.raft.VotersOutgoing, &m.raft.LearnersNext, &m.removed} {
-		n := r.count(confMost)
+		n := r.count(confMax)
 		for range n {
 			*ids = append(*ids, r.uvarint())
 		}
 	}
 	m.raft.AutoLeave = new(r.octet() != 0)
-	for n := r.count(confMost); n > 0; n-- {
+	for n := r.count(confMax); n > 0; n-- {
 		id := r.uvarint()
 		m.addresses[id] = string(r.bytes())
 	}

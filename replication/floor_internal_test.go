@@ -184,13 +184,13 @@ func TestPlacesInTheLogAreRememberedFarBackAndWithinBounds(t *testing.T) {
 		ends = append(ends, total)
 		a.add([]*pb.Entry{{Index: new(index), Data: make([]byte, size)}}, lag)
 	}
-	if len(a.samples) > samplesMost {
+	if len(a.samples) > samplesMax {
 		t.Errorf("%d places are remembered", len(a.samples))
 	}
 	for index := uint64(1); index < uint64(len(ends)); index += 97 {
 		truth := total - ends[index]
-		if got, most := a.after(index), truth+max(truth/(sampleShare/4), 2*lag/sampleParts); got < truth || got > most {
-			t.Fatalf("%d bytes after entry %d, of %d: not from %d to %d", got, index, len(ends), truth, most)
+		if got, highest := a.after(index), truth+max(truth/(sampleShare/4), 2*lag/sampleParts); got < truth || got > highest {
+			t.Fatalf("%d bytes after entry %d, of %d: not from %d to %d", got, index, len(ends), truth, highest)
 		}
 		if at := a.behind(truth); at > index {
 			t.Fatalf("entry %d has %d bytes after it, not %d", at, total-ends[at], truth)

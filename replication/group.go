@@ -160,7 +160,7 @@ func (g *Group) config(applied uint64) *raft.Config {
 		MaxSizePerMsg:             1 << 20,
 		MaxCommittedSizePerReady:  16 << 20,
 		MaxUncommittedEntriesSize: 64 << 20,
-		MaxInflightMsgs:           inflightBytes / entryBytesMost, // raft sees no bytes of what is new: propose
+		MaxInflightMsgs:           inflightBytes / entryBytesMax, // raft sees no bytes of what is new: propose
 		MaxInflightBytes:          inflightBytes,
 		CheckQuorum:               true,
 		PreVote:                   true,

@@ -30,8 +30,8 @@ const (
 	holdGrace = time.Minute
 	// holdForgotten is for how long after its end a hold is shown: its standby is gone for good.
 	holdForgotten = 7 * 24 * time.Hour
-	// holdsMost bounds how many names are kept; the one silent for longest goes.
-	holdsMost = 16
+	// holdsMax bounds how many names are kept; the one silent for longest goes.
+	holdsMax = 16
 )
 
 // HoldState says how a standby's entries are kept in a node's log.
@@ -115,7 +115,7 @@ func (h *holds) load() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for name, x := range list {
-		if x != nil && len(h.list) < holdsMost {
+		if x != nil && len(h.list) < holdsMax {
 			x.recalled = h.now()
 			h.list[name] = x
 		}
@@ -221,7 +221,7 @@ func (h *holds) pressed() bool {
 }
 
 func (h *holds) makeRoom() {
-	for len(h.list) >= holdsMost {
+	for len(h.list) >= holdsMax {
 		oldest := slices.MinFunc(slices.Collect(maps.Keys(h.list)), func(a, b string) int {
 			return cmp.Or(h.list[a].Seen.Compare(h.list[b].Seen), cmp.Compare(a, b))
 		})
@@ -276,9 +276,9 @@ func (h *holds) look() {
 		return // not known is not full
 	}
 	size := u.UsedBytes + u.AvailBytes // what root keeps for itself counts for nobody, as with df
-	most := size / 100 * uint64(h.fill)
-	h.left = max(0, int64(most)-int64(u.UsedBytes))
-	if u.UsedBytes >= most && h.fill < 100 {
+	limit := size / 100 * uint64(h.fill)
+	h.left = max(0, int64(limit)-int64(u.UsedBytes))
+	if u.UsedBytes >= limit && h.fill < 100 {
 		h.full = fmt.Sprintf("the volume is %d %% full, and may be %d %%", u.UsedBytes*100/size, h.fill)
 	}
 }
@@ -308,7 +308,7 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 		if h.stretched && r.Holding {
 			r.State = HoldExtended
 		}
-		if group, ok := x.lacks(firsts); ok {
+		if group, ok := x.missingFrom(firsts); ok {
 			r.State, r.Holding = HoldLost, false
 			r.Reason = strings.TrimPrefix(fmt.Sprintf("%s; what it needs next of group %d is gone: it needs a new seed", x.loosened, group), "; ")
 		}
@@ -318,8 +318,8 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 	return list
 }
 
-// lacks names a group whose next entry is no longer there.
-func (x *hold) lacks(firsts map[uint64]uint64) (group uint64, ok bool) {
+// missingFrom names a group whose next entry is no longer there.
+func (x *hold) missingFrom(firsts map[uint64]uint64) (group uint64, ok bool) {
 	for _, group := range slices.Sorted(maps.Keys(x.After)) {
 		if x.After[group]+1 < firsts[group] {
 			return group, true

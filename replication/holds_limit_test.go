@@ -12,7 +12,7 @@ func TestAnEvictedHoldIsLogged(t *testing.T) {
 	var log strings.Builder
 	r := newHoldsRig(t)
 	r.logger = slog.New(slog.NewTextHandler(&log, nil))
-	for i := range holdsMost + 1 {
+	for i := range holdsMax + 1 {
 		r.clock = r.clock.Add(time.Second)
 		r.note(fmt.Sprint("standby-", i), 0, 1, 1)
 	}

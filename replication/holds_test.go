@@ -227,12 +227,12 @@ func TestAFileOfHoldsThatMakesNoSenseCostsTheHoldsOnly(t *testing.T) {
 
 func TestHoldsAreFew(t *testing.T) {
 	r := newHoldsRig(t)
-	for i := range 3 * holdsMost {
+	for i := range 3 * holdsMax {
 		r.pass(time.Second)
 		r.note(fmt.Sprint(i), 0, 1, 100)
 	}
-	if n := len(r.list); n != holdsMost || r.list[fmt.Sprint(3*holdsMost-1)] == nil {
-		t.Errorf("%d holds, the newest %v", n, r.list[fmt.Sprint(3*holdsMost-1)])
+	if n := len(r.list); n != holdsMax || r.list[fmt.Sprint(3*holdsMax-1)] == nil {
+		t.Errorf("%d holds, the newest %v", n, r.list[fmt.Sprint(3*holdsMax-1)])
 	}
 }
 

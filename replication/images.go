@@ -28,7 +28,7 @@ import (
 // was begun after that was found.
 
 const (
-	imagesMost   = 2
+	imagesMax    = 2
 	imageBytes   = 64 << 10 // of what is written down about one
 	imageSuffix  = ".json"
 	imageEvery   = 4 // times Options.CheckpointBytes of log, at the latest
@@ -44,8 +44,8 @@ type image struct {
 
 // reached says whether a standby at these places has all that the image has.
 func (i *image) reached(at map[uint64]uint64) bool {
-	for g, most := range i.Most {
-		if at[g] < most {
+	for g, limit := range i.Most {
+		if at[g] < limit {
 			return false
 		}
 	}
@@ -186,7 +186,7 @@ func (x *images) plan(f following) (drop int, more bool) {
 		drop, n = 1, n-1
 	}
 	newest := n == 0 || x.list[drop].reached(f.at) && f.written != x.written
-	return drop, n < imagesMost && newest
+	return drop, n < imagesMax && newest
 }
 
 // image sees to it that there is an image of a state that every standby has reached. written are the bytes that the log has written.

@@ -33,13 +33,13 @@ func (r *imagesRig) open() {
 }
 
 // made makes an image of a state of group 1.
-func (r *imagesRig) made(most uint64) {
+func (r *imagesRig) made(limit uint64) {
 	r.t.Helper()
 	r.begun++
 	if err := durable.MakeDir(r.fs, r.path(r.begun), 0o755); err != nil {
 		r.t.Fatal(err)
 	}
-	if err := r.keep(image{Number: r.begun, Most: map[uint64]uint64{1: most}}); err != nil {
+	if err := r.keep(image{Number: r.begun, Most: map[uint64]uint64{1: limit}}); err != nil {
 		r.t.Fatal(err)
 	}
 }

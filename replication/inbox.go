@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// peerBytesMost bounds what peers' messages may take in a group's inbox; raft copes with the loss of what is over.
-const peerBytesMost = 128 << 20
+// peerBytesMax bounds what peers' messages may take in a group's inbox; raft copes with the loss of what is over.
+const peerBytesMax = 128 << 20
 
 type eventKind uint8
 
@@ -55,7 +55,7 @@ func (in *inbox) signal() {
 
 func (in *inbox) put(e event) {
 	in.mu.Lock()
-	if in.peerBytes+e.size > peerBytesMost {
+	if in.peerBytes+e.size > peerBytesMax {
 		in.mu.Unlock()
 		return
 	}

@@ -55,12 +55,12 @@ type env struct {
 	// after runs f on another goroutine when d has passed.
 	after func(d time.Duration, f func()) (stop func() bool)
 	// spawn runs f beside the group, until the node stops or stop is called.
-	spawn   func(f func(ctx context.Context)) (stop func())
-	written func() int64 // bytes of log since the start, of all groups
-	pressed func() bool  // the volume is too full for anything to be kept that is not needed here
-	pulse   *pulse       // of the log's disk
-	clocks  *clocks
-	exclude func(Fault) // stops all groups of the node
+	spawn        func(f func(ctx context.Context)) (stop func())
+	written      func() int64  // bytes of log since the start, of all groups
+	pressed      func() bool   // the volume is too full for anything to be kept that is not needed here
+	diskWatchdog *diskWatchdog // of the log's disk
+	clocks       *clocks
+	exclude      func(Fault) // stops all groups of the node
 }
 
 // silence is how long ago the node last heard from a peer.

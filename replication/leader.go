@@ -17,7 +17,7 @@ const (
 	entriesInFlight = 4
 	busyBytes       = 128 << 10 // of own entries unapplied are much
 	entryBytes      = 256 << 10 // an entry is closed at this size
-	entryBytesMost  = 1 << 20   // and holds no more than this, but for a single batch that is bigger
+	entryBytesMax   = 1 << 20   // and holds no more than this, but for a single batch that is bigger
 	batchHeadBytes  = 32        // in front of a batch in an entry, about
 )
 
@@ -206,7 +206,7 @@ func (g *Group) proposeTick() {
 // Not so where the leader is alone: nobody reads, and its log gathers by itself.
 func (l *leadership) gathers(alone bool) bool {
 	busy := !alone && l.entriesBytes >= busyBytes && len(l.control) == 0
-	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMost)
+	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMax)
 }
 
 // pack makes entries of all that is pending, unless that gathers.
@@ -272,7 +272,7 @@ func (g *Group) fill() (data []byte, n int) {
 	size := 2*batchHeadBytes + len(l.control)
 	for n < len(l.pending) && size < entryBytes && !codec.inPlace(&l.pending[n]) {
 		next := batchHeadBytes + len(l.pending[n].commands)
-		if n > 0 && size+next > entryBytesMost {
+		if n > 0 && size+next > entryBytesMax {
 			break
 		}
 		size += next

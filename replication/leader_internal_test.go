@@ -129,13 +129,13 @@ func TestANodeRegistersWhereItIsAMemberOfNoStandby(t *testing.T) {
 
 func TestAnEntryIsBoundedButForASingleBatch(t *testing.T) {
 	g, _ := leading()
-	small, big := arrival{2, forward{commands: make([]byte, entryBytes-100)}}, arrival{2, forward{commands: make([]byte, entryBytesMost)}}
+	small, big := arrival{2, forward{commands: make([]byte, entryBytes-100)}}, arrival{2, forward{commands: make([]byte, entryBytesMax)}}
 	for _, c := range []struct {
 		pending []arrival
 		want    int
 	}{{[]arrival{small, big}, 1}, {[]arrival{big, small}, 1}, {[]arrival{small, small, small}, 2}} {
 		g.lead.pending = c.pending
-		if data, n := g.fill(); n != c.want || cap(data) > entryBytesMost+100 {
+		if data, n := g.fill(); n != c.want || cap(data) > entryBytesMax+100 {
 			t.Errorf("%d batches in an entry of %d bytes, want %d", n, cap(data), c.want)
 		}
 	}
@@ -144,8 +144,8 @@ func TestAnEntryIsBoundedButForASingleBatch(t *testing.T) {
 // Raft counts an entry that it sends within propose as a byte.
 func TestAFollowerThatDoesNotAnswerIsSentABoundedAmount(t *testing.T) {
 	g, _ := leading()
-	if c := g.config(0); c.MaxInflightMsgs*entryBytesMost > inflightBytes || c.MaxInflightMsgs < 4*entriesInFlight {
-		t.Errorf("%d entries of up to %d bytes", c.MaxInflightMsgs, entryBytesMost)
+	if c := g.config(0); c.MaxInflightMsgs*entryBytesMax > inflightBytes || c.MaxInflightMsgs < 4*entriesInFlight {
+		t.Errorf("%d entries of up to %d bytes", c.MaxInflightMsgs, entryBytesMax)
 	}
 }
 
@@ -212,9 +212,9 @@ func TestBehindMuchAsMuchGathers(t *testing.T) {
 		{entriesInFlight, 100, entryBytes, true},
 		{1, busyBytes, busyBytes - 1, false},
 		{1, busyBytes, busyBytes, true},
-		{entriesInFlight, 3 * entryBytesMost, entryBytesMost - 1, false},
-		{entriesInFlight, 3 * entryBytesMost, entryBytesMost + 1, true},
-		{entriesInFlight, windowBytes + 1, entryBytesMost, false},
+		{entriesInFlight, 3 * entryBytesMax, entryBytesMax - 1, false},
+		{entriesInFlight, 3 * entryBytesMax, entryBytesMax + 1, true},
+		{entriesInFlight, windowBytes + 1, entryBytesMax, false},
 	} {
 		g := elected(t)
 		l := g.lead

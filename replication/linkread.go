@@ -135,10 +135,10 @@ func (g *Group) entryHash(e *pb.Entry) uint64 {
 }
 
 const (
-	hashMarksMost = 4096
-	hashStep      = 1024 // entries between marks made on the way to a place
-	walkBytes     = 1 << 20
-	printsMost    = 1024
+	hashMarksMax = 4096
+	hashStep     = 1024 // entries between marks made on the way to a place
+	walkBytes    = 1 << 20
+	printsMax    = 1024
 )
 
 // hashes remembers the rolling hash at some places of a group's log, and the state's fingerprint at some.
@@ -168,7 +168,7 @@ func (h *hashes) note(index, hash uint64) {
 	if found {
 		return
 	}
-	if len(h.marks) == hashMarksMost { // every other one goes
+	if len(h.marks) == hashMarksMax { // every other one goes
 		kept := h.marks[:0]
 		for j, m := range h.marks {
 			if j%2 == 1 {
@@ -188,8 +188,8 @@ func (h *hashes) applied(index, fingerprint uint64) {
 	if n := len(h.prints); n > 0 && h.prints[n-1].index >= index {
 		return
 	}
-	if len(h.prints) >= printsMost {
-		h.prints = h.prints[:copy(h.prints, h.prints[printsMost/2:])]
+	if len(h.prints) >= printsMax {
+		h.prints = h.prints[:copy(h.prints, h.prints[printsMax/2:])]
 	}
 	h.prints = append(h.prints, hashMark{index, fingerprint})
 }

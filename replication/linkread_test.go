@@ -333,7 +333,7 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 		if state == 0 || state > place {
 			t.Errorf("the first image is of entry %d, and the standby is at entry %d", state, place)
 		}
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("there is no image")
 	}
 }

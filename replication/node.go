@@ -34,15 +34,15 @@ type Node struct {
 	wires  *transport.Transport // net, but in a Manual node
 	groups map[uint64]*Group
 
-	ctx    context.Context // ends with Stop
-	cancel context.CancelFunc
-	wait   sync.WaitGroup
-	failed sync.Once
-	full   atomic.Pointer[string] // why nothing may be written
-	pulse  pulse                  // of the log's disk
-	clocks *clocks
-	faults faults
-	ticks  uint64 // belongs to the goroutine that ticks
+	ctx          context.Context // ends with Stop
+	cancel       context.CancelFunc
+	wait         sync.WaitGroup
+	failed       sync.Once
+	full         atomic.Pointer[string] // why nothing may be written
+	diskWatchdog diskWatchdog           // of the log's disk
+	clocks       *clocks
+	faults       faults
+	ticks        uint64 // belongs to the goroutine that ticks
 
 	opened      chan struct{} // closed once the groups, and with them the members, are known
 	letGoAtOnce bool          // removed members are disconnected without delay
@@ -99,7 +99,7 @@ func newNode(o Options) *Node {
 		opts: o, logger: o.Logger, holds: newHolds(&o), images: newImages(&o), start: time.Now(),
 		groups: map[uint64]*Group{}, conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{},
 		pins: map[*pinned]struct{}{}, calls: map[uint64]chan response{},
-		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMost),
+		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
 	n.opened = make(chan struct{})
 	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)
@@ -148,14 +148,14 @@ func (n *Node) env() *env {
 	return &env{
 		self: n.opts.NodeID, opts: &n.opts, network: n.net, logger: n.logger,
 		mono: n.mono, fatal: n.fatal, peers: n.membersChanged, heard: n.heard, pin: n.pin,
-		readOnly: n.readOnly,
-		after:    func(d time.Duration, f func()) (stop func() bool) { return time.AfterFunc(d, f).Stop },
-		spawn:    n.spawn,
-		written:  func() int64 { return int64(n.log.Stats().Bytes) },
-		pressed:  n.holds.pressed,
-		pulse:    &n.pulse,
-		clocks:   n.clocks,
-		exclude:  n.exclude,
+		readOnly:     n.readOnly,
+		after:        func(d time.Duration, f func()) (stop func() bool) { return time.AfterFunc(d, f).Stop },
+		spawn:        n.spawn,
+		written:      func() int64 { return int64(n.log.Stats().Bytes) },
+		pressed:      n.holds.pressed,
+		diskWatchdog: &n.diskWatchdog,
+		clocks:       n.clocks,
+		exclude:      n.exclude,
 	}
 }
 

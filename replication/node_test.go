@@ -73,7 +73,7 @@ func (m *member) stop() {
 	if m.node == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := m.node.Stop(ctx); err != nil {
 		m.t.Error(err)
@@ -83,13 +83,13 @@ func (m *member) stop() {
 
 func (m *member) group() *replication.Group { return m.node.Group(0) }
 
-// patience bounds every wait of these tests.
-const patience = time.Minute
+// timeout bounds every wait of these tests.
+const timeout = time.Minute
 
 // eventually waits, without a promise of how long, for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for !ok() {
 		if time.Now().After(deadline) {
 			t.Fatalf("never: %s", what)

@@ -18,7 +18,7 @@ const (
 	// finely in parts of how far back that is.
 	sampleParts = 256
 	sampleShare = 64
-	samplesMost = 4 * sampleParts
+	samplesMax  = 4 * sampleParts
 )
 
 var errStoppedGroup = errors.New("the group has stopped")
@@ -46,7 +46,7 @@ func (a *appended) add(entries []*pb.Entry, lag int64) {
 			a.samples = append(a.samples, sample{e.GetIndex(), a.bytes})
 		}
 	}
-	if len(a.samples) > samplesMost {
+	if len(a.samples) > samplesMax {
 		a.thin()
 	}
 }
@@ -157,7 +157,7 @@ func (k *keeper) reclaim(ctx context.Context) {
 	defer func() { k.n.holds.stretch(held) }()
 	for ctx.Err() == nil {
 		segments := k.n.log.Segments()[kept:]
-		if len(segments) == 0 || !segments[0].Sealed || k.n.young(segments) || !k.n.needless(ctx, segments) {
+		if len(segments) == 0 || !segments[0].Sealed || k.n.recent(segments) || !k.n.needless(ctx, segments) {
 			return
 		}
 		if held = k.n.held(segments[0]); held {
@@ -211,17 +211,17 @@ func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	return k.n.evacuate(ctx, segments[0])
 }
 
-// youngMost is how many segments a log may have that holds less than one could: each restart begins another.
-const youngMost = 6
+// recentMax is how many segments a log may have that holds less than one could: each restart begins another.
+const recentMax = 6
 
-// young says whether the log holds less than one segment could. It is kept from its beginning on then, over a few
+// recent says whether the log holds less than one segment could. It is kept from its beginning on then, over a few
 // restarts and while the volume has room: a new standby can follow without a seed.
-func (n *Node) young(segments []log.SegmentInfo) bool {
+func (n *Node) recent(segments []log.SegmentInfo) bool {
 	bytes := int64(0)
 	for _, s := range segments {
 		bytes += s.Bytes
 	}
-	return len(segments) <= youngMost && bytes < n.opts.SegmentBytes && !n.holds.pressed()
+	return len(segments) <= recentMax && bytes < n.opts.SegmentBytes && !n.holds.pressed()
 }
 
 func (k *keeper) drop(s log.SegmentInfo) error {

@@ -5,8 +5,8 @@ const (
 	sparseShare = 8
 	// liveFactor times what is live, beside what is allowed anyway, is how large the log may be.
 	liveFactor = 2
-	// entriesMost bounds what the log keeps in memory of its entries, 24 bytes each.
-	entriesMost = 4 << 20
+	// entriesMax bounds what the log keeps in memory of its entries, 24 bytes each.
+	entriesMax = 4 << 20
 )
 
 // usage is how much of a segment is in use.
@@ -25,8 +25,8 @@ type usage struct {
 //     the oldest segment stands before more that could be given back.
 //   - A segment with little in use is emptied, but not while it is being consumed, which is seen by the next one, of which most is
 //     still there: it will be empty in a moment by itself.
-func worthEvacuating(segments []usage, extent, most int64) bool {
-	if extent <= most {
+func worthEvacuating(segments []usage, extent, limit int64) bool {
+	if extent <= limit {
 		return false
 	}
 	var live int64
@@ -35,7 +35,7 @@ func worthEvacuating(segments []usage, extent, most int64) bool {
 		live += min(s.live, s.bytes)
 		entries += s.entries
 	}
-	if extent > most+liveFactor*live || entries > entriesMost {
+	if extent > limit+liveFactor*live || entries > entriesMax {
 		return true
 	}
 	oldest := segments[0]

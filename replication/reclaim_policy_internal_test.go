@@ -6,7 +6,7 @@ import (
 )
 
 func TestWhatIsLiveInTheLogIsMovedOutOnlyWhereThatIsWorthIt(t *testing.T) {
-	const mib, most = 1 << 20, 128 << 20
+	const mib, limit = 1 << 20, 128 << 20
 	segment := func(live int64) usage { return usage{bytes: 64 * mib, references: 1, live: live * mib, entries: 1000} }
 	fill := func(n int, live int64) []usage { return slices.Repeat([]usage{segment(live)}, n) }
 	for _, x := range []struct {
@@ -24,13 +24,13 @@ func TestWhatIsLiveInTheLogIsMovedOutOnlyWhereThatIsWorthIt(t *testing.T) {
 		{"a queue that stands before as much again that is dead", slices.Concat(fill(4, 60), fill(4, 0)), false},
 		{"a queue that stands before much more that is dead", slices.Concat(fill(4, 60), fill(8, 0)), true},
 		{"referred to from many queues: no more is live than there is", slices.Concat(fill(2, 600), fill(8, 0)), true},
-		{"more entries than memory is to hold", append(fill(1, 60), usage{bytes: 900 * mib, live: 800 * mib, entries: entriesMost}), true},
+		{"more entries than memory is to hold", append(fill(1, 60), usage{bytes: 900 * mib, live: 800 * mib, entries: entriesMax}), true},
 	} {
 		var extent int64
 		for _, s := range x.segments {
 			extent += s.bytes
 		}
-		if got := worthEvacuating(x.segments, extent, most); got != x.want {
+		if got := worthEvacuating(x.segments, extent, limit); got != x.want {
 			t.Errorf("%s: moved out: %v, want %v", x.name, got, x.want)
 		}
 	}

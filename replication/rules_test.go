@@ -66,7 +66,7 @@ func bare(self uint64) (*Group, *sink) {
 	e := &env{
 		self: self, opts: o, network: net, logger: slog.New(slog.DiscardHandler),
 		mono: func() time.Duration { return 0 }, heard: func(uint64) time.Duration { return 0 },
-		peers: func(uint64, membership) {}, readOnly: func() error { return nil }, pressed: func() bool { return false }, pulse: new(pulse),
+		peers: func(uint64, membership) {}, readOnly: func() error { return nil }, pressed: func() bool { return false }, diskWatchdog: new(diskWatchdog),
 	}
 	e.clocks = newClocks(self, o.Wall, e.mono)
 	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox(), clock: stampClock{live: true}}
@@ -558,7 +558,7 @@ func TestTicksThatWereMissedCountAsOne(t *testing.T) {
 func TestInboxBoundsWhatPeersSend(t *testing.T) {
 	in := newInbox()
 	for range 3 {
-		in.put(event{kind: eventStep, size: peerBytesMost / 2})
+		in.put(event{kind: eventStep, size: peerBytesMax / 2})
 	}
 	in.put(event{kind: eventStored}) // the node's own are never dropped
 	if events, _ := in.take(nil); len(events) != 3 {

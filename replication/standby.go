@@ -14,8 +14,8 @@ import (
 const (
 	// replaysInFlight source entries, and windowBytes of them, may be proposed and not yet applied.
 	replaysInFlight = 1024
-	// replayBytesMost of them wait at the leader; what comes beyond is dropped, and comes again.
-	replayBytesMost = 32 << 20
+	// replayBytesMax of them wait at the leader; what comes beyond is dropped, and comes again.
+	replayBytesMax = 32 << 20
 )
 
 // ErrNoLeader is what Replay answers while the node knows no leader of the group.
@@ -106,7 +106,7 @@ func (g *Group) takeReplay(index uint64, envelope []byte) {
 	if index != r.next && l.entries == 0 && len(r.pending) == 0 {
 		r.next = g.last.position + 1
 	}
-	if index != r.next || r.bytes > replayBytesMost {
+	if index != r.next || r.bytes > replayBytesMax {
 		return
 	}
 	r.next++

@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// standbyNameMost bounds a standby's name in a frame.
-const standbyNameMost = 256
+// standbyNameMax bounds a standby's name in a frame.
+const standbyNameMax = 256
 
 // Covered tells every node of the cluster, by Observer.Covered, that the standby called name has the group's entries
 // up to index for good. A word may be lost, so that it is to be said again now and then. Safe from any goroutine.
@@ -32,7 +32,7 @@ func (n *Node) covered(name string, group, index uint64) {
 // takeCovered takes a peer's word of how far a standby is.
 func (n *Node) takeCovered(payload []byte) error {
 	c, err := decodeCoverage(payload)
-	if err != nil || len(c.name) > standbyNameMost {
+	if err != nil || len(c.name) > standbyNameMax {
 		return errFrame
 	}
 	n.holds.note(c.name, c.level, c.group, c.index)

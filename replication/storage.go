@@ -112,7 +112,7 @@ func (g *Group) storageAppend(m *pb.Message) {
 	responses, snap := g.acked.withoutRepeats(m.GetResponses(), g.ticks), m.GetSnapshot()
 	if raft.IsEmptySnap(snap) {
 		if w.Sync || len(responses) > 0 {
-			g.env.pulse.asked.Add(1)
+			g.env.diskWatchdog.asked.Add(1)
 			g.log.Append(w, func() { g.logged(responses) })
 		}
 		return
@@ -120,9 +120,9 @@ func (g *Group) storageAppend(m *pb.Message) {
 	meta := snap.GetMetadata()
 	w.SnapshotIndex, w.SnapshotTerm = meta.GetIndex(), meta.GetTerm()
 	conf := g.snapshots.stagedConf(w.SnapshotIndex)
-	g.env.pulse.asked.Add(1)
+	g.env.diskWatchdog.asked.Add(1)
 	g.log.Append(w, func() {
-		g.env.pulse.answered.Add(1)
+		g.env.diskWatchdog.answered.Add(1)
 		g.apply.put(work{install: meta, conf: conf, responses: responses})
 	})
 }
@@ -139,7 +139,7 @@ func (g *Group) hardState(m *pb.Message) *pb.HardState {
 // logged runs on the log's goroutine. Raft's own responses wait behind an install, for it wants them in order. What goes to peers need not: the
 // snapshot is decided and on disk, and while its installation takes its time this node may be one that a majority needs.
 func (g *Group) logged(responses []*pb.Message) {
-	g.env.pulse.answered.Add(1)
+	g.env.diskWatchdog.answered.Add(1)
 	if g.apply.holding() {
 		g.apply.put(work{held: true, responses: g.toPeers(responses)})
 		return

@@ -220,9 +220,9 @@ func (r *reader) bytes() []byte {
 }
 
 // count is a list's length, refused over most.
-func (r *reader) count(most uint64) uint64 {
+func (r *reader) count(limit uint64) uint64 {
 	n := r.uvarint()
-	if n > most {
+	if n > limit {
 		r.failed, r.b = true, nil
 		return 0
 	}

@@ -75,7 +75,7 @@ type Contents interface {
 // Reader reads a stream, one goroutine at a time.
 type Reader interface {
 	// Next answers up to so many messages, whose records are valid until it is called again; none where the reader is at the end.
-	Next(most int) ([]message.Numbered, error)
+	Next(limit int) ([]message.Numbered, error)
 	// Await has wake called once there may be more; false if there is more now.
 	Await(wake func()) bool
 	Close() error
@@ -479,15 +479,15 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	g.touched = g.touched[:0]
 }
 
-// runLeast deliveries in a row are worth a call of their endpoint by themselves, which spares copying them once.
-const runLeast = 32
+// runMin deliveries in a row are worth a call of their endpoint by themselves, which spares copying them once.
+const runMin = 32
 
 // gather takes the first event for its session, with the deliveries of that one right behind it, and answers how many those are.
 func (g *group) gather(s *Session, list []Event) (n int) {
 	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id; {
 		n++
 	}
-	if n >= runLeast {
+	if n >= runMin {
 		g.deliver(s)
 		s.endpoint.Events(list[:n])
 		return n

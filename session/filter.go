@@ -52,10 +52,10 @@ func filter(r Reader, arguments []byte) Reader {
 const lookedAt = 10_000
 
 // Next implements Reader. It may answer none where there are more: Await says so.
-func (f *filtered) Next(most int) ([]message.Numbered, error) {
+func (f *filtered) Next(limit int) ([]message.Numbered, error) {
 	f.list = f.list[:0]
 	for looked := 0; len(f.list) == 0 && looked < lookedAt; {
-		list, err := f.Reader.Next(most)
+		list, err := f.Reader.Next(limit)
 		if err != nil || len(list) == 0 {
 			return nil, err
 		}

@@ -14,8 +14,8 @@ type someMessages struct {
 	next   int
 }
 
-func (s *someMessages) Next(most int) (list []message.Numbered, err error) {
-	for ; s.next < len(s.values) && len(list) < most; s.next++ {
+func (s *someMessages) Next(limit int) (list []message.Numbered, err error) {
+	for ; s.next < len(s.values) && len(list) < limit; s.next++ {
 		p := message.Properties{}
 		if value := s.values[s.next]; value != "-" {
 			p.Set, p.Headers = message.PropHeaders, message.AppendTable(nil, message.Table{{Key: headerFilterValue, Value: value}})
@@ -39,11 +39,11 @@ func TestAReaderWithAFilterGetsWhatMatches(t *testing.T) {
 		{message.Table{{Key: argumentUnfiltered, Value: true}}, "[0 1 2 3 4 5]"},
 		{message.Table{{Key: argumentFilter, Value: "none"}}, "[]"},
 	} {
-		for most := 1; most < 6; most++ {
+		for limit := 1; limit < 6; limit++ {
 			r, got := filter(&someMessages{values: values}, message.AppendTable(nil, x.arguments)), []uint64{}
 			for {
-				list, err := r.Next(most)
-				if err != nil || len(list) > most {
+				list, err := r.Next(limit)
+				if err != nil || len(list) > limit {
 					t.Fatalf("%v: %d messages at once, %v", x.arguments, len(list), err)
 				}
 				if len(list) == 0 {
@@ -54,7 +54,7 @@ func TestAReaderWithAFilterGetsWhatMatches(t *testing.T) {
 				}
 			}
 			if fmt.Sprint(got) != x.want {
-				t.Errorf("%v, %d at once: got %v, want %s", x.arguments, most, got, x.want)
+				t.Errorf("%v, %d at once: got %v, want %s", x.arguments, limit, got, x.want)
 			}
 		}
 	}

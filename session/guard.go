@@ -26,17 +26,17 @@ func channelOf(cmd entry.Addressed) uint16 {
 	return 0
 }
 
-// judge returns "", or why the user may not issue a command. Validate has normalised its names.
-func (s *Session) judge(cmd entry.Addressed) string {
+// checkAccess returns "", or why the user may not issue a command. Validate has normalised its names.
+func (s *Session) checkAccess(cmd entry.Addressed) string {
 	a := s.access
 	switch x := cmd.(type) {
 	case *entry.ExchangeDeclare:
-		return s.judgeDeclare(auth.Exchange, x.Name, x.Passive, x.Arguments, argumentAlternate, "")
+		return s.authorizeDeclare(auth.Exchange, x.Name, x.Passive, x.Arguments, argumentAlternate, "")
 	case *entry.QueueDeclare:
 		if strings.HasPrefix(x.Name, replyTo) {
 			return ""
 		}
-		return s.judgeDeclare(auth.Queue, x.Name, x.Passive, x.Arguments, argumentDeadExchange, argumentDeadKey)
+		return s.authorizeDeclare(auth.Queue, x.Name, x.Passive, x.Arguments, argumentDeadExchange, argumentDeadKey)
 	case *entry.ExchangeDelete:
 		return a.May(auth.Configure, auth.Exchange, x.Name)
 	case *entry.QueueDelete:
@@ -55,19 +55,19 @@ func (s *Session) judge(cmd entry.Addressed) string {
 	case *entry.Get:
 		return a.May(auth.Read, auth.Queue, x.Queue)
 	case *entry.ExchangeBind:
-		return s.judgeBinding(auth.Exchange, &x.Binding)
+		return s.authorizeBinding(auth.Exchange, &x.Binding)
 	case *entry.ExchangeUnbind:
-		return s.judgeBinding(auth.Exchange, &x.Binding)
+		return s.authorizeBinding(auth.Exchange, &x.Binding)
 	case *entry.QueueBind:
-		return s.judgeBinding(auth.Queue, &x.Binding)
+		return s.authorizeBinding(auth.Queue, &x.Binding)
 	case *entry.QueueUnbind:
-		return s.judgeBinding(auth.Queue, &x.Binding)
+		return s.authorizeBinding(auth.Queue, &x.Binding)
 	}
-	return s.judgeConsumer(cmd)
+	return s.authorizeConsumer(cmd)
 }
 
-// judgeConsumer judges what starts and ends consumers.
-func (s *Session) judgeConsumer(cmd entry.Addressed) string {
+// authorizeConsumer judges what starts and ends consumers.
+func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 	switch x := cmd.(type) {
 	case *entry.Consume:
 		if strings.HasPrefix(x.Queue, replyTo) {
@@ -82,9 +82,9 @@ func (s *Session) judgeConsumer(cmd entry.Addressed) string {
 	return ""
 }
 
-// judgeDeclare checks the permissions for a declare. If the named arguments forward messages, the
+// authorizeDeclare checks the permissions for a declare. If the named arguments forward messages, the
 // user must be allowed to read them from the object and to publish them to their destination.
-func (s *Session) judgeDeclare(kind, name string, passive bool, arguments []byte, exchangeArgument, keyArgument string) string {
+func (s *Session) authorizeDeclare(kind, name string, passive bool, arguments []byte, exchangeArgument, keyArgument string) string {
 	if passive {
 		return s.access.May(auth.Any, kind, name)
 	}
@@ -104,7 +104,7 @@ func (s *Session) judgeDeclare(kind, name string, passive bool, arguments []byte
 	return s.access.MayTopic(auth.Write, to.exchange, to.key)
 }
 
-func (s *Session) judgeBinding(to string, b *entry.Binding) string {
+func (s *Session) authorizeBinding(to string, b *entry.Binding) string {
 	if text := s.access.May(auth.Write, to, b.Destination); text != "" {
 		return text
 	}

@@ -92,8 +92,8 @@ func (s *Session) release() {
 	}
 }
 
-// judgeChannel counts a channel that is opened or closed; it answers why one may not be opened.
-func (s *Session) judgeChannel(cmd entry.Addressed) string {
+// authorizeChannel counts a channel that is opened or closed; it answers why one may not be opened.
+func (s *Session) authorizeChannel(cmd entry.Addressed) string {
 	x := &s.share
 	if x.usage == nil {
 		return ""

@@ -111,11 +111,11 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	if !named {
 		return r, nil
 	}
-	what, most := keyID, SessionIDMax
+	what, limit := keyID, SessionIDMax
 	if !own {
-		what, most = "the connection's name (by policy its session's id)", connectionNameMax
+		what, limit = "the connection's name (by policy its session's id)", connectionNameMax
 	}
-	if err := printable(what, id, 1, most); err != nil {
+	if err := printable(what, id, 1, limit); err != nil {
 		return Request{}, err
 	}
 	r.Key, r.DedupHeaders, r.bridge = id, policy.Headers, IsBridge(properties)
@@ -298,12 +298,12 @@ func (r *Request) readFree(w wishes) error {
 }
 
 // printable judges text of a client's: least to most bytes of letters that people can read, in ASCII or UTF-8.
-func printable(what, text string, least, most int) error {
+func printable(what, text string, minimum, limit int) error {
 	switch {
-	case len(text) < least:
-		return fmt.Errorf("%s is empty: it takes %d to %d printable bytes; leave it out to go without a session", what, least, most)
-	case len(text) > most:
-		return fmt.Errorf("%s has %d bytes, at most %d are allowed", what, len(text), most)
+	case len(text) < minimum:
+		return fmt.Errorf("%s is empty: it takes %d to %d printable bytes; leave it out to go without a session", what, minimum, limit)
+	case len(text) > limit:
+		return fmt.Errorf("%s has %d bytes, at most %d are allowed", what, len(text), limit)
 	}
 	for at, letter := range text {
 		if letter == utf8.RuneError || !unicode.IsPrint(letter) {
@@ -315,9 +315,9 @@ func printable(what, text string, least, most int) error {
 
 // quoted is a value for an error's text: cut, as it came from outside.
 func quoted(text string) string {
-	const most = 32
-	if len(text) > most {
-		return strconv.Quote(text[:most]) + "..."
+	const limit = 32
+	if len(text) > limit {
+		return strconv.Quote(text[:limit]) + "..."
 	}
 	return strconv.Quote(text)
 }

@@ -108,11 +108,11 @@ func (s *Session) Do(cmd entry.Addressed) {
 // uses it to restore objects that an earlier version accepted and Validate refuses.
 func (s *Session) DoValidated(cmd entry.Addressed) {
 	if s.access != nil {
-		if text := s.judgeChannel(cmd); text != "" {
+		if text := s.authorizeChannel(cmd); text != "" {
 			s.refuse(channelOf(cmd), cmd.Kind(), core.CodeNotAllowed, text)
 			return
 		}
-		if text := s.judge(cmd); text != "" {
+		if text := s.checkAccess(cmd); text != "" {
 			s.refuse(channelOf(cmd), cmd.Kind(), core.CodeAccessRefused, text)
 			return
 		}

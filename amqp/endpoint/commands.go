@@ -12,7 +12,7 @@ import (
 type Commands struct {
 	Session
 	settled  settlement
-	patience patience
+	ackDelay ackDelay
 	linger   *linger // nil: no publish waits
 	waited   bool    // the last burst was not urgent
 }
@@ -67,31 +67,31 @@ func (c *Commands) FragmentOf(channel uint16, pieces [][]byte) {
 // urgent says that a command comes which somebody waits for, behind the settlements before it.
 func (c *Commands) urgent() {
 	c.settled.flush(c.Session)
-	c.patience.urgent = true
+	c.ackDelay.urgent = true
 }
 
 // Settle encodes the fate of deliveries. The client gets credit for them: Credited says how much.
 func (c *Commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
-	c.patience.urgent = c.patience.urgent || o != entry.Accepted // another consumer may wait for it
+	c.ackDelay.urgent = c.ackDelay.urgent || o != entry.Accepted // another consumer may wait for it
 	c.settled.add(c.Session, settlement{channel: channel, outcome: o, first: first, last: last}, multiple)
 }
 
 // Credited says of how many deliveries a settlement was, about, and how many the client was ever sent to settle.
 func (c *Commands) Credited(o entry.Outcome, settled, delivered uint64) {
-	c.patience.judge(o, settled, delivered)
+	c.ackDelay.decide(o, settled, delivered)
 }
 
 // Prefetch says how many unsettled deliveries a client asks for at most, 0 for any number.
-func (c *Commands) Prefetch(n uint64) { c.patience.asked(n) }
+func (c *Commands) Prefetch(n uint64) { c.ackDelay.asked(n) }
 
 // Flush hands on what was encoded: at once, or later where nobody waits for it.
 func (c *Commands) Flush() error {
 	c.settled.flush(c.Session)
 	l, now := c.linger, time.Now()
 	if l != nil && l.waits() && l.over(now) {
-		c.patience.urgent = true
+		c.ackDelay.urgent = true
 	}
-	if !c.patience.take() {
+	if !c.ackDelay.take() {
 		c.waited = true
 		return c.Session.FlushLater()
 	}

@@ -27,7 +27,7 @@ type Receiver interface {
 	Start()
 	// FrameSize answers how many octets the frame at the start of b takes, 0 while that is not known, and how many
 	// one may take at most.
-	FrameSize(b []byte) (octets, most int)
+	FrameSize(b []byte) (octets, limit int)
 	// Input takes the frames at the start of b, and answers how many octets they were. The rest is an incomplete frame.
 	Input(b []byte) (taken int)
 	// Flush hands on the commands of what was taken. It may block where the broker has too much under way; an error
@@ -85,7 +85,7 @@ type Conn struct {
 	attached bool      // the reader's
 	in       socket    // the reader's
 	mark     lowWater  // the reader's
-	tempo    tempo
+	throttle throttle
 	clock    pace          // the writer's
 	written  chan struct{} // closed when nothing is written any more
 	out      *Outbox
@@ -202,7 +202,7 @@ func (c *Conn) part() {
 // Events takes what the machine told. It never blocks.
 func (c *Conn) Events(events []session.Event) {
 	defer c.contain() // the caller is the group's apply goroutine
-	if n := c.tempo.heed(events); n > 0 {
+	if n := c.throttle.heed(events); n > 0 {
 		c.status.linger.answered.Add(n)
 	}
 	c.out.Push(events)

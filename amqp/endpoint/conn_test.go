@@ -30,13 +30,13 @@ type toyReceiver struct {
 	beat    time.Duration
 }
 
-func (r *toyReceiver) Start()                              { r.c.Outbox().Notify("S") }
-func (r *toyReceiver) FrameSize([]byte) (octets, most int) { return 1, 1 }
-func (r *toyReceiver) Flush() error                        { return nil }
-func (r *toyReceiver) FlowChanged()                        { r.flows++ }
-func (r *toyReceiver) Full() bool                          { return r.full }
-func (r *toyReceiver) Finished() bool                      { return r.ended }
-func (r *toyReceiver) Leave()                              { r.left = true }
+func (r *toyReceiver) Start()                               { r.c.Outbox().Notify("S") }
+func (r *toyReceiver) FrameSize([]byte) (octets, limit int) { return 1, 1 }
+func (r *toyReceiver) Flush() error                         { return nil }
+func (r *toyReceiver) FlowChanged()                         { r.flows++ }
+func (r *toyReceiver) Full() bool                           { return r.full }
+func (r *toyReceiver) Finished() bool                       { return r.ended }
+func (r *toyReceiver) Leave()                               { r.left = true }
 
 func (r *toyReceiver) Input(b []byte) int {
 	for _, octet := range b {
@@ -434,9 +434,9 @@ func TestNothingIsLeftWhereAWriterGoes(t *testing.T) {
 		}
 	}
 	o.resting.Store(true)
-	const most = 20_000
+	const limit = 20_000
 	total := 0
-	for range most {
+	for range limit {
 		o.Push(make([]session.Event, 1))
 		select {
 		case n := <-taken:
@@ -444,7 +444,7 @@ func TestNothingIsLeftWhereAWriterGoes(t *testing.T) {
 		default:
 		}
 	}
-	for total < most {
+	for total < limit {
 		total += <-taken
 	}
 }

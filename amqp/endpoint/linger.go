@@ -6,16 +6,16 @@ import (
 )
 
 const (
-	// lingerMost is how long a publish waits for others.
-	lingerMost = 2 * time.Millisecond
+	// lingerMax is how long a publish waits for others.
+	lingerMax = 2 * time.Millisecond
 	// lingerParts is in how many parts at least what a client leaves unconfirmed goes on.
 	lingerParts = 3
 	// lingerRate publishes a second make a client busy.
 	lingerRate = 15_000
-	// From briskRate on, they wait up to briskMost, where the client has left briskWindow unconfirmed within briskMemory: who waits for
+	// From briskRate on, they wait up to briskMax, where the client has left briskWindow unconfirmed within briskMemory: who waits for
 	// each handful would lose more than the node gains. Those of others never wait.
 	briskRate   = 2000
-	briskMost   = 700 * time.Microsecond
+	briskMax    = 700 * time.Microsecond
 	briskWindow = 32
 	briskMemory = 10 * time.Second
 	// lingerMeasure is how long a client is watched before its rate is judged.
@@ -39,7 +39,7 @@ type linger struct {
 	ended time.Time     // the last wait, of publishes or settlements
 	lasts time.Duration // from one end to the next, lately
 
-	most     time.Duration // how long they may wait
+	limit    time.Duration // how long they may wait
 	measured time.Time     // when that was judged
 	counted  uint64        // published, then
 
@@ -54,7 +54,7 @@ func (l *linger) waits() bool { return l.published > l.handed }
 // over says, at the end of a read burst, whether the publishes that wait have to go on.
 func (l *linger) over(now time.Time) bool {
 	if took := now.Sub(l.measured); took >= lingerMeasure {
-		l.most = l.allowed(float64(l.published-l.counted)/took.Seconds(), now)
+		l.limit = l.allowed(float64(l.published-l.counted)/took.Seconds(), now)
 		l.measured, l.counted = now, l.published
 	}
 	if now.Sub(l.turned) >= lingerMemory {
@@ -69,16 +69,16 @@ func (l *linger) over(now time.Time) bool {
 	if open >= briskWindow {
 		l.wide = now
 	}
-	return l.silent || open == peak || (l.published-l.handed)*lingerParts >= peak || now.Sub(l.since) >= l.most
+	return l.silent || open == peak || (l.published-l.handed)*lingerParts >= peak || now.Sub(l.since) >= l.limit
 }
 
 // allowed is how long publishes may wait, of which so many come in a second.
 func (l *linger) allowed(rate float64, now time.Time) time.Duration {
 	switch {
 	case rate >= lingerRate:
-		return lingerMost
+		return lingerMax
 	case rate >= briskRate && now.Sub(l.wide) < briskMemory:
-		return briskMost
+		return briskMax
 	}
 	return 0
 }
@@ -87,7 +87,7 @@ func (l *linger) allowed(rate float64, now time.Time) time.Duration {
 func (l *linger) end(now time.Time, waited bool) {
 	lasted := time.Duration(0)
 	if waited {
-		lasted = min(now.Sub(l.ended), 2*lingerMost)
+		lasted = min(now.Sub(l.ended), 2*lingerMax)
 	}
 	l.lasts += (lasted - l.lasts) / 8
 	l.handed, l.since, l.ended = l.published, time.Time{}, now

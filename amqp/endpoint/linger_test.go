@@ -10,7 +10,7 @@ import (
 
 // lingering has a client publish one message every gap for 100 ms, after it once had so many unconfirmed. What goes on is confirmed at once.
 // It answers the most that went on together.
-func lingering(l *linger, window uint64, gap time.Duration) (most uint64) {
+func lingering(l *linger, window uint64, gap time.Duration) (highest uint64) {
 	now := time.Unix(1, 0)
 	l.published = window
 	l.over(now)
@@ -18,11 +18,11 @@ func lingering(l *linger, window uint64, gap time.Duration) (most uint64) {
 	for end := now.Add(100 * time.Millisecond); now.Before(end); now = now.Add(gap) {
 		l.answered.Store(l.handed)
 		if l.published++; l.over(now) {
-			most = max(most, l.published-l.handed)
+			highest = max(highest, l.published-l.handed)
 			l.end(now, true)
 		}
 	}
-	return most
+	return highest
 }
 
 func TestOnlyAPartOfWhatABusyClientLeavesUnconfirmedLingers(t *testing.T) {
@@ -49,7 +49,7 @@ func TestOnlyAPartOfWhatABusyClientLeavesUnconfirmedLingers(t *testing.T) {
 func TestAnyOtherCommandTakesLingeringPublishesAlong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &noting{}
-		status := Status{linger: linger{most: lingerMost, measured: time.Now(), turned: time.Now(), peaks: [2]uint64{1000}}}
+		status := Status{linger: linger{limit: lingerMax, measured: time.Now(), turned: time.Now(), peaks: [2]uint64{1000}}}
 		c := status.Commands(s)
 		c.Publish(1, false, false, nil)
 		_ = c.Flush()

@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	// lowWaterSpan of a client's stream is what its reader is woken for, and up to lowWaterSpanMost of one whose commands would linger anyway.
-	lowWaterSpan     = 250 * time.Microsecond
-	lowWaterSpanMost = time.Millisecond
+	// lowWaterSpan of a client's stream is what its reader is woken for, and up to lowWaterSpanMax of one whose commands would linger anyway.
+	lowWaterSpan    = 250 * time.Microsecond
+	lowWaterSpanMax = time.Millisecond
 	// lowWaterSpans are measured before a stream is judged.
 	lowWaterSpans = 4
 	// lowWaterWait is how long octets below the mark may wait for company that does not come.
 	lowWaterWait = time.Millisecond
 
-	lowWaterLeast = 64        // octets: a lower mark is not worth a timer
-	lowWaterMost  = 64 << 10  // octets
-	lowWaterBulk  = 256 << 10 // octets, of a big body
+	lowWaterMin  = 64        // octets: a lower mark is not worth a timer
+	lowWaterMax  = 64 << 10  // octets
+	lowWaterBulk = 256 << 10 // octets, of a big body
 )
 
 // lowWater has the socket of a busy client wake its reader for what comes in some 250 us (SO_RCVLOWAT, socket(7)),
@@ -58,10 +58,10 @@ func (l *lowWater) came(octets int, now time.Time) {
 	if l.set == nil || took < lowWaterSpans*span {
 		return
 	}
-	mark := int(min(int64(l.octets)*int64(span)/int64(took), lowWaterMost))
+	mark := int(min(int64(l.octets)*int64(span)/int64(took), lowWaterMax))
 	l.octets, l.since = 0, now
 	switch {
-	case mark < lowWaterLeast:
+	case mark < lowWaterMin:
 		l.lower()
 	case mark < l.mark || mark > 2*l.mark:
 		l.mark = mark
@@ -72,19 +72,19 @@ func (l *lowWater) came(octets int, now time.Time) {
 // owed says that so many octets have to come before anything can be done with them. It answers whether they are enough to
 // be read in bulk: then the reader is not woken for less.
 func (l *lowWater) owed(octets int) (bulk bool) {
-	bulk = l.set != nil && octets > lowWaterMost
+	bulk = l.set != nil && octets > lowWaterMax
 	switch mark := min(octets, lowWaterBulk); {
 	case bulk && mark != l.mark:
 		l.mark = mark
 		l.set(mark)
-	case !bulk && l.mark > lowWaterMost:
+	case !bulk && l.mark > lowWaterMax:
 		l.lower()
 	}
 	return bulk
 }
 
 // lingers says for how long the client's commands wait for each other: it is enough to look twice in that time.
-func (l *lowWater) lingers(d time.Duration) { l.more = max(min(d/2, lowWaterSpanMost)-lowWaterSpan, 0) }
+func (l *lowWater) lingers(d time.Duration) { l.more = max(min(d/2, lowWaterSpanMax)-lowWaterSpan, 0) }
 
 // wait is how long the reader may wait while the mark is raised.
 func (l *lowWater) wait() time.Duration { return lowWaterWait + l.more }

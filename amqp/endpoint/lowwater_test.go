@@ -15,23 +15,23 @@ func stream(l *lowWater, now time.Time, size int, gap, length time.Duration) tim
 
 func TestTheMarkIsWhatComesInAQuarterOfAMillisecond(t *testing.T) {
 	for _, c := range []struct {
-		name        string
-		size        int
-		gap         time.Duration
-		least, most int
+		name           string
+		size           int
+		gap            time.Duration
+		minimum, limit int
 	}{
 		{"few messages", 150, 2 * time.Millisecond, 1, 1},
 		{"who waits for each answer: less than a message", 150, 500 * time.Microsecond, 1, 149},
 		{"who waits for each answer, with big messages", 4200, 500 * time.Microsecond, 64, 4199},
 		{"acknowledgements one by one", 21, 28 * time.Microsecond, 150, 220},
 		{"small publishes one by one", 330, 10 * time.Microsecond, 6000, 10000},
-		{"big publishes one by one", 4200, 10 * time.Microsecond, lowWaterMost, lowWaterMost},
+		{"big publishes one by one", 4200, 10 * time.Microsecond, lowWaterMax, lowWaterMax},
 	} {
 		got := 1 // as the socket has it
 		l := lowWater{set: func(octets int) { got = octets }}
 		stream(&l, time.Unix(1, 0), c.size, c.gap, 50*time.Millisecond)
-		if got < c.least || got > c.most || l.raised() != (got > 1) {
-			t.Errorf("%s: the mark is %d, want %d to %d", c.name, got, c.least, c.most)
+		if got < c.minimum || got > c.limit || l.raised() != (got > 1) {
+			t.Errorf("%s: the mark is %d, want %d to %d", c.name, got, c.minimum, c.limit)
 		}
 	}
 }

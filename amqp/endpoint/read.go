@@ -48,7 +48,7 @@ func (c *Conn) read() error {
 			mark.lingers(linger.lasts)
 			mark.came(n, now)
 			in.bulk = mark.owed(int(min(c.status.owed, 2*readBytesBulk)) - len(in.octets()))
-			if d := c.tempo.pause(n, now); c.tempo.takes(d, linger.published) {
+			if d := c.throttle.pause(n, now); c.throttle.takes(d, linger.published) {
 				time.Sleep(d)
 			}
 		}

@@ -223,16 +223,16 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 		if x.ended {
 			continue
 		}
-		most := r.due(x)
+		limit := r.due(x)
 		// A Taker does not announce its room, so it is asked each turn. Other readers leave the
 		// queue until a message or a settlement brings them back.
-		if most > 0 || x.to != nil {
+		if limit > 0 || x.to != nil {
 			r.turns.add(x)
 		}
-		if most == 0 {
+		if limit == 0 {
 			continue
 		}
-		list, err := x.from.Next(most)
+		list, err := x.from.Next(limit)
 		if errors.Is(err, message.ErrStreamOver) { // the machine's word of it is on its way
 			continue
 		}
@@ -275,13 +275,13 @@ func (r *Readers) due(x *reader) int {
 		}
 	}
 	r.mu.Lock()
-	most := min(x.credit, room)
+	limit := min(x.credit, room)
 	r.mu.Unlock()
-	if most == 0 || x.waits.Load() {
+	if limit == 0 || x.waits.Load() {
 		x.dry()
 		return 0
 	}
-	return most
+	return limit
 }
 
 func (x *reader) dry() {

@@ -18,11 +18,11 @@ type toyStream struct {
 	damaged   bool
 }
 
-func (s *toyStream) Next(most int) (list []message.Numbered, err error) {
+func (s *toyStream) Next(limit int) (list []message.Numbered, err error) {
 	if s.damaged {
 		return nil, errors.New("damaged")
 	}
-	for ; s.next < s.end && len(list) < most; s.next++ {
+	for ; s.next < s.end && len(list) < limit; s.next++ {
 		list = append(list, message.Numbered{Offset: s.next})
 	}
 	return list, nil

@@ -20,7 +20,7 @@ type Reports struct {
 type unreported struct {
 	count, bytes int
 	tag          uint64
-	most         int // of count
+	limit        int // of count
 }
 
 // Add counts a delivery that was written.
@@ -30,10 +30,10 @@ func (r *Reports) Add(e *session.Event) {
 	}
 	x := &r.channels[e.Channel]
 	if x.count == 0 {
-		r.some, x.most = append(r.some, e.Channel), reportCountSettled
+		r.some, x.limit = append(r.some, e.Channel), reportCountSettled
 	}
 	if e.NoAck || !e.Windowed {
-		x.most = reportCount
+		x.limit = reportCount
 	}
 	x.count++
 	x.bytes += int(e.Size)
@@ -57,7 +57,7 @@ func (r *Reports) Tell(all bool, s Session) (left bool) {
 		if x.count == 0 {
 			continue
 		}
-		if gone || !all && x.count < x.most && x.bytes < reportBytes {
+		if gone || !all && x.count < x.limit && x.bytes < reportBytes {
 			kept = append(kept, number)
 			continue
 		}

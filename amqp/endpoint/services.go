@@ -80,8 +80,8 @@ func (c *Conn) Call(f func()) {
 
 // Await has wait called beside the reading goroutine, which goes on, and then called by that once wait has come back.
 // The context of wait ends after a time, and at stop.
-func (c *Conn) Await(most time.Duration, wait func(context.Context), then func()) (stop func()) {
-	ctx, stop := context.WithTimeout(context.Background(), most)
+func (c *Conn) Await(limit time.Duration, wait func(context.Context), then func()) (stop func()) {
+	ctx, stop := context.WithTimeout(context.Background(), limit)
 	c.waits.Go(func() {
 		defer c.contain()
 		defer stop()

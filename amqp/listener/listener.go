@@ -29,8 +29,8 @@ type Listener struct {
 	o       Options
 	closed  chan struct{}
 	once    sync.Once
-	failed  trouble
-	crowded trouble
+	failed  acceptError
+	crowded acceptError
 }
 
 // New makes a Listener of l.
@@ -80,13 +80,13 @@ func (l *Listener) full() bool {
 	if l.o.Max == nil || l.o.Open == nil {
 		return false
 	}
-	most := l.o.Max()
-	if l.o.Open() < most {
+	limit := l.o.Max()
+	if l.o.Open() < limit {
 		return false
 	}
 	if before, tell := l.crowded.tell(time.Now()); tell {
 		l.o.Logger.Warn("a connection is refused: the limit of open files has no room for more; raise it (ulimit -n, or LimitNOFILE= of a systemd service)",
-			"connections_max", most, "open_files_max", FilesMax(), "refused_before", before)
+			"connections_max", limit, "open_files_max", FilesMax(), "refused_before", before)
 	}
 	return true
 }
@@ -97,14 +97,14 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// trouble decides when the log tells of what happens again and again.
-type trouble struct {
+// acceptError decides when the log tells of what happens again and again.
+type acceptError struct {
 	told   time.Time
 	unsaid int
 }
 
 // tell says whether it is time to tell, and how often it happened since the last time.
-func (t *trouble) tell(now time.Time) (before int, tell bool) {
+func (t *acceptError) tell(now time.Time) (before int, tell bool) {
 	if !t.told.IsZero() && now.Sub(t.told) < tellEvery {
 		t.unsaid++
 		return 0, false

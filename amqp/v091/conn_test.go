@@ -132,10 +132,10 @@ func (p *peer) finish() {
 	<-p.served
 }
 
-func within(t *testing.T, what string, got, least, most time.Duration) {
+func within(t *testing.T, what string, got, minimum, limit time.Duration) {
 	t.Helper()
-	if got < least || got > most {
-		t.Errorf("%s after %v, want %v to %v", what, got, least, most)
+	if got < minimum || got > limit {
+		t.Errorf("%s after %v, want %v to %v", what, got, minimum, limit)
 	}
 }
 

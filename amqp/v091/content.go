@@ -176,8 +176,8 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	a := &ch.content
 	n := uint64(len(piece))
-	if most := assemblies * r.opts.MaxMessageBytes; r.content.bytes+n > most {
-		return refuse(core.CodeResourceError, wire.IDBasicPublish, "unfinished messages of this connection exceed %d bytes", most)
+	if limit := assemblies * r.opts.MaxMessageBytes; r.content.bytes+n > limit {
+		return refuse(core.CodeResourceError, wire.IDBasicPublish, "unfinished messages of this connection exceed %d bytes", limit)
 	}
 	r.received(a, n)
 	if a.body == nil {

@@ -90,12 +90,12 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 		err = message.ParseRecord(record, &s.record)
 	}
 	if err == nil {
-		core.RenderWithin(&s.record, e.Extra, s.propertiesMost())
+		core.RenderWithin(&s.record, e.Extra, s.propertiesMax())
 		if s.record.Form == message.FormSections {
 			convert.Body(&s.record, parts)
 			parts = nil
 		}
-		if own := s.traced.Context(e, &s.record); own != "" && len(s.record.Properties)+contextBytes <= s.propertiesMost() {
+		if own := s.traced.Context(e, &s.record); own != "" && len(s.record.Properties)+contextBytes <= s.propertiesMax() {
 			s.record.Properties = message.AddHeader(s.record.Properties, endpoint.HeaderTrace, own)
 		}
 		if s.grant != nil && s.grant.KeepNumbers && e.Kind != core.EffectReturned {
@@ -116,29 +116,29 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 // contextBytes is more than a header with a trace's context takes.
 const contextBytes = 100
 
-// propertiesMost is how long a property list may be: the client takes it in one frame, with class, weight, size of the body and maybe the
+// propertiesMax is how long a property list may be: the client takes it in one frame, with class, weight, size of the body and maybe the
 // message's number.
-func (s *sender) propertiesMost() int {
+func (s *sender) propertiesMax() int {
 	return int(s.shared.FrameMax.Load()) - wire.FrameOverhead - 12 - (len(headerNumber) + 10)
 }
 
 // body sends the content header and the body of s.record, in frames that the client takes.
 func (s *sender) body(channel uint16, parts [][]byte) {
 	s.buf = wire.AppendHeader(s.buf, channel, classBasic, s.record.BodySize, s.record.Properties)
-	most := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
-	if s.record.BodySize >= uncopiedFrameBytes && most >= uncopiedFrameBytes {
-		s.uncopied(channel, append(parts, s.record.Body), most)
+	limit := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
+	if s.record.BodySize >= uncopiedFrameBytes && limit >= uncopiedFrameBytes {
+		s.uncopied(channel, append(parts, s.record.Body), limit)
 		return
 	}
 	for _, p := range parts {
-		s.pieces(channel, p, most)
+		s.pieces(channel, p, limit)
 	}
-	s.pieces(channel, s.record.Body, most)
+	s.pieces(channel, s.record.Body, limit)
 }
 
-func (s *sender) pieces(channel uint16, b []byte, most int) {
+func (s *sender) pieces(channel uint16, b []byte, limit int) {
 	for len(b) > 0 {
-		n := min(len(b), most)
+		n := min(len(b), limit)
 		s.buf = wire.AppendBody(s.buf, channel, b[:n])
 		b = b[n:]
 		s.room()
@@ -149,9 +149,9 @@ func (s *sender) pieces(channel uint16, b []byte, most int) {
 const uncopiedFrameBytes = 32 << 10
 
 // uncopied has a big body written from where it lies, in frames of at most so many octets.
-func (s *sender) uncopied(channel uint16, parts [][]byte, most int) {
+func (s *sender) uncopied(channel uint16, parts [][]byte, limit int) {
 	for _, b := range parts {
-		for piece := range slices.Chunk(b, most) {
+		for piece := range slices.Chunk(b, limit) {
 			s.buf = wire.AppendAroundBody(s.buf, channel, len(piece))
 			end := len(s.buf) - 1
 			s.ahead, s.aheadEnd = append(s.ahead, s.buf[s.aheadEnd:end], piece), end

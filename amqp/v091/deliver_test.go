@@ -13,11 +13,11 @@ import (
 func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
 	body := make([]byte, fragmentBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body)
-	for _, most := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, 131064, 1 << 20} {
+	for _, limit := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, 131064, 1 << 20} {
 		for _, size := range []int{uncopiedFrameBytes - 1, uncopiedFrameBytes, endpoint.WriteBytes - 1, endpoint.WriteBytes, len(body)} {
 			var got bytes.Buffer
 			s := &sender{shared: newShared(&endpoint.Status{}), outgoing: new(outgoing), w: &got, buf: []byte("before")}
-			s.shared.FrameMax.Store(uint32(most + wire.FrameOverhead))
+			s.shared.FrameMax.Store(uint32(limit + wire.FrameOverhead))
 			parts := [][]byte{body[:1000], body[1000 : size/2]}
 			s.record.BodySize, s.record.Body = uint64(size), body[size/2:size]
 			s.body(7, parts)
@@ -25,12 +25,12 @@ func TestABodyThatIsNotCopiedGoesInTheSameFramesAndKeepsItsPlace(t *testing.T) {
 			s.write()
 			want := wire.AppendHeader([]byte("before"), 7, classBasic, uint64(size), nil)
 			for _, part := range append(parts, s.record.Body) {
-				for piece := range slices.Chunk(part, most) {
+				for piece := range slices.Chunk(part, limit) {
 					want = wire.AppendBody(want, 7, piece)
 				}
 			}
 			if !bytes.Equal(got.Bytes(), append(want, "after"...)) {
-				t.Errorf("%d octets in frames of %d come out otherwise", size, most)
+				t.Errorf("%d octets in frames of %d come out otherwise", size, limit)
 			}
 		}
 	}

@@ -37,7 +37,7 @@ const earlyFrameMax = 8192
 type world interface {
 	endpoint.Opener
 	Call(f func())
-	Await(most time.Duration, wait func(context.Context), then func()) (stop func())
+	Await(limit time.Duration, wait func(context.Context), then func()) (stop func())
 }
 
 // shared is what receiver and sender tell each other.
@@ -141,7 +141,7 @@ func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoin
 func (r *receiver) payloadMax() uint32 { return r.frameMax }
 
 // FrameSize says how much the frame at the start of b takes, and how much one may take.
-func (r *receiver) FrameSize(b []byte) (octets, most int) {
+func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	return wire.Want(b), int(r.payloadMax()) + wire.FrameOverhead
 }
 

@@ -23,7 +23,7 @@ type inLink struct {
 
 	at        place          // of a publisher: where its messages go
 	message   assembly       // of a publisher: the one under way
-	last      inLikeness     // of a publisher: the one before it
+	last      inSectionCache // of a publisher: the one before it
 	mode      uint8          // snd-settle-mode
 	keeps     uint32         // seconds that its terminus outlives it
 	settled   []entry.Modify // of a consumer that is back: what it has settled

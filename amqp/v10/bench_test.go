@@ -17,20 +17,24 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// deaf is a session that takes everything and does nothing.
-type deaf struct{ endpoint.Session }
+// silentSession is a session that takes everything and does nothing.
+type silentSession struct{ endpoint.Session }
 
-func (deaf) Do(entry.Addressed)                                              {}
-func (deaf) Publish(uint16, bool, bool, *message.Record)                     {}
-func (deaf) Settle(uint16, entry.Outcome, bool, uint64, uint64)              {}
-func (deaf) Progress(uint16, string, uint64)                                 {}
-func (deaf) Written(uint16, uint64) error                                    { return nil }
-func (deaf) Grant() session.Grant                                            { return session.Grant{} }
-func (deaf) Certified() bool                                                 { return false }
-func (deaf) Login(sasl.Credentials) (string, error)                          { return "guest", nil }
-func (deaf) Attach(session.Attach, endpoint.Info) (endpoint.Session, error)  { return deaf{}, nil }
-func (deaf) Join(session.Attach, session.Endpoint) (endpoint.Session, error) { return deaf{}, nil }
-func (deaf) Heartbeats(_, _ time.Duration)                                   {}
+func (silentSession) Do(entry.Addressed)                                 {}
+func (silentSession) Publish(uint16, bool, bool, *message.Record)        {}
+func (silentSession) Settle(uint16, entry.Outcome, bool, uint64, uint64) {}
+func (silentSession) Progress(uint16, string, uint64)                    {}
+func (silentSession) Written(uint16, uint64) error                       { return nil }
+func (silentSession) Grant() session.Grant                               { return session.Grant{} }
+func (silentSession) Certified() bool                                    { return false }
+func (silentSession) Login(sasl.Credentials) (string, error)             { return "guest", nil }
+func (silentSession) Attach(session.Attach, endpoint.Info) (endpoint.Session, error) {
+	return silentSession{}, nil
+}
+func (silentSession) Join(session.Attach, session.Endpoint) (endpoint.Session, error) {
+	return silentSession{}, nil
+}
+func (silentSession) Heartbeats(_, _ time.Duration) {}
 
 // rig is both machines without a connection, with a publisher on handle 0 and a consumer on handle 1.
 type rig struct {
@@ -44,8 +48,8 @@ func newRig(t testing.TB) *rig {
 	opts := &endpoint.Options{}
 	opts.EnsureDefaults()
 	sh, log := &shared{Status: &endpoint.Status{}}, slog.New(slog.DiscardHandler)
-	r := newReceiver(opts, log, deaf{}, endpoint.NewOutbox(), sh, awaitOpen)
-	g := &rig{receiver: r, sender: newSender(log, sh, func() endpoint.Session { return deaf{} }, func(f func(*receiver)) { f(r) }, io.Discard)}
+	r := newReceiver(opts, log, silentSession{}, endpoint.NewOutbox(), sh, awaitOpen)
+	g := &rig{receiver: r, sender: newSender(log, sh, func() endpoint.Session { return silentSession{} }, func(f func(*receiver)) { f(r) }, io.Discard)}
 	queue := amqp10.Append(nil, "/queues/q")
 	for _, x := range []wire.Composite{
 		&wire.Open{ContainerID: "c", MaxFrameSize: 1 << 17}, &wire.Begin{IncomingWindow: 1 << 30}, &wire.Attach{Name: "p", Target: wire.Append(nil, &wire.Target{Address: queue})},

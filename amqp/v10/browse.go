@@ -121,7 +121,7 @@ func (b *browsing) turn() bool {
 		if b.sparse = b.sparse || !wanted; !wanted {
 			continue
 		}
-		if !b.l.presettled && b.l.session.deliveries.atLeast(browsedMax) {
+		if !b.l.presettled && b.l.session.deliveries.ensureLength(browsedMax) {
 			b.s.refuse(b.l, refuse(limitExceeded, "the session has about %d unsettled deliveries: settle the browsed messages", browsedMax))
 			return false
 		}

@@ -140,7 +140,7 @@ func (l *outLink) number(e *session.Event) uint32 {
 
 // content makes the pieces of a message as the client is to see it. Where it cannot be read the connection is closed: its
 // deliveries return to their queues, rather than be counted as under way for ever.
-func (s *sender) content(o *outgoing, last *outLikeness) (ok bool) {
+func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	e := &o.event
 	record, parts, err := e.Record, [][]byte(nil), error(nil)
 	if record == nil || len(e.Parts) > 0 {

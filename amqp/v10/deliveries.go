@@ -96,8 +96,8 @@ func (d *deliveries) find(number int64) (at int, there bool) {
 	return slices.BinarySearchFunc(d.pages, number, func(p *page, n int64) int { return cmp.Compare(p.number, n) })
 }
 
-// atLeast reports whether the pages have room for n deliveries or more.
-func (d *deliveries) atLeast(n int) bool {
+// ensureLength reports whether the pages have room for n deliveries or more.
+func (d *deliveries) ensureLength(n int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.pages)*pageSize >= n

@@ -193,11 +193,11 @@ func (l *inLink) readOutcomes(source *wire.Source) *fault {
 		}
 	}
 	source.Outcomes = knownOutcomes
-	how, terminal, f := fateOf(source.DefaultOutcome)
+	how, terminal, f := outcomeOf(source.DefaultOutcome)
 	if f == nil && !terminal && source.DefaultOutcome != nil {
 		return refuse(invalidField, "default-outcome is not an outcome: use accepted, rejected, released or modified")
 	}
-	if terminal && how != releasedFate {
+	if terminal && how != releasedOutcome {
 		l.session.defaults[l.channel] = how
 	}
 	return f

@@ -29,10 +29,10 @@ func TestAnnotationsOfOutcomesAreBounded(t *testing.T) {
 		annotations := amqp10.Map{{Key: amqp10.Symbol("x-a"), Value: make(amqp10.Binary, size)}}
 		return wire.Append(nil, &wire.Modified{MessageAnnotations: amqp10.Append(nil, annotations)})
 	}
-	if _, _, f := fateOf(outcome(remarksMax)); f == nil || f.condition != limitExceeded {
+	if _, _, f := outcomeOf(outcome(remarksMax)); f == nil || f.condition != limitExceeded {
 		t.Errorf("annotations that the machine would drop: %v", f)
 	}
-	how, _, f := fateOf(outcome(remarksMax / 2))
+	how, _, f := outcomeOf(outcome(remarksMax / 2))
 	if f != nil || how.Outcome != entry.Released {
 		t.Fatal(how.Outcome, f)
 	}

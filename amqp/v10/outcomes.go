@@ -92,15 +92,15 @@ func (s *sender) tellOutcomes() {
 
 // grant gives a publisher credit: when a tenth of it is used up, or at once. While publishers have to wait it gets none.
 func (s *sender) grant(l *outLink, now bool) {
-	most, granted, received := l.answered+creditMax, l.granted.Load(), l.received.Load()
+	highest, granted, received := l.answered+creditMax, l.granted.Load(), l.received.Load()
 	if s.shared.Blocked.Load() {
-		most = granted
+		highest = granted
 	}
-	if !now && most-granted < creditMax/10 {
+	if !now && highest-granted < creditMax/10 {
 		return
 	}
-	l.granted.Store(most) // before the client can use it
+	l.granted.Store(highest) // before the client can use it
 	s.flow(l.session, &wire.Flow{
-		Handle: wire.Some(l.handle), DeliveryCount: wire.Some(l.initial + uint32(received)), LinkCredit: wire.Some(uint32(most - min(received, most))),
+		Handle: wire.Some(l.handle), DeliveryCount: wire.Some(l.initial + uint32(received)), LinkCredit: wire.Some(uint32(highest - min(received, highest))),
 	})
 }

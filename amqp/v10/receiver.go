@@ -68,7 +68,7 @@ func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoin
 }
 
 // FrameSize implements endpoint.Receiver.
-func (r *receiver) FrameSize(b []byte) (octets, most int) {
+func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	if r.phase == awaitHeader {
 		return len(Header), frameMax
 	}
@@ -81,12 +81,12 @@ func (r *receiver) Input(b []byte) (n int) {
 		if r.shared.Closing.Load() && r.phase > awaitOpen {
 			r.phase = closing
 		}
-		size, most := r.FrameSize(b[n:])
+		size, limit := r.FrameSize(b[n:])
 		switch {
 		case size == 0 && len(b)-n < 4:
 			return n
-		case size > most || size < len(Header):
-			r.refuse(refuse(framingError, "a frame of %d octets; from 8 to %d are taken", size, most))
+		case size > limit || size < len(Header):
+			r.refuse(refuse(framingError, "a frame of %d octets; from 8 to %d are taken", size, limit))
 			r.phase = finished // what follows cannot be read
 		case size > len(b)-n:
 			return n

@@ -105,7 +105,7 @@ type workload struct {
 }
 
 // flushable is deaf, also as the session of a terminus.
-type flushable struct{ deaf }
+type flushable struct{ silentSession }
 
 func (flushable) Attachment() entry.Ref { return entry.Ref{Session: 1} }
 func (flushable) Flush() error          { return nil }

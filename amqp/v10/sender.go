@@ -40,7 +40,7 @@ type outLink struct {
 	answered  uint64           // messages of a publisher
 	count     uint32           // deliveries to a consumer, as the protocol counts them
 	questions []creditQuestion // about a consumer's credit, that the machine has not answered
-	last      outLikeness      // what a consumer got last
+	last      outSectionCache  // what a consumer got last
 	reading   *reading         // nil unless it reads a stream
 	browsing  *browsing        // nil unless it browses a queue
 	waiting   load             // its part of outSession.waiting

@@ -21,7 +21,7 @@ type inSession struct {
 	channel  uint16
 	links    map[uint32]*inLink // by handle
 	gone     map[uint32]bool    // handles of links that have ended; true while the client does not know yet
-	defaults map[uint16]fate    // of deliveries that the client says nothing of, by channel; else they are released
+	defaults map[uint16]outcome // of deliveries that the client says nothing of, by channel; else they are released
 	ended    bool               // we have sent an end: all but the client's is discarded
 	incoming uint32             // id of the next transfer
 	renewed  uint32             // and what it was when the client was given a window
@@ -92,7 +92,7 @@ func (r *receiver) begin(channel uint16, list []byte) *fault {
 		return refuse(notAllowed, "channel %d has a session already", channel)
 	}
 	s := &inSession{counts: &counts{}, channel: channel, links: map[uint32]*inLink{}, gone: map[uint32]bool{},
-		defaults: map[uint16]fate{}, incoming: x.NextOutgoingID, renewed: x.NextOutgoingID}
+		defaults: map[uint16]outcome{}, incoming: x.NextOutgoingID, renewed: x.NextOutgoingID}
 	s.told.Store(x.NextOutgoingID)
 	r.sessions[channel] = s
 	r.out.Notify(beginNotice{channel, x.IncomingWindow, s.counts})
@@ -156,11 +156,11 @@ func (r *receiver) drop(s *inSession, l *inLink) {
 }
 
 // untold is the outcome of a link's deliveries that the client says nothing of.
-func (s *inSession) untold(channel uint16) fate {
+func (s *inSession) untold(channel uint16) outcome {
 	if how, ok := s.defaults[channel]; ok {
 		return how
 	}
-	return releasedFate
+	return releasedOutcome
 }
 
 // settleUntold gives what a client has not settled of a link's deliveries the outcome that its source has for them.
@@ -248,7 +248,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	if f != nil {
 		return f
 	}
-	told, terminal, f := fateOf(state)
+	told, terminal, f := outcomeOf(state)
 	if untold := state == nil && x.Settled; f != nil || !terminal && !untold {
 		return f
 	}

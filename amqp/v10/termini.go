@@ -190,7 +190,7 @@ func (r *receiver) roomForMap() int { return max(int(r.shared.FrameMax.Load())-a
 func (l *inLink) resumes(held amqp10.Map, answer *wire.Attach, room int) *fault {
 	again := amqp10.Map{}
 	for _, p := range held {
-		if _, terminal, f := fateOf(stateOf(p)); f != nil || terminal {
+		if _, terminal, f := outcomeOf(stateOf(p)); f != nil || terminal {
 			continue // it knows the outcome
 		}
 		tag, _ := p.Key.(amqp10.Binary)
@@ -213,7 +213,7 @@ func (l *inLink) reconcile(held amqp10.Map) *fault {
 			continue // none of ours, or none that the machine knows
 		}
 		d := delivery{l.channel, binary.BigEndian.Uint64(tag)}
-		how, terminal, f := fateOf(stateOf(p))
+		how, terminal, f := outcomeOf(stateOf(p))
 		if f != nil {
 			return f
 		}

@@ -134,7 +134,7 @@ func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, 
 }
 
 // settle has a delivery settled once the transaction is committed.
-func (t *transaction) settle(d delivery, how fate) {
+func (t *transaction) settle(d delivery, how outcome) {
 	if t.remarksBytes += len(how.remarks); t.remarksBytes > remarksBytesMax {
 		if how.remarks = ""; t.spoilt == "" {
 			t.spoilt = fmt.Sprintf("the annotations of its modified outcomes exceed %d bytes", remarksBytesMax)

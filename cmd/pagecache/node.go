@@ -13,14 +13,14 @@ type node struct {
 	disk []byte // as a power cut leaves them
 	// dirty pages are written by the next sync. Those that a failed sync has lost are deaf: no sync writes them any
 	// more.
-	dirty, deaf map[int]bool
+	dirty, unregistered map[int]bool
 
 	names map[string]*node // of a folder; nil for a file
 	// past is what the names were since the folder's last sync, beginning with that.
 	past []map[string]*node
 }
 
-func newFile() *node { return &node{dirty: map[int]bool{}, deaf: map[int]bool{}} }
+func newFile() *node { return &node{dirty: map[int]bool{}, unregistered: map[int]bool{}} }
 
 func newFolder() *node { return &node{names: map[string]*node{}} }
 
@@ -57,11 +57,11 @@ func (n *node) writeBack(survives func() bool) {
 	whole := true
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {
 		switch {
-		case n.deaf[page]:
+		case n.unregistered[page]:
 		case survives():
 			n.save(page)
 		default:
-			n.deaf[page], whole = true, false
+			n.unregistered[page], whole = true, false
 		}
 	}
 	clear(n.dirty)
@@ -79,7 +79,7 @@ func (n *node) save(page int) {
 
 // evict takes the clean pages from the cache.
 func (n *node) evict() {
-	for page := range n.deaf {
+	for page := range n.unregistered {
 		from, to := page*pageBytes, min((page+1)*pageBytes, len(n.data))
 		clear(n.data[from:to])
 		if from < len(n.disk) {
@@ -87,16 +87,16 @@ func (n *node) evict() {
 		}
 		delete(n.dirty, page)
 	}
-	clear(n.deaf)
+	clear(n.unregistered)
 }
 
 // cut is what a power cut leaves of a file.
 func (n *node) cut(survives func() bool) *node {
 	kept := &node{data: n.data, disk: slices.Clone(n.disk)}
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {
-		if !n.deaf[page] && survives() {
+		if !n.unregistered[page] && survives() {
 			kept.save(page)
 		}
 	}
-	return &node{data: slices.Clone(kept.disk), disk: kept.disk, dirty: map[int]bool{}, deaf: map[int]bool{}}
+	return &node{data: slices.Clone(kept.disk), disk: kept.disk, dirty: map[int]bool{}, unregistered: map[int]bool{}}
 }

@@ -203,7 +203,7 @@ func (d *disk) cut(t *rapid.T) {
 	if _, err := Cut(d.root, rapid.Uint64().Draw(t, "seed"), keep); err != nil {
 		t.Fatal(err)
 	}
-	d.judge(t, keep)
+	d.validate(t, keep)
 	d.restart(t)
 }
 
@@ -246,8 +246,8 @@ func (d *disk) read(t *rapid.T, dir string) map[string]found {
 	return files
 }
 
-// judge says whether what a cut has left may be, and goes on from there.
-func (d *disk) judge(t *rapid.T, keep int) {
+// validate says whether what a cut has left may be, and goes on from there.
+func (d *disk) validate(t *rapid.T, keep int) {
 	for _, dir := range slices.Sorted(maps.Keys(d.folders)) {
 		files, may := d.read(t, dir), d.folders[dir]
 		switch keep {

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// bodyMost bounds a request, unpacked.
-const bodyMost = 64 << 20
+// bodyMax bounds a request, unpacked.
+const bodyMax = 64 << 20
 
 // Receiver takes spans.
 type Receiver struct {
@@ -79,7 +79,7 @@ func (r *Receiver) take(w http.ResponseWriter, q *http.Request) {
 	var raw []byte
 	var x collector.ExportTraceServiceRequest
 	if err == nil {
-		raw, err = io.ReadAll(io.LimitReader(body, bodyMost))
+		raw, err = io.ReadAll(io.LimitReader(body, bodyMax))
 	}
 	if err == nil {
 		err = proto.Unmarshal(raw, &x)

@@ -168,7 +168,7 @@ func backupListCommand() *cobra.Command {
 		}
 		rows := make([][]any, len(list))
 		for i, b := range list {
-			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), inBytes(b.Bytes), b.State, b.Trouble}
+			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), inBytes(b.Bytes), b.State, b.Fault}
 		}
 		return table(cmd.OutOrStdout(), []string{"BACKUP", "CLUSTER", "FROM", "UNTIL", "SIZE", "STATE", "WHY"}, rows)
 	}

@@ -39,7 +39,7 @@ type client struct {
 	json      bool
 	out       io.Writer
 	progress  io.Writer     // of long work, where somebody may read along
-	patience  time.Duration // for an answer
+	timeout   time.Duration // for an answer
 	web       *http.Client  // made at the first request
 }
 
@@ -96,7 +96,7 @@ func (c *client) do(method, path string, body any) ([]byte, error) {
 }
 
 func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.patience, callTimeout))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.timeout, callTimeout))
 	defer cancel()
 	r, err := c.request(ctx, method, path, body)
 	if err != nil {

@@ -24,7 +24,7 @@ func TestAnInterruptedVerbSaysThatItMayHaveWorked(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	killed := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	killed := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	defer killed.Stop()
 	<-asked
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {

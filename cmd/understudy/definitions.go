@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// importPatience bounds the import of definitions, which may be many.
-const importPatience = 5 * time.Minute
+// importTimeout bounds the import of definitions, which may be many.
+const importTimeout = 5 * time.Minute
 
 // definitionsCommand are the verbs of definitions.
 func definitionsCommand() *cobra.Command {
@@ -58,7 +58,7 @@ func importDefinitions() *cobra.Command {
 				return err
 			}
 			path := fmt.Sprintf("%s?skip-refused=%v&dry-run=%v", definitionsPath(vhost), skip, dry)
-			c.patience = importPatience
+			c.timeout = importTimeout
 			text, err = c.do(http.MethodPost, path, text)
 			if err != nil && !skip && strings.HasPrefix(err.Error(), "400 ") {
 				return fmt.Errorf("%s: %w\n(--skip-refused imports the rest of a file that can be read)", args[0], err)

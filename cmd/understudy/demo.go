@@ -359,7 +359,7 @@ func get(ctx context.Context, address, path string, v any) error {
 
 // promote has the standby promoted and answers what its report says may be missing.
 func (d *demo) promote(ctx context.Context) (string, error) {
-	c := &client{url: "http://" + d.other[0].admin, user: "guest:guest", out: io.Discard, patience: demoTimeout}
+	c := &client{url: "http://" + d.other[0].admin, user: "guest:guest", out: io.Discard, timeout: demoTimeout}
 	b, err := c.do(http.MethodPost, "/api/link/promote", nil)
 	if err != nil {
 		return "", err

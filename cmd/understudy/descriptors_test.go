@@ -69,7 +69,7 @@ func TestClientsCannotTakeTheLastFilesThatANodeMayOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	address := strings.TrimSuffix(strings.SplitN(s.amqp, "@", 2)[1], "/")
 	defer knock(ctx, address, 2*filesMax).Wait()
 	defer cancel()

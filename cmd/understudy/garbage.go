@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// garbageMost is how much garbage may gather before it is collected, in percent of what lives. That trades memory for processor time:
+	// garbageMax is how much garbage may gather before it is collected, in percent of what lives. That trades memory for processor time:
 	// most of the heap of a small node is short-lived batches.
-	garbageMost = 200
+	garbageMax = 200
 	// garbageBytes is how much may gather where a lot lives: long queues would otherwise take three times the memory that they need.
 	garbageBytes = 80 << 20
-	// garbageLeast bounds how often a very big heap is walked, in percent too.
-	garbageLeast = 10
+	// garbageMin bounds how often a very big heap is walked, in percent too.
+	garbageMin = 10
 	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not count: the next burst would wait for its pages.
 	quietBytes = 2 << 20
 	quietSpan  = 20 * time.Second
@@ -32,7 +32,7 @@ func sampleHeapRarely() {
 
 // collectGarbage sets how often garbage is collected, and does so anew after each collection.
 func collectGarbage() {
-	now := garbageMost
+	now := garbageMax
 	debug.SetGCPercent(now)
 	go releaseWhenQuiet()
 	afterGC(func() {
@@ -50,7 +50,7 @@ func collectGarbage() {
 // have no pointers: where they are most of the heap, it is cheap to collect more often.
 func garbagePercent(live, walked uint64) int {
 	bytes := max(garbageBytes-min(live/5, garbageBytes), walked/2)
-	return int(min(max(bytes*100/max(live, 1), garbageLeast), garbageMost))
+	return int(min(max(bytes*100/max(live, 1), garbageMin), garbageMax))
 }
 
 // releaseWhenQuiet gives the room for garbage back to the system while the node has little to do: the runtime would keep it, and thousands
@@ -71,7 +71,7 @@ type quiet struct{ before, released uint64 }
 
 // releases says whether the node is quiet, and enough garbage may be there to be worth walking what lives.
 func (q *quiet) releases(allocated, live uint64) bool {
-	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*garbageLeast/100)
+	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*garbageMin/100)
 	if q.before = allocated; due {
 		q.released = allocated
 	}

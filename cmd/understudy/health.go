@@ -13,7 +13,7 @@ const healthTimeout = 5 * time.Second
 func healthCommand() *cobra.Command {
 	ask := func(what, short string) *cobra.Command {
 		return verb(what, short, cobra.NoArgs, func(c *client, _ []string) error {
-			c.patience = healthTimeout
+			c.timeout = healthTimeout
 			answer, err := c.do(http.MethodGet, "/health/"+what, nil)
 			if err == nil && !c.json {
 				answer = []byte("ok\n")

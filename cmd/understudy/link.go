@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// promotePatience is how long a promotion is waited for.
-const promotePatience = 3 * time.Minute
+// promoteTimeout is how long a promotion is waited for.
+const promoteTimeout = 3 * time.Minute
 
 func linkCommand() *cobra.Command {
 	status := verb("status", "Show the standby link as a node sees it, on either side", cobra.NoArgs, linkStatus)
@@ -46,7 +46,7 @@ or this command is interrupted, it is cancelled and the source goes on, unless t
 
 // promote asks for a promotion and shows the report.
 func (c *client) promote(path string, body any) error {
-	c.patience = promotePatience
+	c.timeout = promoteTimeout
 	b, err := c.do(http.MethodPost, path, body)
 	if err != nil {
 		return err

@@ -101,21 +101,21 @@ func (c *client) lostTail(data string, to replay) error {
 	for _, g := range p.Groups {
 		t.cuts[g.Group] = g.Position.Index
 	}
-	fates, err := t.fates()
+	outcomes, err := t.outcomes()
 	if err != nil && to.vhost != "" {
 		return err
 	}
 	if err != nil { // the log alone is still worth printing
 		fmt.Fprintf(os.Stderr, "what became of the messages is unknown: %v\n", err)
 	}
-	if err := c.askSurvivor(fates); err != nil {
+	if err := c.askSurvivor(outcomes); err != nil {
 		fmt.Fprintf(os.Stderr, "which messages the promoted cluster has is unknown (its version may be too old to say): %v\n", err)
 	}
 	if to.vhost != "" {
-		return c.reinject(&t, fates, p.Source, to)
+		return c.reinject(&t, outcomes, p.Source, to)
 	}
 	out := json.NewEncoder(c.out)
-	return t.each(t.cuts, func(r *log.Record) error { return tellLost(out, r, fates) })
+	return t.each(t.cuts, func(r *log.Record) error { return tellLost(out, r, outcomes) })
 }
 
 // tail is what a former source's log has beyond the cuts, by group.
@@ -185,13 +185,13 @@ func eachCommand(r *log.Record, visit func(stamp int64, node uint64, cmd entry.C
 }
 
 // tellLost prints the commands of an entry.
-func tellLost(out *json.Encoder, r *log.Record, fates map[tailKey]*fate) error {
+func tellLost(out *json.Encoder, r *log.Record, outcomes map[tailKey]*tailOutcome) error {
 	key := tailKey{group: r.Group, index: r.Index}
 	return eachCommand(r, func(stamp int64, node uint64, cmd entry.Command) error {
 		l := lostCommand{Group: r.Group, Index: r.Index, Term: r.Term, Stamp: stamp, Node: node}
 		l.describe(cmd)
 		if cmd.Kind() == entry.KindPublish {
-			l.lostVerdict = verdictOf(fates[key])
+			l.lostVerdict = verdictOf(outcomes[key])
 			key.number++
 		}
 		return out.Encode(l)
@@ -199,7 +199,7 @@ func tellLost(out *json.Encoder, r *log.Record, fates map[tailKey]*fate) error {
 }
 
 // verdictOf describes a fate; nil is one that could not be studied.
-func verdictOf(f *fate) *lostVerdict {
+func verdictOf(f *tailOutcome) *lostVerdict {
 	if f == nil {
 		return &lostVerdict{Queues: []queued{}, Consumed: api.Unknown, Surviving: api.Unknown, Missing: true}
 	}

@@ -21,7 +21,7 @@ type tailStudy struct {
 	m         *core.Machine
 	cut, base uint64 // base is the entry of the state that the replay starts from
 
-	fates      map[tailKey]*fate
+	outcomes   map[tailKey]*tailOutcome
 	identities map[string]bool
 	flying     map[tailChannel]map[uint64]tailDelivery // by tag
 	acked      map[tailCopy]bool
@@ -44,9 +44,9 @@ type tailDelivery struct {
 	noAck bool
 }
 
-// fates replays the tail and returns what became of its publishes at the former source.
-func (t *tail) fates() (map[tailKey]*fate, error) {
-	fates, groups, from := map[tailKey]*fate{}, map[uint64]*tailStudy{}, map[uint64]uint64{}
+// outcomes replays the tail and returns what became of its publishes at the former source.
+func (t *tail) outcomes() (map[tailKey]*tailOutcome, error) {
+	outcomes, groups, from := map[tailKey]*tailOutcome{}, map[uint64]*tailStudy{}, map[uint64]uint64{}
 	for group, cut := range t.cuts {
 		m, base, err := t.stateBefore(group, cut)
 		if err != nil {
@@ -54,7 +54,7 @@ func (t *tail) fates() (map[tailKey]*fate, error) {
 		}
 		from[group] = min(cut, base)
 		groups[group] = &tailStudy{
-			m: m, cut: cut, base: base, fates: fates, identities: map[string]bool{},
+			m: m, cut: cut, base: base, outcomes: outcomes, identities: map[string]bool{},
 			flying: map[tailChannel]map[uint64]tailDelivery{}, acked: map[tailCopy]bool{}, unsure: map[message.Loc]bool{},
 		}
 	}
@@ -65,7 +65,7 @@ func (t *tail) fates() (map[tailKey]*fate, error) {
 		s.conclude(group)
 	}
 	t.from = from
-	return fates, nil
+	return outcomes, nil
 }
 
 // stateBefore loads a group's newest state at or before the cut, from the store or an image of it.
@@ -87,7 +87,7 @@ func (s *tailStudy) entry(r *log.Record) error {
 		switch x := cmd.(type) {
 		case *entry.Publish:
 			if r.Index > s.cut {
-				s.fates[tailKey{r.Group, r.Index, len(publishes)}] = s.begin(r, x)
+				s.outcomes[tailKey{r.Group, r.Index, len(publishes)}] = s.begin(r, x)
 				publishes = append(publishes, x)
 			}
 		case *entry.Settle:
@@ -104,15 +104,15 @@ func (s *tailStudy) entry(r *log.Record) error {
 		err = s.apply(r)
 	}
 	for i, x := range publishes { // afterwards: the entry may have declared their queues
-		s.route(s.fates[tailKey{r.Group, r.Index, i}], x)
+		s.route(s.outcomes[tailKey{r.Group, r.Index, i}], x)
 	}
 	return err
 }
 
 // begin records where a publish lies and how to recognise it.
-func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *fate {
+func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 	offset := reflect.ValueOf(x.Record).Pointer() - reflect.ValueOf(r.Data).Pointer() // commands point into the entry
-	f := &fate{surviving: api.Unknown, loc: message.NewLoc(r.Index, int(offset))}
+	f := &tailOutcome{surviving: api.Unknown, loc: message.NewLoc(r.Index, int(offset))}
 	session, known := s.m.SessionByID(x.Session)
 	if f.vhost = session.Vhost; !known {
 		if all := s.m.Vhosts(); len(all) == 1 {
@@ -133,7 +133,7 @@ func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *fate {
 }
 
 // route finds the queues of a publish.
-func (s *tailStudy) route(f *fate, x *entry.Publish) {
+func (s *tailStudy) route(f *tailOutcome, x *entry.Publish) {
 	queues, err := s.m.Destinations(f.vhost, x.Record)
 	switch {
 	case len(x.Queue) > 0:
@@ -218,7 +218,7 @@ func (s *tailStudy) conclude(group uint64) {
 			}
 		}
 	}
-	for key, f := range s.fates {
+	for key, f := range s.outcomes {
 		for i := 0; key.group == group && i < len(f.copies); i++ {
 			c := &f.copies[i]
 			switch at := (tailCopy{c.Queue, f.loc}); {

@@ -29,13 +29,13 @@ const (
 	openFiles = "TEST_OPEN_FILES"
 )
 
-// patience bounds every wait of these tests.
-const patience = 2 * time.Minute
+// timeout bounds every wait of these tests.
+const timeout = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
-		if most, err := strconv.ParseUint(os.Getenv(openFiles), 10, 64); err == nil {
-			if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: most, Max: most}); err != nil {
+		if limit, err := strconv.ParseUint(os.Getenv(openFiles), 10, 64); err == nil {
+			if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: limit, Max: limit}); err != nil {
 				panic(err)
 			}
 		}
@@ -175,7 +175,7 @@ func TestADemoThatIsInterruptedRemovesWhatItMade(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	stuck := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+	stuck := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	defer stuck.Stop()
 	lines := bufio.NewScanner(out)
 	if !lines.Scan() { // the clusters are up
@@ -262,7 +262,7 @@ func (s *server) signal(sig os.Signal) {
 // exit waits for the end and answers the exit code.
 func (s *server) exit() int {
 	s.t.Helper()
-	killed := time.AfterFunc(patience, func() { _ = s.cmd.Process.Kill() })
+	killed := time.AfterFunc(timeout, func() { _ = s.cmd.Process.Kill() })
 	defer killed.Stop()
 	if s.lines.Scan() {
 		s.t.Errorf("more than one line on standard output: %q", s.lines.Text())
@@ -474,7 +474,7 @@ func openSilently(t *testing.T, c net.Conn) {
 // awaitRefusal waits until nothing listens on an address: the drain has begun.
 func awaitRefusal(t *testing.T, address string) {
 	t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		c, err := net.Dial("tcp", address)
 		if err != nil {
 			return

@@ -38,7 +38,7 @@ func checkMigration() *cobra.Command {
 			password, _ := u.User.Password()
 			c.user, u.User = u.User.Username()+":"+password, nil
 		}
-		c.url, c.patience, c.out = u.String(), importPatience, cmd.OutOrStdout()
+		c.url, c.timeout, c.out = u.String(), importTimeout, cmd.OutOrStdout()
 		r, err := migrate.Check(func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) }, management.DefinitionRules())
 		if err != nil {
 			return err

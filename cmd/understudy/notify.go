@@ -16,9 +16,9 @@ import (
 const (
 	heraldEvery = 5 * time.Second
 	heraldMore  = 30 * time.Second // that is asked for each time
-	// alonePatience is how long a node without a majority counts as starting. Then it counts as up: the manager, or a person, may be about
+	// aloneTimeout is how long a node without a majority counts as starting. Then it counts as up: the manager, or a person, may be about
 	// to start the others one after the other.
-	alonePatience = 2 * heraldEvery
+	aloneTimeout = 2 * heraldEvery
 )
 
 // tell tells the service manager something, if there is one; what cannot be told is not worth a word.
@@ -46,7 +46,7 @@ func needs(more time.Duration) string {
 func herald(ctx context.Context, n *node.Node) {
 	look := time.NewTicker(heraldEvery)
 	defer look.Stop()
-	for alone := time.Duration(0); alone < alonePatience; {
+	for alone := time.Duration(0); alone < aloneTimeout; {
 		select {
 		case <-n.Started():
 			tell("READY=1\nSTATUS=clients are served")

@@ -33,7 +33,7 @@ func manage(t *testing.T) manager {
 // hears waits for a word of the node's, and answers all that came with it.
 func (m manager) hears(word string) string {
 	m.t.Helper()
-	if err := m.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := m.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		m.t.Fatal(err)
 	}
 	for said, text := []string{}, make([]byte, 4096); ; {

@@ -47,7 +47,7 @@ type replay struct {
 
 // reinjector puts the tail's publishes into the quarantine.
 type reinjector struct {
-	fates       map[tailKey]*fate
+	outcomes    map[tailKey]*tailOutcome
 	all         bool
 	pieces      map[entry.Ref][]byte
 	piecesBytes int
@@ -57,8 +57,8 @@ type reinjector struct {
 }
 
 // reinject puts the tail's publishes into a quarantine.
-func (c *client) reinject(t *tail, fates map[tailKey]*fate, source string, to replay) error {
-	x := reinjector{fates: fates, all: to.all, pieces: map[entry.Ref][]byte{}}
+func (c *client) reinject(t *tail, outcomes map[tailKey]*tailOutcome, source string, to replay) error {
+	x := reinjector{outcomes: outcomes, all: to.all, pieces: map[entry.Ref][]byte{}}
 	if err := c.quarantineVhost(source, to); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (x *reinjector) entry(r *log.Record) error {
 		case *entry.Fragment:
 			return x.piece(cmd)
 		case *entry.Publish:
-			f := x.fates[key]
+			f := x.outcomes[key]
 			if f == nil { // it is before the cut
 				x.takePieces(cmd)
 				return nil
@@ -140,7 +140,7 @@ func commandsOf(r *log.Record, visit func(entry.Command) error) error {
 }
 
 // publish puts a publish into the quarantine, once for each queue that misses it.
-func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, f *fate) error {
+func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, f *tailOutcome) error {
 	if err := message.ParseRecord(cmd.Record, &p.Record); err != nil {
 		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 // Letters are what the leader's node answers where dead letters wait for a reader, of the first of them.
-func (d *Driver) Letters(most int) (cmds []entry.Command) {
-	for _, x := range d.Machine.Unread(most) {
+func (d *Driver) Letters(limit int) (cmds []entry.Command) {
+	for _, x := range d.Machine.Unread(limit) {
 		cmds = append(cmds, x.Read(d.entries[x.Loc.Index()][x.Loc.Offset():][:x.Size]))
 	}
 	return cmds

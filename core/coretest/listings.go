@@ -8,7 +8,7 @@ import (
 )
 
 // whole reads a listing in portions of three, so that what goes wrong between two of them shows.
-func whole[T any](vhost string, read func(vhost string, at *core.Place, most int) []T) (all []T) {
+func whole[T any](vhost string, read func(vhost string, at *core.Place, limit int) []T) (all []T) {
 	for at := (core.Place{}); !at.Ended(); {
 		all = append(all, read(vhost, &at, 3)...)
 	}

@@ -420,11 +420,11 @@ func (d *Driver) topology() string {
 func (d *Driver) registry() string {
 	var out strings.Builder
 	for _, v := range d.Machine.RegisteredVhosts() {
-		buried := ""
+		deadLettered := ""
 		if v.Buried {
-			buried = " buried"
+			deadLettered = " buried"
 		}
-		fmt.Fprintf(&out, "vhost %s id=%s group=%d description=%q tags=%v type=%q%s\n", v.Name, v.ID, v.Group, v.Description, v.Tags, v.QueueType, buried)
+		fmt.Fprintf(&out, "vhost %s id=%s group=%d description=%q tags=%v type=%q%s\n", v.Name, v.ID, v.Group, v.Description, v.Tags, v.QueueType, deadLettered)
 	}
 	for _, p := range d.Machine.Permissions() {
 		fmt.Fprintf(&out, "%s may %q %q %q in %s\n", p.User, p.Configure, p.Write, p.Read, p.Vhost)

@@ -52,10 +52,10 @@ func (c *coder) i64(v *int64) {
 func (c *coder) u32(v *uint32) { narrow(c, v, 1<<32-1) }
 func (c *coder) u16(v *uint16) { narrow(c, v, 1<<16-1) }
 
-func narrow[T uint16 | uint32](c *coder, v *T, most uint64) {
+func narrow[T uint16 | uint32](c *coder, v *T, limit uint64) {
 	u := uint64(*v)
 	c.u64(&u)
-	if u > most {
+	if u > limit {
 		c.fail("number too large")
 		return
 	}

@@ -13,8 +13,8 @@ func TestEvaluateAgreesWithRegexp(t *testing.T) {
 		"{0,2}", "\n", "é", `\x{FFFD}`, `\pL`, "(a|b)", "(?:a?)"}
 	letters := []string{"a", "b", "A", " ", "\n", "é", "\xff"}
 	random := rand.New(rand.NewPCG(1, 2))
-	draw := func(from []string, most int) (text string) {
-		for range random.IntN(most) {
+	draw := func(from []string, limit int) (text string) {
+		for range random.IntN(limit) {
 			text += from[random.IntN(len(from))]
 		}
 		return text

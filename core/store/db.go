@@ -109,7 +109,7 @@ func open(fs vfs.FS, dir string, o Options, kind machineKind) (*DB, error) {
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), stopped: make(chan struct{}), failed: make(chan struct{}),
 	}
 	fs, d.watch = d.watched(ordered{fs})
-	d.fs = patient{fs, d}
+	d.fs = retryFS{fs, d}
 	p, err := pebble.Open(dir, d.pebbleOptions(d.fs))
 	if err != nil {
 		_ = d.watch.Close()

@@ -185,8 +185,8 @@ func (g *Group) ApplyConf(index, term uint64, conf []byte) error {
 // effectsKept bounds the effects whose room is kept between rounds.
 const effectsKept = 16 << 10
 
-// changedMost bounds the objects that one checkpoint collects while nothing is applied, and those kept for it.
-const changedMost = 32 << 10
+// changedMax bounds the objects that one checkpoint collects while nothing is applied, and those kept for it.
+const changedMax = 32 << 10
 
 // Round ends a run of Apply calls: what they gathered goes to OnEffects, and where much has changed a checkpoint begins.
 func (g *Group) Round() {
@@ -203,7 +203,7 @@ func (g *Group) Round() {
 		g.resetEffects()
 	}
 	g.settle()
-	if g.m.Changed() >= changedMost {
+	if g.m.Changed() >= changedMax {
 		g.Checkpoint(nil)
 	}
 }

@@ -171,7 +171,7 @@ func TestContentAfterCloseIsAnError(t *testing.T) {
 func TestACheckpointBeginsByItselfWhereMuchHasChanged(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 1)
 	keys := make([]uint16, 128)
-	for k := range uint16(changedMost) {
+	for k := range uint16(changedMax) {
 		keys[k%128] = k
 		if k%128 == 127 {
 			if r.g.job != nil {

@@ -229,12 +229,12 @@ func (s *stager) content(b []byte) error {
 	return s.out.set(contentKey(s.g.id, s.generation, loc), b)
 }
 
-// piecesMost bounds what is put together: a block with the largest message, and what comes before it.
-const piecesMost = 256 << 20
+// piecesMax bounds what is put together: a block with the largest message, and what comes before it.
+const piecesMax = 256 << 20
 
 func (s *stager) piece(b []byte) error {
-	if len(s.pieces)+len(b) > piecesMost {
-		return fmt.Errorf("%w: messages of a stream in more than %d bytes", ErrSnapshot, piecesMost)
+	if len(s.pieces)+len(b) > piecesMax {
+		return fmt.Errorf("%w: messages of a stream in more than %d bytes", ErrSnapshot, piecesMax)
 	}
 	s.pieces = append(s.pieces, b...)
 	return nil

@@ -138,8 +138,8 @@ func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 		if got := to.bodies(); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("%d messages came with the seed, want %d", len(got), len(want))
 		}
-		if lacks := to.g.Files().Lacking(); len(lacks) > 0 {
-			t.Errorf("it lacks %v", lacks)
+		if missing := to.g.Files().Lacking(); len(missing) > 0 {
+			t.Errorf("it lacks %v", missing)
 		}
 		mem = mem.CrashClone(vfs.CrashCloneCfg{})
 		to.fs = mem

@@ -102,7 +102,7 @@ func returnBeforeConfirm(t *testing.T, b broker) {
 			if unroutable := a.DeliveryTag%3 == 0; !a.Ack || unroutable != returned[fmt.Sprint(a.DeliveryTag)] {
 				t.Fatalf("publish %d: acked %v, returned before %v", a.DeliveryTag, a.Ack, returned[fmt.Sprint(a.DeliveryTag)])
 			}
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatalf("%d confirms came", seen)
 		}
 	}
@@ -121,7 +121,7 @@ func failedPublish(t *testing.T, b broker) {
 	select {
 	case err := <-closed:
 		refused(t, err, amqp.NotFound, "NOT_FOUND - no exchange 'no such exchange' in vhost '/'")
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("the channel is still open")
 	}
 	var acked []uint64
@@ -244,7 +244,7 @@ func cancelNotify(t *testing.T, b broker) {
 		if tag != "tag" {
 			t.Errorf("cancelled %q", tag)
 		}
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("no basic.cancel came")
 	}
 	if _, more := <-in; more {
@@ -556,7 +556,7 @@ func TestWhatWasConfirmedIsThereInOrderAfterAKillAndARestart(t *testing.T) {
 	must(t, err)
 	node.Kill9()
 	must(t, node.Start())
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	must(t, node.WaitReady(ctx))
 	ch = b.channel(t)

@@ -52,7 +52,7 @@ func TestPublishersAreToldOfAlarmsAndAllElseGoesOn(t *testing.T) {
 // publish that waits.
 func (b broker) publishUntilBlocked(t *testing.T, ch *amqp.Channel, queue string, told <-chan amqp.Blocking, reason string) *amqp.DeferredConfirmation {
 	t.Helper()
-	end := time.After(patience)
+	end := time.After(timeout)
 	for {
 		confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: []byte("x")})
 		if err != nil {
@@ -66,7 +66,7 @@ func (b broker) publishUntilBlocked(t *testing.T, ch *amqp.Channel, queue string
 			return confirm
 		case <-confirm.Done():
 		case <-end:
-			t.Fatalf("neither told nor confirmed within %v", patience)
+			t.Fatalf("neither told nor confirmed within %v", timeout)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func refusingQueue(t *testing.T, b broker) {
 	for _, want := range []bool{true, false} {
 		c, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{})
 		must(t, err)
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		if ok, err := c.WaitContext(ctx); err != nil || ok != want {
 			t.Errorf("publish %d acknowledged %v (%v), want %v", c.DeliveryTag, ok, err, want)

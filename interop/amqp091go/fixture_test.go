@@ -15,8 +15,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// patience bounds every wait for something that must come.
-const patience = harness.Patience
+// timeout bounds every wait for something that must come.
+const timeout = harness.Patience
 
 // broker is what a test talks to.
 type broker struct{ url string }
@@ -112,7 +112,7 @@ func publishConfirmed(t *testing.T, conn *amqp.Connection, exchange, key string,
 
 func confirmed(t *testing.T, c *amqp.DeferredConfirmation) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if ok, err := c.WaitContext(ctx); err != nil || !ok {
 		t.Fatalf("publish %d: acked %v, %v", c.DeliveryTag, ok, err)
@@ -134,7 +134,7 @@ func next(t *testing.T, in <-chan amqp.Delivery) amqp.Delivery {
 			t.Fatal("the consumer ended")
 		}
 		return d
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("no delivery came")
 	}
 	panic("unreachable")

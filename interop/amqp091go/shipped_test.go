@@ -174,7 +174,7 @@ func runShipped(t *testing.T, binary string, node *harness.Node, groups [][]stri
 			mu.Lock()
 			defer mu.Unlock()
 			for _, name := range group {
-				verdicts[name] = judge(name, string(out))
+				verdicts[name] = evaluate(name, string(out))
 			}
 		})
 	}
@@ -182,8 +182,8 @@ func runShipped(t *testing.T, binary string, node *harness.Node, groups [][]stri
 	return verdicts
 }
 
-// judge finds a test's verdict in what its process printed.
-func judge(name, out string) verdict {
+// evaluate finds a test's verdict in what its process printed.
+func evaluate(name, out string) verdict {
 	for action, word := range map[string]string{"pass": "PASS", "fail": "FAIL", "skip": "SKIP"} {
 		end := strings.Index(out, fmt.Sprintf("--- %s: %s (", word, name))
 		if end < 0 {
@@ -202,11 +202,11 @@ func judge(name, out string) verdict {
 func TestJudgeTellsPassFailSkipAndNothing(t *testing.T) {
 	out := "=== RUN   TestA\n--- PASS: TestA (0.1s)\n=== RUN   TestB\n    x.go:1: bad\n--- FAIL: TestB (0.1s)\n=== RUN   TestC\n--- SKIP: TestC (0.0s)\npanic: oh\n"
 	for name, want := range map[string]string{"TestA": "pass", "TestB": "fail", "TestC": "skip", "TestD": "no verdict"} {
-		if got := judge(name, out); got.action != want {
+		if got := evaluate(name, out); got.action != want {
 			t.Errorf("%s: %+v, want %s", name, got, want)
 		}
 	}
-	if got := judge("TestB", out); !strings.Contains(got.output, "x.go:1: bad") || strings.Contains(got.output, "TestA") {
+	if got := evaluate("TestB", out); !strings.Contains(got.output, "x.go:1: bad") || strings.Contains(got.output, "TestA") {
 		t.Errorf("output of TestB: %q", got.output)
 	}
 }

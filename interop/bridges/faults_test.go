@@ -29,13 +29,13 @@ func must(t *testing.T, err error) {
 }
 
 // await waits until a count has come to a number, for as long as it grows, and answers it.
-func await(t *testing.T, what string, least int, count func() int) (n int) {
+func await(t *testing.T, what string, minimum int, count func() int) (n int) {
 	t.Helper()
-	for n < least {
+	for n < minimum {
 		before := n
 		must(t, harness.Await(harness.Patience, func(context.Context) error {
 			if n = count(); n <= before {
-				return fmt.Errorf("%s: %d of %d", what, n, least)
+				return fmt.Errorf("%s: %d of %d", what, n, minimum)
 			}
 			return nil
 		}))
@@ -44,18 +44,18 @@ func await(t *testing.T, what string, least int, count func() int) (n int) {
 }
 
 // awaitReady waits until a queue has so many messages at least.
-func awaitReady(t *testing.T, b broker, queue string, least int) int {
+func awaitReady(t *testing.T, b broker, queue string, minimum int) int {
 	t.Helper()
 	ch := b.channel(t)
-	return await(t, "messages in "+queue, least, func() int {
+	return await(t, "messages in "+queue, minimum, func() int {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		must(t, err)
 		return q.Messages
 	})
 }
 
-// beside starts a RabbitMQ and a node. To RabbitMQ a slash at the end of a URL is a vhost without a name.
-func beside(t *testing.T, plugins ...string) (process *harness.RabbitMQ, node *harness.Node, rabbit, ours broker) {
+// startBoth starts a RabbitMQ and a node. To RabbitMQ a slash at the end of a URL is a vhost without a name.
+func startBoth(t *testing.T, plugins ...string) (process *harness.RabbitMQ, node *harness.Node, rabbit, ours broker) {
 	process, node = harness.StartRabbitMQs(t, 1, plugins...)[0], harness.Start(t, harness.Options{}).Node(1)
 	return process, node, broker{process.Admin, strings.TrimSuffix(process.URL, "/")}, broker{"http://" + node.Admin, strings.TrimSuffix(node.URL(), "/")}
 }
@@ -63,7 +63,7 @@ func beside(t *testing.T, plugins ...string) (process *harness.RabbitMQ, node *h
 // RabbitMQ's queues are quorum queues: a classic one that is killed forgets acknowledgements, far more than a prefetch.
 func TestAShovelLosesNothingWhenRabbitMQOrItsOwnNodeIsKilled(t *testing.T) {
 	const n = 30_000
-	process, node, rabbit, ours := beside(t)
+	process, node, rabbit, ours := startBoth(t)
 	kills := map[string]func(){
 		"RabbitMQ": func() { process.Kill9(); process.Start() },
 		"node":     func() { node.Kill9(); must(t, node.Start()); must(t, node.WaitReady(t.Context())) },
@@ -164,7 +164,7 @@ func (a *application) consumed() int {
 
 func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
 	const waiting = 50_000 // in each queue
-	_, _, rabbit, ours := beside(t)
+	_, _, rabbit, ours := startBoth(t)
 	all := []*application{{queue: "orders"}, {queue: "bills"}}
 	var stopPublisher, stopConsumer [2]func()
 	for i, a := range all {
@@ -206,7 +206,7 @@ func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
 }
 
 func TestAnExportWithAShovelTwoUpstreamsASetAndAPolicyWorksAndComesBackOut(t *testing.T) {
-	_, _, rabbit, ours := beside(t, "rabbitmq_shovel", "rabbitmq_federation")
+	_, _, rabbit, ours := startBoth(t, "rabbitmq_shovel", "rabbitmq_federation")
 	upstreams := []string{"north", "south"}
 	for _, name := range upstreams {
 		must(t, harness.MakeVhost(rabbit.admin, name))

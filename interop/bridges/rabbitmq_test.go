@@ -113,7 +113,7 @@ func (b broker) take(t *testing.T, queue string, n int) (copies int) {
 }
 
 func TestWithRabbitMQ(t *testing.T) {
-	_, _, rabbit, ours := beside(t, "rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_amqp1_0")
+	_, _, rabbit, ours := startBoth(t, "rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_amqp1_0")
 	for name, protocol := range map[string]string{
 		"0-9-1": `"src-queue":"from 0-9-1","dest-queue":"to 0-9-1"`,
 		"1.0":   `"src-protocol":"amqp10","src-address":"/amq/queue/from 1.0","dest-queue":"to 1.0"`,

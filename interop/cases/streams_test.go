@@ -105,13 +105,13 @@ func TestStreamCase6UsesAreRefusedInRabbitMQsWords(t *testing.T) {
 	}
 	limited().refused("406 PRECONDITION_FAILED - invalid arg 'x-priority' for "+x, "basic.consume", s, "r", false, false, false, false, table{"x-priority": 1})
 	limited().call(1, differs(t, "stream offset of a wrong type"), "basic.consume", s, "r", false, false, false, false, table{"x-stream-offset": true})
-	const lacks = "connection.close 540 NOT_IMPLEMENTED - "
-	limited().call(1, lacks+"automatic acknowledgement not supported by stream ", "basic.consume", s, "r", false, true)
-	connect(t).call(1, lacks+"basic.get not supported by stream queues "+x, "basic.get", s, true)
-	connect(t).call(1, lacks+"queue.purge not supported by stream queues "+x, "queue.purge", s)
+	const missing = "connection.close 540 NOT_IMPLEMENTED - "
+	limited().call(1, missing+"automatic acknowledgement not supported by stream ", "basic.consume", s, "r", false, true)
+	connect(t).call(1, missing+"basic.get not supported by stream queues "+x, "basic.get", s, true)
+	connect(t).call(1, missing+"queue.purge not supported by stream queues "+x, "queue.purge", s)
 	c = limited()
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 1, true)
-	c.call(1, lacks+x+" does not support global qos", "basic.consume", s, "r")
+	c.call(1, missing+x+" does not support global qos", "basic.consume", s, "r")
 }
 
 func TestStreamCase7AnAckOfManySettlesAStreamAndAQueue(t *testing.T) {

@@ -86,12 +86,12 @@ func Check(h *History, single func(queue string) bool) *Report {
 	t.collect(h)
 	byID := t.perMessage()
 	for id, a := range t.attempts {
-		t.judgeAttempt(a, byID[id])
+		t.checkAttempt(a, byID[id])
 	}
 	for _, ds := range byID {
-		t.judgeCopies(ds)
+		t.checkCopies(ds)
 	}
-	t.judgeOrder(single)
+	t.checkOrder(single)
 	slices.SortFunc(t.report.Examples, strings.Compare)
 	return &t.report
 }
@@ -145,7 +145,7 @@ func (t *trial) perMessage() map[ID][]*Delivery {
 	return byID
 }
 
-func (t *trial) judgeAttempt(a *Attempt, ds []*Delivery) {
+func (t *trial) checkAttempt(a *Attempt, ds []*Delivery) {
 	switch a.Fate {
 	case Refused:
 		t.report.Refused++
@@ -162,8 +162,8 @@ func (t *trial) judgeAttempt(a *Attempt, ds []*Delivery) {
 	}
 }
 
-// judgeCopies judges the deliveries of one message, in the order in which they came.
-func (t *trial) judgeCopies(ds []*Delivery) {
+// checkCopies judges the deliveries of one message, in the order in which they came.
+func (t *trial) checkCopies(ds []*Delivery) {
 	var committed *Delivery // the first delivery whose ack is known to be committed
 	fresh, drained := 0, 0
 	for _, d := range ds {
@@ -209,7 +209,7 @@ type stream struct {
 	consumer       int // 0: all consumers of a single-consumer queue together
 }
 
-func (t *trial) judgeOrder(single func(string) bool) {
+func (t *trial) checkOrder(single func(string) bool) {
 	newest := map[stream]*Attempt{}
 	lifelong := map[stream]*Attempt{} // per producer, over its connections
 	for _, d := range t.deliveries {

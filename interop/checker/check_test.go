@@ -26,12 +26,12 @@ func id(producer int, seq uint64) ID {
 
 func (s *scene) tick() Time { s.clock++; return s.clock }
 
-func (s *scene) publish(p int, conn int, seq uint64, fate Fate) {
+func (s *scene) publish(p int, conn int, seq uint64, outcome Fate) {
 	producer, number := s.producers[p], s.numbers[p]
 	body := Body(id(number, seq), number, seq, 64)
 	i := producer.Publish(Attempt{ID: id(number, seq), Producer: number, Conn: conn, Seq: seq, Queue: "q", Sum: Sum(body), At: s.tick()})
-	if fate != Unknown {
-		producer.Settle(i, fate, s.tick())
+	if outcome != Unknown {
+		producer.Settle(i, outcome, s.tick())
 	}
 }
 

@@ -74,9 +74,9 @@ func (p *Producer) Publish(a Attempt) int {
 }
 
 // Settle records the broker's word on an attempt.
-func (p *Producer) Settle(i int, fate Fate, at Time) {
-	p.Attempts[i].Fate, p.Attempts[i].FateAt = fate, at
-	if fate == Confirmed {
+func (p *Producer) Settle(i int, outcome Fate, at Time) {
+	p.Attempts[i].Fate, p.Attempts[i].FateAt = outcome, at
+	if outcome == Confirmed {
 		p.confirmed.Add(1)
 	}
 }

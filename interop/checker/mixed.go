@@ -88,19 +88,19 @@ func CheckMixed(h *History, rules Rules) *MixedReport {
 	t.collect(h)
 	t.separate()
 	for id, a := range t.attempts {
-		t.judgeFate(a, t.lived[id], t.died[id])
+		t.checkOutcome(a, t.lived[id], t.died[id])
 	}
 	for _, ds := range t.lived {
-		t.judgeCopies(ds)
+		t.checkCopies(ds)
 	}
 	for id, ds := range t.died {
-		t.judgeCopies(ds)
-		t.judgeDeath(t.attempts[id], ds)
+		t.checkCopies(ds)
+		t.checkDeath(t.attempts[id], ds)
 	}
-	t.judgeOrder(nil)
-	t.judgeDrops()
-	t.judgeBatches()
-	t.judgePriorities()
+	t.checkOrder(nil)
+	t.checkDrops()
+	t.checkBatches()
+	t.checkPriorities()
 	t.report.Report = t.trial.report
 	slices.SortFunc(t.report.Examples, strings.Compare)
 	return &t.report
@@ -137,8 +137,8 @@ func (t *mixedTrial) fault(count *int, kind, format string, args ...any) {
 
 func acked(d *Delivery) bool { return d.AckSent }
 
-// judgeFate counts what was published, and finds what is lost. What may have been dropped is judged by its queue.
-func (t *mixedTrial) judgeFate(a *Attempt, lived, died []*Delivery) {
+// checkOutcome counts what was published, and finds what is lost. What may have been dropped is judged by its queue.
+func (t *mixedTrial) checkOutcome(a *Attempt, lived, died []*Delivery) {
 	r := &t.trial.report
 	switch a.Fate {
 	case Refused:
@@ -153,8 +153,8 @@ func (t *mixedTrial) judgeFate(a *Attempt, lived, died []*Delivery) {
 	}
 }
 
-// judgeDeath judges what the dead letters of one message say.
-func (t *mixedTrial) judgeDeath(a *Attempt, ds []*Delivery) {
+// checkDeath judges what the dead letters of one message say.
+func (t *mixedTrial) checkDeath(a *Attempt, ds []*Delivery) {
 	rule := t.rules.Queues[a.Queue]
 	first := ds[0]
 	if first.Death == nil {
@@ -183,9 +183,9 @@ func (t *mixedTrial) judgeDeath(a *Attempt, ds []*Delivery) {
 	}
 }
 
-// judgeDrops finds what is lost of the queues that may drop their oldest. What is missing must have had as many newer ones
+// checkDrops finds what is lost of the queues that may drop their oldest. What is missing must have had as many newer ones
 // as the queue keeps; ones whose outcome is unknown may have entered at any time.
-func (t *mixedTrial) judgeDrops() {
+func (t *mixedTrial) checkDrops() {
 	byQueue := map[string][]*Attempt{}
 	for _, a := range t.attempts {
 		if t.rules.Queues[a.Queue].Keeps > 0 && a.Fate != Refused {
@@ -203,14 +203,14 @@ func (t *mixedTrial) judgeDrops() {
 		for i := len(all) - 1; i >= 0; i-- {
 			a := all[i]
 			if a.Fate == Confirmed {
-				t.judgeDrop(a, newer, t.rules.Queues[queue].Keeps)
+				t.checkDrop(a, newer, t.rules.Queues[queue].Keeps)
 				newer++
 			}
 		}
 	}
 }
 
-func (t *mixedTrial) judgeDrop(a *Attempt, newer, keeps int) {
+func (t *mixedTrial) checkDrop(a *Attempt, newer, keeps int) {
 	r := &t.trial.report
 	switch {
 	case slices.ContainsFunc(t.lived[a.ID], acked):
@@ -221,8 +221,8 @@ func (t *mixedTrial) judgeDrop(a *Attempt, newer, keeps int) {
 	}
 }
 
-// judgeBatches finds transactions that came in part.
-func (t *mixedTrial) judgeBatches() {
+// checkBatches finds transactions that came in part.
+func (t *mixedTrial) checkBatches() {
 	type key struct {
 		producer int
 		batch    uint64
@@ -247,8 +247,8 @@ func (t *mixedTrial) judgeBatches() {
 	}
 }
 
-// judgePriorities looks at what each drain got of a queue: what was not delivered before comes by priority.
-func (t *mixedTrial) judgePriorities() {
+// checkPriorities looks at what each drain got of a queue: what was not delivered before comes by priority.
+func (t *mixedTrial) checkPriorities() {
 	type key struct {
 		consumer int
 		queue    string

@@ -31,14 +31,14 @@ var mixedRules = Rules{
 func (s *mixedScene) tick() Time { s.clock++; return s.clock }
 
 // publish adds a message of sequence number seq to a queue; change may alter it before its fate is noted.
-func (s *mixedScene) publish(seq uint64, queue string, fate Fate, change func(*Attempt)) {
+func (s *mixedScene) publish(seq uint64, queue string, outcome Fate, change func(*Attempt)) {
 	a := Attempt{ID: id(1, seq), Producer: 1, Conn: 1, Seq: seq, Queue: queue, Sum: Sum(Body(id(1, seq), 1, seq, 64)), At: s.tick()}
 	if change != nil {
 		change(&a)
 	}
 	i := s.p.Publish(a)
-	if fate != Unknown {
-		s.p.Settle(i, fate, s.tick())
+	if outcome != Unknown {
+		s.p.Settle(i, outcome, s.tick())
 	}
 }
 

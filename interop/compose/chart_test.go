@@ -71,7 +71,7 @@ func TestAChartWithoutAnImageOrAPasswordSaysWhatIsMissing(t *testing.T) {
 }
 
 func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
-	judge := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
+	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
 	for besides, more := range map[string]map[string]any{"": nil, "Deployment\n": everything} {
 		_, err := helm(t, needed(more), "lint", "--strict")
 		must(t, err)
@@ -79,7 +79,7 @@ func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cmd := judge("validate", "1.28")
+		cmd := validator("validate", "1.28")
 		cmd.Stdin = strings.NewReader(text)
 		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
 			t.Errorf("%v: %s\n%s", err, out, text)

@@ -141,15 +141,15 @@ func partitionFull(ctx context.Context, r *round) (int, string, error) {
 // partitionOneWay lets the leader hear and not speak, or speak and not hear.
 func partitionOneWay(ctx context.Context, r *round) (int, string, error) {
 	victim, what := r.leader, fmt.Sprintf("node %d cannot be heard", r.leader)
-	deaf := r.rng.IntN(2) == 0
-	if deaf {
+	isolated := r.rng.IntN(2) == 0
+	if isolated {
 		what = fmt.Sprintf("node %d cannot hear", victim)
 	}
 	r.begin()
 	for _, n := range r.cluster.Members() {
 		switch {
 		case n.ID == victim:
-		case deaf:
+		case isolated:
 			r.cluster.CutOneWay(n.ID, victim)
 		default:
 			r.cluster.CutOneWay(victim, n.ID)

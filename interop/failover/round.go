@@ -100,11 +100,11 @@ func (r *round) run(ctx context.Context, res *result) error {
 	res.confirm, res.delivery = r.firstAfter(victim)
 	res.pause = r.longestPause(victim)
 	res.bite = r.bites(victim)
-	return errors.Join(settled, r.judge(res))
+	return errors.Join(settled, r.evaluate(res))
 }
 
-// judge says what is wrong with a round that ran to its end.
-func (r *round) judge(res *result) error {
+// evaluate says what is wrong with a round that ran to its end.
+func (r *round) evaluate(res *result) error {
 	err := faultsOf(res)
 	if prints := r.cluster.Fingerprints(harness.Patience); prints != nil {
 		err = errors.Join(err, fmt.Errorf("fingerprints: %w", prints))
@@ -240,10 +240,10 @@ func (r *round) recover() error {
 }
 
 // progress waits for so many more messages to be confirmed and delivered.
-func (r *round) progress(atMost time.Duration, n int64) error {
+func (r *round) progress(timeout time.Duration, n int64) error {
 	h := r.load.History
 	confirmed, delivered := h.Confirmed(), h.Delivered()
-	return harness.Await(atMost, func(context.Context) error {
+	return harness.Await(timeout, func(context.Context) error {
 		if c, d := h.Confirmed()-confirmed, h.Delivered()-delivered; c < n || d < n {
 			return fmt.Errorf("%d of %d messages confirmed, %d delivered", c, n, d)
 		}
@@ -334,7 +334,7 @@ func (r *round) longestPause(victim int) time.Duration {
 // bites says how the fault was seen to bite; "" if it was not.
 func (r *round) bites(victim int) string {
 	var seen []string
-	leader, behind, most := r.watch.seen(r.leader, r.term)
+	leader, behind, limit := r.watch.seen(r.leader, r.term)
 	for _, saw := range []string{leader, r.noticed} {
 		if saw != "" {
 			seen = append(seen, saw)
@@ -343,8 +343,8 @@ func (r *round) bites(victim int) string {
 	if n := r.load.Breaks() - r.beganBreaks; n > 0 {
 		seen = append(seen, fmt.Sprintf("%d connections broke", n))
 	}
-	if most >= fellBehindMin && (victim == 0 || victim == behind) {
-		seen = append(seen, fmt.Sprintf("node %d fell %d entries behind", behind, most))
+	if limit >= fellBehindMin && (victim == 0 || victim == behind) {
+		seen = append(seen, fmt.Sprintf("node %d fell %d entries behind", behind, limit))
 	}
 	if before, during := r.confirmTimes(); during > 2*before && during-before > 40*time.Millisecond {
 		seen = append(seen, fmt.Sprintf("confirms took %v instead of %v", during.Round(time.Millisecond), before.Round(100*time.Microsecond)))
@@ -409,7 +409,7 @@ func startWatch(c *harness.Cluster, group uint64) *watch {
 func (w *watch) look(c *harness.Cluster, group uint64, applied map[int]uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	var most uint64
+	var highest uint64
 	for _, n := range c.Running() {
 		if n.Paused() {
 			continue
@@ -420,7 +420,7 @@ func (w *watch) look(c *harness.Cluster, group uint64, applied map[int]uint64) {
 		}
 		g := groups[group]
 		applied[n.ID] = g.Applied
-		most = max(most, g.Applied)
+		highest = max(highest, g.Applied)
 		if g.Role == "leader" {
 			w.mu.Lock()
 			w.leaders[g.Term] = n.ID
@@ -430,8 +430,8 @@ func (w *watch) look(c *harness.Cluster, group uint64, applied map[int]uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for id, at := range applied {
-		if most > at {
-			w.lag[id] = max(w.lag[id], most-at)
+		if highest > at {
+			w.lag[id] = max(w.lag[id], highest-at)
 		}
 	}
 }
@@ -442,7 +442,7 @@ func (w *watch) stop() {
 }
 
 // seen answers a change of leader in words, and which node lacked most and how much.
-func (w *watch) seen(leader int, term uint64) (change string, node int, most uint64) {
+func (w *watch) seen(leader int, term uint64) (change string, node int, highest uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var newest uint64
@@ -453,9 +453,9 @@ func (w *watch) seen(leader int, term uint64) (change string, node int, most uin
 		change = fmt.Sprintf("leader %d -> %d (term %d -> %d)", leader, w.leaders[newest], term, newest)
 	}
 	for id, n := range w.lag {
-		if n > most {
-			node, most = id, n
+		if n > highest {
+			node, highest = id, n
 		}
 	}
-	return change, node, most
+	return change, node, highest
 }

@@ -8,15 +8,15 @@ import (
 
 // line is a round in one line.
 func (r *result) line() string {
-	verdict, judged := "ok", "not judged"
+	verdict, checked := "ok", "not judged"
 	if r.err != nil {
 		verdict = "FAILED"
 	}
 	if r.report != nil {
-		judged = r.report.String() + " | mixed: " + r.mixed.String()
+		checked = r.report.String() + " | mixed: " + r.mixed.String()
 	}
 	return fmt.Sprintf("round %2d %-17s seed %-6d %-6s %s | bite: %s | %d confirmed since | first confirm %s, delivery %s, longest pause %s | %s | %.0f s",
-		r.number, r.fault, r.seed, verdict, r.what, r.bite, r.after, seconds(r.confirm), seconds(r.delivery), seconds(r.pause), judged, r.took.Seconds())
+		r.number, r.fault, r.seed, verdict, r.what, r.bite, r.after, seconds(r.confirm), seconds(r.delivery), seconds(r.pause), checked, r.took.Seconds())
 }
 
 func seconds(d time.Duration) string {

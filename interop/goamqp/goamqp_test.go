@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-const patience = 2 * time.Minute
+const timeout = 2 * time.Minute
 
 func dial(t *testing.T, ctx context.Context, node *harness.Node) *amqp.Session {
 	t.Helper()
@@ -36,7 +36,7 @@ func dial(t *testing.T, ctx context.Context, node *harness.Node) *amqp.Session {
 func TestDurableMessagesOutliveKill9AndServeBothVersions(t *testing.T) {
 	const messages = 10_000
 	node := harness.Start(t, harness.Options{Nodes: 1}).Node(1)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	publish(t, ctx, dial(t, ctx, node), messages)
 	node.Kill9()
@@ -108,7 +108,7 @@ func consume091(t *testing.T, node *harness.Node, from, to int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	late := time.After(patience)
+	late := time.After(timeout)
 	for n := from; n < to; n++ {
 		select {
 		case d := <-deliveries:

@@ -201,8 +201,8 @@ func (c *Cluster) URLs() []string {
 }
 
 // WaitReady waits until every running node is ready.
-func (c *Cluster) WaitReady(atMost time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), atMost)
+func (c *Cluster) WaitReady(timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, n := range c.Running() {
 		if err := n.WaitReady(ctx); err != nil {
@@ -247,8 +247,8 @@ func (c *Cluster) stop() {
 const Patience = 2 * time.Minute
 
 // Await polls until the condition holds, or answers its last error when atMost is over.
-func Await(atMost time.Duration, condition func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), atMost)
+func Await(timeout time.Duration, condition func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for {
 		err := condition(ctx)
@@ -257,7 +257,7 @@ func Await(atMost time.Duration, condition func(ctx context.Context) error) erro
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("not within %v", atMost), err)
+			return errors.Join(fmt.Errorf("not within %v", timeout), err)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

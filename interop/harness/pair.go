@@ -293,14 +293,14 @@ func (p *Pair) CaughtUp(ctx context.Context) error { return p.Within(ctx, 0) }
 
 // Within is nil if every node of the standby is at most so many entries behind, in every group.
 func (p *Pair) Within(ctx context.Context, entries uint64) error {
-	most := map[uint64]uint64{}
+	limit := map[uint64]uint64{}
 	for _, n := range p.Source.Running() {
 		groups, err := n.Groups(ctx)
 		if err != nil {
 			return err
 		}
 		for id, g := range groups {
-			most[id] = max(most[id], g.Applied)
+			limit[id] = max(limit[id], g.Applied)
 		}
 	}
 	for _, n := range p.Standby.Running() {
@@ -308,12 +308,12 @@ func (p *Pair) Within(ctx context.Context, entries uint64) error {
 		if err != nil {
 			return err
 		}
-		if len(l.Groups) != len(most) {
-			return fmt.Errorf("standby node %d tells of %d groups, the source of %d", n.ID, len(l.Groups), len(most))
+		if len(l.Groups) != len(limit) {
+			return fmt.Errorf("standby node %d tells of %d groups, the source of %d", n.ID, len(l.Groups), len(limit))
 		}
 		for _, g := range l.Groups {
-			if g.Position.Index+entries < most[g.Group] {
-				return fmt.Errorf("standby node %d is at entry %d of group %d, the source at %d: %s", n.ID, g.Position.Index, g.Group, most[g.Group], g.stands())
+			if g.Position.Index+entries < limit[g.Group] {
+				return fmt.Errorf("standby node %d is at entry %d of group %d, the source at %d: %s", n.ID, g.Position.Index, g.Group, limit[g.Group], g.stands())
 			}
 		}
 	}
@@ -321,9 +321,9 @@ func (p *Pair) Within(ctx context.Context, entries uint64) error {
 }
 
 // WaitCaughtUp waits for CaughtUp.
-func (p *Pair) WaitCaughtUp(atMost time.Duration) error { return Await(atMost, p.CaughtUp) }
+func (p *Pair) WaitCaughtUp(timeout time.Duration) error { return Await(timeout, p.CaughtUp) }
 
 // WaitCaughtUpWithin waits, under load, until the standby is at most so many entries behind in every group.
-func (p *Pair) WaitCaughtUpWithin(entries uint64, atMost time.Duration) error {
-	return Await(atMost, func(ctx context.Context) error { return p.Within(ctx, entries) })
+func (p *Pair) WaitCaughtUpWithin(entries uint64, timeout time.Duration) error {
+	return Await(timeout, func(ctx context.Context) error { return p.Within(ctx, entries) })
 }

@@ -25,8 +25,8 @@ func (c *Cluster) Leader(ctx context.Context, group uint64) (leader int, term ui
 }
 
 // WaitLeader waits until the group has a leader that leads by its own word too.
-func (c *Cluster) WaitLeader(group uint64, atMost time.Duration) (leader int, term uint64, err error) {
-	err = Await(atMost, func(ctx context.Context) error {
+func (c *Cluster) WaitLeader(group uint64, timeout time.Duration) (leader int, term uint64, err error) {
+	err = Await(timeout, func(ctx context.Context) error {
 		leader, term = c.Leader(ctx, group)
 		if leader == 0 {
 			return fmt.Errorf("group %d has no leader", group)
@@ -45,7 +45,7 @@ func (c *Cluster) WaitLeader(group uint64, atMost time.Duration) (leader int, te
 
 // BusiestGroup is the data group that has applied most: the one of the vhost under load.
 func (c *Cluster) BusiestGroup(ctx context.Context) (uint64, error) {
-	var busiest, most uint64
+	var busiest, highest uint64
 	var last error
 	for _, n := range c.Running() {
 		if n.Paused() {
@@ -57,8 +57,8 @@ func (c *Cluster) BusiestGroup(ctx context.Context) (uint64, error) {
 			continue
 		}
 		for id, g := range groups {
-			if id != 0 && g.Applied > most {
-				busiest, most = id, g.Applied
+			if id != 0 && g.Applied > highest {
+				busiest, highest = id, g.Applied
 			}
 		}
 	}
@@ -79,8 +79,8 @@ func (c *Cluster) Applied(ctx context.Context, id int, group uint64) uint64 {
 
 // Fingerprints waits until all running nodes have applied the same entries of every group and fails if their states
 // differ there.
-func (c *Cluster) Fingerprints(atMost time.Duration) error {
-	return Await(atMost, func(ctx context.Context) error {
+func (c *Cluster) Fingerprints(timeout time.Duration) error {
+	return Await(timeout, func(ctx context.Context) error {
 		nodes := c.Running()
 		first, err := nodes[0].Groups(ctx)
 		if err != nil {

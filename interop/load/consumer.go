@@ -103,7 +103,7 @@ func (c *consumer) run(ctx context.Context, in inlet) bool {
 // take writes a delivery down and settles it, or lets it wait for others to be settled with.
 func (c *consumer) take(m message) error {
 	seen := c.load.delivery(c.node, c.queue.Name, m)
-	verdict := c.judge(&seen, m)
+	verdict := c.classify(&seen, m)
 	c.record.Deliver(seen)
 	c.sinceReply++
 	if verdict == Accept {

@@ -101,8 +101,8 @@ func deathOf(d amqp.Delivery) *checker.Death {
 	return &death
 }
 
-// judge says what the consumer does with a message, and notes it.
-func (c *consumer) judge(seen *checker.Delivery, m message) Verdict {
+// classify says what the consumer does with a message, and notes it.
+func (c *consumer) classify(seen *checker.Delivery, m message) Verdict {
 	verdict := Accept
 	switch {
 	case seen.Malformed:
@@ -168,8 +168,8 @@ func (p *producer) transact(ctx context.Context, node int, out channelOutlet) (c
 	}
 }
 
-func (p *producer) settleFrom(first int, fate checker.Fate) {
+func (p *producer) settleFrom(first int, outcome checker.Fate) {
 	for i := first; i < len(p.record.Attempts); i++ {
-		p.record.Settle(i, fate, p.load.History.Now())
+		p.record.Settle(i, outcome, p.load.History.Now())
 	}
 }

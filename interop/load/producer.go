@@ -39,8 +39,8 @@ type outlet interface {
 
 // word is what the broker says of the i-th publish of a connection.
 type word struct {
-	i    int
-	fate checker.Fate
+	i       int
+	outcome checker.Fate
 }
 
 func (p *producer) run(ctx context.Context) {
@@ -85,10 +85,10 @@ func (p *producer) produce(ctx context.Context, node int, out outlet) (confirmed
 			if !ok {
 				return confirmed
 			}
-			if w.fate == checker.Confirmed {
+			if w.outcome == checker.Confirmed {
 				confirmed++
 			}
-			p.record.Settle(first+w.i, w.fate, p.load.History.Now())
+			p.record.Settle(first+w.i, w.outcome, p.load.History.Now())
 			open--
 		case <-tick.C:
 		case <-stopping:
@@ -162,7 +162,7 @@ func newChannelOutlet(ch *amqp.Channel, window int) channelOutlet {
 		for a := range acks {
 			w := word{int(a.DeliveryTag) - 1, checker.Refused}
 			if a.Ack {
-				w.fate = checker.Confirmed
+				w.outcome = checker.Confirmed
 			}
 			heard <- w
 		}

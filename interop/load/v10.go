@@ -95,7 +95,7 @@ func (o *linkOutlet) listen(life context.Context) {
 		}
 		w := word{i, checker.Refused}
 		if _, ok := state.(*amqp.StateAccepted); ok {
-			w.fate = checker.Confirmed
+			w.outcome = checker.Confirmed
 		}
 		o.heard <- w
 	}

@@ -15,7 +15,7 @@ func TestABacklogOfTwoMillionStaysSmallAndComesBackInOrder(t *testing.T) {
 	begin := time.Now()
 	must(t, tr.publish(node.URL()))
 	t.Logf("%d messages of %d bytes published in %.1f s", tr.messages, tr.bytes, time.Since(begin).Seconds())
-	atMost(t, "peak memory after publishing", must1(t)(node.VmHWM()), 500<<20)
+	checkAtOrBelow(t, "peak memory after publishing", must1(t)(node.VmHWM()), 500<<20)
 	size, err := node.DataBytes()
 	must(t, err)
 	t.Logf("data folder with the backlog: %d MB", size>>20)
@@ -30,7 +30,7 @@ func TestABacklogOfTwoMillionStaysSmallAndComesBackInOrder(t *testing.T) {
 	begin = time.Now()
 	must(t, tr.consume(node.URL()))
 	t.Logf("drained in order in %.1f s", time.Since(begin).Seconds())
-	atMost(t, "peak memory after the restart and the drain", must1(t)(node.VmHWM()), 500<<20)
+	checkAtOrBelow(t, "peak memory after the restart and the drain", must1(t)(node.VmHWM()), 500<<20)
 
 	begin = time.Now()
 	must(t, harness.Await(harness.Patience, func(context.Context) error {

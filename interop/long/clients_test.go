@@ -84,7 +84,7 @@ func (c *crowd) session(i int, url string) error {
 func (c *crowd) all(t *testing.T, n int64, before int64, what string) {
 	t.Helper()
 	begin := time.Now()
-	must(t, harness.Await(patience, func(context.Context) error {
+	must(t, harness.Await(timeout, func(context.Context) error {
 		if up, got := c.up.Load(), c.received.Load()-before; up < n || got < n {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -114,10 +114,10 @@ func TestThousandsOfClientsComeBackAtOnce(t *testing.T) {
 	cluster.Node(1).Kill9()
 	c.all(t, clients, before, "a node was killed")
 	must(t, cluster.Node(1).Start())
-	must(t, cluster.WaitReady(patience))
+	must(t, cluster.WaitReady(timeout))
 
 	before = c.received.Load() - clients + clients/3
-	drain, done := context.WithTimeout(t.Context(), patience)
+	drain, done := context.WithTimeout(t.Context(), timeout)
 	defer done()
 	if code, err := cluster.Node(2).Terminate(drain); err != nil || code != 0 {
 		t.Errorf("a node with clients was stopped: exit code %d, %v", code, err)

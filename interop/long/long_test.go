@@ -26,12 +26,12 @@ func scaled(n int) int {
 	return n / 100
 }
 
-// atMost checks a promise that is made for full sizes.
-func atMost(t *testing.T, what string, got, most int64) {
+// checkAtOrBelow checks a promise that is made for full sizes.
+func checkAtOrBelow(t *testing.T, what string, got, limit int64) {
 	t.Helper()
-	t.Logf("%s: %.1f MB (at most %d MB promised)", what, float64(got)/(1<<20), most>>20)
-	if *long && got > most {
-		t.Errorf("%s: %d bytes, over %d", what, got, most)
+	t.Logf("%s: %.1f MB (at most %d MB promised)", what, float64(got)/(1<<20), limit>>20)
+	if *long && got > limit {
+		t.Errorf("%s: %d bytes, over %d", what, got, limit)
 	}
 }
 
@@ -55,14 +55,14 @@ func must1(t *testing.T) func(int64, error) int64 {
 func largest(n *harness.Node) (stop func() int64) {
 	end, answer := make(chan struct{}), make(chan int64)
 	go func() {
-		var most int64
+		var highest int64
 		for {
 			if size, err := n.DataBytes(); err == nil {
-				most = max(most, size)
+				highest = max(highest, size)
 			}
 			select {
 			case <-end:
-				answer <- most
+				answer <- highest
 				return
 			case <-time.After(500 * time.Millisecond):
 			}

@@ -24,9 +24,9 @@ func TestOneUnackedMessagePinsNoDiskWhileTwoGigabytesPass(t *testing.T) {
 	passing := traffic{queue: "passing", messages: scaled(2 << 30 / size), bytes: size}
 	stop, begin := largest(node), time.Now()
 	must(t, passing.pass(node.URL(), node.URL()))
-	most := stop()
+	limit := stop()
 	t.Logf("%d MB passed in %.1f s", passing.messages*size>>20, time.Since(begin).Seconds())
-	atMost(t, "largest data folder meanwhile", most, 512<<20)
+	checkAtOrBelow(t, "largest data folder meanwhile", limit, 512<<20)
 
 	must(t, holder.Close())
 	must(t, forgotten.consume(node.URL())) // it comes back whole

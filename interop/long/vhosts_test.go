@@ -14,12 +14,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-const patience = harness.Patience
+const timeout = harness.Patience
 
 // api sends a request that is to succeed.
 func api(t *testing.T, n *harness.Node, method, path, body string) {
 	t.Helper()
-	must(t, harness.Await(patience, func(ctx context.Context) error {
+	must(t, harness.Await(timeout, func(ctx context.Context) error {
 		_, err := n.Do(ctx, method, path, strings.NewReader(body))
 		return err
 	}))
@@ -54,7 +54,7 @@ func TestAThousandVhostsOfAHundredQueuesCostNextToNothing(t *testing.T) {
 	first := cluster.Node(1)
 	begin := time.Now()
 	must(t, each(vhosts, 8, func(i int) error {
-		return harness.Await(patience, func(ctx context.Context) error { // again after a time-out: it may be there by then
+		return harness.Await(timeout, func(ctx context.Context) error { // again after a time-out: it may be there by then
 			_, err := first.Do(ctx, http.MethodPut, fmt.Sprint("/api/vhosts/v", i), nil)
 			return err
 		})
@@ -63,7 +63,7 @@ func TestAThousandVhostsOfAHundredQueuesCostNextToNothing(t *testing.T) {
 	begin = time.Now()
 	must(t, each(vhosts, 32, func(i int) error { return declareMany(vhostURL(first, fmt.Sprint("v", i)), queues) }))
 	t.Logf("%d queues declared in %.1f s", vhosts*queues, time.Since(begin).Seconds())
-	must(t, cluster.Fingerprints(patience))
+	must(t, cluster.Fingerprints(timeout))
 	report(t, cluster, "after they were made")
 
 	cluster.KillAll()
@@ -71,17 +71,17 @@ func TestAThousandVhostsOfAHundredQueuesCostNextToNothing(t *testing.T) {
 	for _, n := range cluster.Members() {
 		must(t, n.Start())
 	}
-	must(t, cluster.WaitReady(patience))
+	must(t, cluster.WaitReady(timeout))
 	t.Logf("all three ready %.2f s after a restart of all", time.Since(begin).Seconds())
 	for _, n := range cluster.Members() {
 		used, err := n.CPU()
 		must(t, err)
 		t.Logf("node %d has used %.2f s of processor time by then", n.ID, used.Seconds())
 	}
-	must(t, cluster.Fingerprints(patience))
+	must(t, cluster.Fingerprints(timeout))
 	report(t, cluster, "after the restart")
 	for _, n := range cluster.Members() {
-		must(t, harness.Await(patience, func(ctx context.Context) error {
+		must(t, harness.Await(timeout, func(ctx context.Context) error {
 			var all struct {
 				Totals struct {
 					Queues int `json:"queues"`
@@ -132,7 +132,7 @@ func report(t *testing.T, cluster *harness.Cluster, when string) {
 		if *long && share > 5 {
 			t.Errorf("node %d: %.1f %% of a core while nobody uses it, over 5", n.ID, share)
 		}
-		atMost(t, fmt.Sprintf("%s, memory of node %d", when, n.ID), must1(t)(n.VmRSS()), 600<<20)
+		checkAtOrBelow(t, fmt.Sprintf("%s, memory of node %d", when, n.ID), must1(t)(n.VmRSS()), 600<<20)
 	}
 }
 
@@ -166,7 +166,7 @@ func goes(t *testing.T, node *harness.Node, neighbour *steady, tr traffic, path 
 	begin = time.Now()
 	api(t, node, http.MethodDelete, path, "")
 	answered := time.Since(begin)
-	must(t, harness.Await(patience, func(context.Context) error {
+	must(t, harness.Await(timeout, func(context.Context) error {
 		size, err := node.DataBytes()
 		if err == nil && size >= 300<<20 {
 			err = fmt.Errorf("the data folder has %d MB, want less than 300", size>>20)

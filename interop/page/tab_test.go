@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// patience bounds a wait for something to show. Nothing takes nearly as long, but a machine may be busy with something else.
-const patience = time.Minute
+// timeout bounds a wait for something to show. Nothing takes nearly as long, but a machine may be busy with something else.
+const timeout = time.Minute
 
 // tab is a page in a browser of its own.
 type tab struct {
@@ -43,7 +43,7 @@ func open(t testing.TB, address string) *tab {
 		t.Fatalf("%v: make interop CLIENT=page fetches it", err)
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(browser), chromedp.WindowSize(1280, 900), chromedp.WSURLReadTimeout(patience),
+		chromedp.ExecPath(browser), chromedp.WindowSize(1280, 900), chromedp.WSURLReadTimeout(timeout),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
 	if os.Geteuid() == 0 { // it does not start otherwise
@@ -112,7 +112,7 @@ func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 // ask is do for one action with an answer.
 func ask[T any](b *tab, action chromedp.Action[T]) T {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
 	defer cancel()
 	answer, err := chromedp.Run(ctx, action)
 	if err != nil {
@@ -123,7 +123,7 @@ func ask[T any](b *tab, action chromedp.Action[T]) T {
 
 // text is what the page shows.
 func (b *tab) text() string {
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
 	defer cancel()
 	text, err := chromedp.Run(ctx, chromedp.Evaluate[string](`document.body.innerText`))
 	if err != nil {
@@ -149,9 +149,9 @@ func (b *tab) shows(texts ...string) {
 // await waits until something holds.
 func (b *tab) await(what string, holds func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(timeout); !holds(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			b.t.Fatalf("not within %v: %s; the page shows:\n%s", patience, what, b.text())
+			b.t.Fatalf("not within %v: %s; the page shows:\n%s", timeout, what, b.text())
 		}
 	}
 }

@@ -45,9 +45,9 @@ var transcript = []string{
 
 // Basics runs program "basics" and compares it with the transcript. Lacks names the headers whose type the library
 // cannot write or read, by their key; the program leaves them out.
-func (c Client) Basics(t *testing.T, url string, lacks ...string) {
+func (c Client) Basics(t *testing.T, url string, missing ...string) {
 	t.Helper()
-	c.Prints(t, url, "basics", without(transcript, lacks)...)
+	c.Prints(t, url, "basics", without(transcript, missing)...)
 }
 
 // Prints runs a program of the family's own, which must print the lines and end.
@@ -58,12 +58,12 @@ func (c Client) Prints(t *testing.T, url, program string, lines ...string) {
 	p.Ends()
 }
 
-func without(lines, lacks []string) []string {
+func without(lines, missing []string) []string {
 	out := slices.Clone(lines)
 	for i, line := range out {
 		out[i] = strings.Join(slices.DeleteFunc(strings.Fields(line), func(w string) bool {
 			key, _, assigned := strings.Cut(w, "=")
-			return assigned && slices.Contains(lacks, key)
+			return assigned && slices.Contains(missing, key)
 		}), " ")
 	}
 	return out

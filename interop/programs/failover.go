@@ -84,10 +84,10 @@ func addressesOf(t testing.TB, nodes []*harness.Node) []string {
 // KillAttached kills the node with the most client connections, but for those named, and answers it.
 func KillAttached(t testing.TB, c *harness.Cluster, but ...*harness.Node) *harness.Node {
 	t.Helper()
-	most, attached := 0, (*harness.Node)(nil)
+	limit, attached := 0, (*harness.Node)(nil)
 	for _, n := range c.Running() {
-		if own := clients(t, n); own > most && !slices.Contains(but, n) {
-			most, attached = own, n
+		if own := clients(t, n); own > limit && !slices.Contains(but, n) {
+			limit, attached = own, n
 		}
 	}
 	if attached == nil {
@@ -101,7 +101,7 @@ func KillAttached(t testing.TB, c *harness.Cluster, but ...*harness.Node) *harne
 func clients(t testing.TB, n *harness.Node) int {
 	t.Helper()
 	var rows []struct{ Node string }
-	if err := harness.Await(patience, func(ctx context.Context) error { return n.Get(ctx, "/api/connections", &rows) }); err != nil {
+	if err := harness.Await(timeout, func(ctx context.Context) error { return n.Get(ctx, "/api/connections", &rows) }); err != nil {
 		t.Fatal(err)
 	}
 	own := 0
@@ -116,7 +116,7 @@ func clients(t testing.TB, n *harness.Node) int {
 // awaitEmpty waits until the queue holds nothing, neither ready nor unacknowledged.
 func awaitEmpty(t testing.TB, c *harness.Cluster, queue string) {
 	t.Helper()
-	if err := harness.Await(patience, func(ctx context.Context) error {
+	if err := harness.Await(timeout, func(ctx context.Context) error {
 		q, err := c.Running()[0].Queue(ctx, queue)
 		if err == nil && q.Messages != 0 {
 			err = fmt.Errorf("queue %s holds %d ready and %d unacknowledged messages", queue, q.Ready, q.Unacked)

@@ -17,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// patience bounds the wait for a line.
-const patience = harness.Patience
+// timeout bounds the wait for a line.
+const timeout = harness.Patience
 
 // lineMax bounds what a program may print in one line.
 const lineMax = 1 << 20
@@ -124,8 +124,8 @@ func (p *Program) Line() (line string, more bool) {
 			p.said = append(p.said, line)
 		}
 		return line, more
-	case <-time.After(patience):
-		p.t.Fatalf("%s says nothing for %v after:\n%s", p.name, patience, p.tail())
+	case <-time.After(timeout):
+		p.t.Fatalf("%s says nothing for %v after:\n%s", p.name, timeout, p.tail())
 	}
 	panic("unreachable")
 }

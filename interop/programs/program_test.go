@@ -24,7 +24,7 @@ func TestAFastProgramWaitsUntilItsLinesAreRead(t *testing.T) {
 	for range 300 {
 		p.mustLine()
 	}
-	if err := harness.Await(patience, func(context.Context) error { return sleeping(pid) }); err != nil {
+	if err := harness.Await(timeout, func(context.Context) error { return sleeping(pid) }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(ended); err == nil {

@@ -65,7 +65,7 @@ func answering(t *testing.T, answer []byte) string {
 func awaitWritten(t *testing.T, dir, text string) {
 	t.Helper()
 	var all []byte
-	if err := harness.Await(patience, func(context.Context) error {
+	if err := harness.Await(timeout, func(context.Context) error {
 		files, err := filepath.Glob(filepath.Join(dir, "*.frames"))
 		if err != nil || len(files) != 1 {
 			return fmt.Errorf("%d files: %w", len(files), err)

@@ -58,7 +58,7 @@ func (c Client) TakeOver(t *testing.T) {
 	rival.Stop()
 	p.mustSay("settled")
 	awaitEmpty(t, pair.Standby, sessionQueue)
-	judgeTail(t, pair.Standby.Node(1), report, since)
+	checkTail(t, pair.Standby.Node(1), report, since)
 }
 
 // loseTail has a client publish messages that the standby gets and, with the link cut, some that it does not; then the source
@@ -66,7 +66,7 @@ func (c Client) TakeOver(t *testing.T) {
 func loseTail(t testing.TB, pair *harness.Pair) (since time.Time) {
 	t.Helper()
 	publishTail(t, pair.Source.Node(1), 1)
-	if err := pair.WaitCaughtUp(patience); err != nil {
+	if err := pair.WaitCaughtUp(timeout); err != nil {
 		t.Fatal(err)
 	}
 	pair.CutLinks()
@@ -98,8 +98,8 @@ func publishTail(t testing.TB, n *harness.Node, first int) {
 	}
 }
 
-// judgeTail wants all that the standby had, in order, and no more; and the report must have told of the loss.
-func judgeTail(t testing.TB, n *harness.Node, report harness.Promotion, since time.Time) {
+// checkTail wants all that the standby had, in order, and no more; and the report must have told of the loss.
+func checkTail(t testing.TB, n *harness.Node, report harness.Promotion, since time.Time) {
 	t.Helper()
 	ch, stop := channelAt(t, n)
 	defer stop()
@@ -140,7 +140,7 @@ func channelAt(t testing.TB, n *harness.Node) (ch *amqp.Channel, stop func()) {
 // connectTo connects to a node that is about to serve.
 func connectTo(t testing.TB, n *harness.Node) (conn *amqp.Connection) {
 	t.Helper()
-	err := harness.Await(patience, func(context.Context) (err error) {
+	err := harness.Await(timeout, func(context.Context) (err error) {
 		conn, err = amqp.Dial(n.URL())
 		return err
 	})

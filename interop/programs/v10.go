@@ -46,7 +46,7 @@ var transcript10 = []string{
 
 // Basics10 runs program "basics" of a client of AMQP 1.0 and compares it with the transcript. Lacks names the properties that the
 // library cannot write or read, by their key; the program leaves them out.
-func (c Client) Basics10(t *testing.T, lacks ...string) {
+func (c Client) Basics10(t *testing.T, missing ...string) {
 	t.Helper()
 	node := harness.Start(t, harness.Options{}).Node(1)
 	if err := node.Put(t.Context(), "/api/policies/%2F/basics",
@@ -54,7 +54,7 @@ func (c Client) Basics10(t *testing.T, lacks ...string) {
 		t.Fatal(err)
 	}
 	assist(t, node)
-	c.Prints(t, node.URL(), "basics", without(transcript10, lacks)...)
+	c.Prints(t, node.URL(), "basics", without(transcript10, missing)...)
 }
 
 // assist is the client of AMQP 0-9-1 that the transcript speaks of. It ends with the test.
@@ -141,7 +141,7 @@ func (c Client) TakeOver10(t *testing.T) {
 func promote10(t *testing.T, pair *harness.Pair, lost *loss) {
 	t.Helper()
 	lost.all(t)
-	if err := pair.WaitCaughtUp(patience); err != nil {
+	if err := pair.WaitCaughtUp(timeout); err != nil {
 		t.Fatal(err)
 	}
 	pair.Source.KillAll()
@@ -197,7 +197,7 @@ func (l *loss) all(t *testing.T) {
 	t.Helper()
 	l.begun.Store(true)
 	before := int64(0)
-	if err := harness.Await(patience, func(context.Context) error {
+	if err := harness.Await(timeout, func(context.Context) error {
 		now := l.writes.Load()
 		if now > 0 && now == before {
 			return nil

@@ -245,7 +245,7 @@ func queueWith(t *talk, queue string, arguments table) func() error {
 }
 
 func (t *talk) awaitCount(queue string, n uint64) error {
-	end := time.Now().Add(patience)
+	end := time.Now().Add(timeout)
 	for {
 		e, err := t.ask(1, "queue.declare-ok", "queue.declare", t.prefix+queue, true)
 		if err != nil || e.Number(1) == n {

@@ -173,8 +173,8 @@ func (h *helped) delivered() int {
 	return h.seen.total
 }
 
-// judge waits until all is delivered, and no more than that.
-func (h *helped) judge(total int) {
+// evaluate waits until all is delivered, and no more than that.
+func (h *helped) evaluate(total int) {
 	h.t.Helper()
 	err := harness.Await(harness.Patience, func(context.Context) error {
 		h.seen.mu.Lock()
@@ -212,7 +212,7 @@ func TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie(t *testing.T) {
 	total := h.publish(stop, "a", "b")
 	disturb(t, ctx, c, h.doors, length, rand.New(rand.NewPCG(first, 1)))
 	close(stop)
-	h.judge(total())
+	h.evaluate(total())
 }
 
 // disturb kills a node and starts it again, or cuts connections at the doors, every two seconds.

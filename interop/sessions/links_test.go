@@ -29,7 +29,7 @@ func dial10(t testing.TB, n *harness.Node) *link10 {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = nc.Close() })
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(timeout))
 	c := &link10{t, nc, bufio.NewReader(nc)}
 	const header = "AMQP\x00\x01\x00\x00"
 	b := wire.AppendFrame([]byte(header), wire.TypeAMQP, 0, &wire.Open{ContainerID: "back again", MaxFrameSize: 65536, ChannelMax: 1})
@@ -188,7 +188,7 @@ func TestLinksGoOnBehindADeadNodeAndAPromotion(t *testing.T) {
 	goOn(source, "d", "e", tags[:2], "[+a +b c]")
 	c.send(&wire.Disposition{Receiver: true, First: 0, Settled: true, State: wire.Append(nil, &wire.Accepted{})})
 	tags = tags[1:]
-	if err := harness.Await(patience, func(ctx context.Context) error {
+	if err := harness.Await(timeout, func(ctx context.Context) error {
 		q, err := source.Queue(ctx, "links")
 		if err == nil && q.Messages != 4 {
 			err = fmt.Errorf("%+v", q)

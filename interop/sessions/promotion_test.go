@@ -109,7 +109,7 @@ func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 				if err := d.Ack(false); err != nil {
 					r.t.Error(err)
 				}
-			case <-time.After(patience):
+			case <-time.After(timeout):
 				got.faults = append(got.faults, "nothing more came")
 			}
 		}
@@ -121,9 +121,9 @@ func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 }
 
 // await waits for a condition of the run.
-func (r *promotedRun) await(atMost time.Duration, condition func(context.Context) error) {
+func (r *promotedRun) await(timeout time.Duration, condition func(context.Context) error) {
 	r.t.Helper()
-	if err := harness.Await(atMost, condition); err != nil {
+	if err := harness.Await(timeout, condition); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -174,7 +174,7 @@ func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheL
 	})
 	close(stop)
 	consumeTheRest()
-	r.judge(total())
+	r.evaluate(total())
 	r.wantHosts()
 	if err := r.pair.Standby.Fingerprints(harness.Patience); err != nil {
 		t.Error(err)
@@ -194,7 +194,7 @@ func TestHelperLosesNothingOfASessionThatBeganInTheLastMoment(t *testing.T) {
 	r.loseTheLastMoment(100, 0)
 	close(stop)
 	consumeTheRest()
-	r.judge(total())
+	r.evaluate(total())
 }
 
 // wantHosts wants clients to be told of the promoted cluster's nodes, and not of the dead source's.

@@ -189,7 +189,7 @@ func TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice(t *testin
 		more()
 	}
 	close(stop)
-	r.judge(total())
+	r.evaluate(total())
 	if err := former.Fingerprints(harness.Patience); err != nil {
 		t.Error(err)
 	}

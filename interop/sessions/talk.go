@@ -17,8 +17,8 @@ type (
 	event = rawclient.Event
 )
 
-// patience bounds each wait of a talk.
-const patience = harness.Patience
+// timeout bounds each wait of a talk.
+const timeout = harness.Patience
 
 // errCut says that the connection is lost; what was under way is to be done again on the next one.
 var errCut = errors.New("the connection is lost")
@@ -109,7 +109,7 @@ func (t *talk) attach() error {
 		t.f = nil
 		return errors.Join(errCut, err)
 	}
-	t.f.Patience = patience
+	t.f.Patience = timeout
 	for _, l := range t.channels {
 		if err := t.restore(l); err != nil {
 			return err
@@ -154,14 +154,14 @@ func (t *talk) do(step func() error) error {
 	if t.step++; t.before != nil {
 		t.before(t.step)
 	}
-	end := time.Now().Add(2 * patience)
+	end := time.Now().Add(2 * timeout)
 	err := errCut
 	if t.f != nil {
 		err = step()
 	}
 	for errors.Is(err, errCut) {
 		if time.Now().After(end) {
-			return fmt.Errorf("still cut after %v: %w", 2*patience, err)
+			return fmt.Errorf("still cut after %v: %w", 2*timeout, err)
 		}
 		if err = t.attach(); err == nil {
 			err = step()

@@ -14,8 +14,8 @@ const (
 	window   = 300 // unconfirmed publishes of a publisher
 	prefetch = 100
 	backlog  = 1000 // of a vhost's work: publishers slow down beyond it, as a busy machine would be long in reading what they can write
-	// answerPatience bounds the wait for the confirm of an answer; it is sent again then.
-	answerPatience = 5 * time.Second
+	// answerTimeout bounds the wait for the confirm of an answer; it is sent again then.
+	answerTimeout = 5 * time.Second
 )
 
 // place is an address and whose it is.

@@ -134,10 +134,10 @@ func (r *round) partOne(c *harness.Cluster) error {
 
 // deafenOne lets a node speak to the others and not hear them.
 func (r *round) deafenOne(c *harness.Cluster) error {
-	deaf := r.one(c).ID
+	isolated := r.one(c).ID
 	for _, n := range c.Members() {
-		if n.ID != deaf {
-			c.CutOneWay(n.ID, deaf)
+		if n.ID != isolated {
+			c.CutOneWay(n.ID, isolated)
 		}
 	}
 	r.last()

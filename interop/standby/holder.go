@@ -12,7 +12,7 @@ import (
 const (
 	held              = 10 // deliveries that a holder keeps over the switch
 	exclusiveMessages = 5
-	holderPatience    = 2 * time.Minute
+	holderTimeout     = 2 * time.Minute
 )
 
 // holder keeps deliveries unsettled over the switch, and has an exclusive queue.
@@ -88,8 +88,8 @@ func next(in <-chan amqp.Delivery) (amqp.Delivery, error) {
 			return d, errors.New("the channel was closed")
 		}
 		return d, nil
-	case <-time.After(holderPatience):
-		return amqp.Delivery{}, fmt.Errorf("none came for %v", holderPatience)
+	case <-time.After(holderTimeout):
+		return amqp.Delivery{}, fmt.Errorf("none came for %v", holderTimeout)
 	}
 }
 

@@ -100,7 +100,7 @@ func answer(h *history, vhost int) handler {
 			r = direct
 		}
 		m := h.begin(message{id: "re-" + d.MessageId, route: r, vhost: vhost, by: a.at})
-		ctx, cancel := context.WithTimeout(context.Background(), answerPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 		defer cancel()
 		c, err := a.PublishWithDeferredConfirmWithContext(ctx, "", d.ReplyTo, false, false, amqp.Publishing{
 			MessageId: m.id, CorrelationId: d.MessageId, Headers: amqp.Table{"x-dedup-id": m.id}, Body: []byte(m.id),

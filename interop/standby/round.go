@@ -128,9 +128,9 @@ func (r *result) row() string {
 
 // why is the error in one line that a cut-off log still shows.
 func (r *result) why() string {
-	const most = 600
+	const limit = 600
 	text := strings.Join(strings.Fields(r.err.Error()), " ")
-	return text[:min(most, len(text))]
+	return text[:min(limit, len(text))]
 }
 
 func (r *result) replay() string {
@@ -202,8 +202,8 @@ func (r *round) all(ctx context.Context) error {
 		name string
 		do   func(context.Context) error
 	}{
-		{"preparing", r.prepare}, {"before the switch", r.trouble}, {"taking over", r.takeOver}, {"after the switch", r.afterwards},
-		{"reading the streams", r.readJournals}, {"the verdict", r.judge}, {"at the cut", r.compare},
+		{"preparing", r.prepare}, {"before the switch", r.injectFault}, {"taking over", r.takeOver}, {"after the switch", r.afterwards},
+		{"reading the streams", r.readJournals}, {"the verdict", r.evaluate}, {"at the cut", r.compare},
 	} {
 		if err := step.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
@@ -316,8 +316,8 @@ func (r *round) makeVhost(ctx context.Context, i int) error {
 	})
 }
 
-// trouble does things to both sides while the load runs, and leaves everything in order.
-func (r *round) trouble(ctx context.Context) error {
+// injectFault does things to both sides while the load runs, and leaves everything in order.
+func (r *round) injectFault(ctx context.Context) error {
 	for end := time.Now().Add(r.load); time.Now().Before(end) && ctx.Err() == nil; {
 		f := r.choose()
 		r.res.faults = append(r.res.faults, f.name)
@@ -349,8 +349,8 @@ func (r *round) stopClients() {
 	r.consumersDone.Wait()
 }
 
-// judge judges the round by what its clients saw and the promoted nodes' reports.
-func (r *round) judge(ctx context.Context) error {
+// evaluate judges the round by what its clients saw and the promoted nodes' reports.
+func (r *round) evaluate(ctx context.Context) error {
 	r.stopClients()
 	r.fences.wait()
 	for _, m := range r.h.messages {
@@ -372,13 +372,13 @@ func (r *round) judge(ctx context.Context) error {
 		r.res.promotions = append(r.res.promotions, p)
 		t.believe(p)
 	}
-	r.res.verdict = judge(t)
+	r.res.verdict = evaluate(t)
 	var faults []error
 	if len(r.res.Faults) > 0 {
 		faults = append(faults, errors.New(strings.Join(r.res.examples, "; ")))
 	}
-	if lack := r.res.thin(); lack != "" {
-		faults = append(faults, errors.New(lack))
+	if missing := r.res.thin(); missing != "" {
+		faults = append(faults, errors.New(missing))
 	}
 	if !r.forced {
 		faults = append(faults, named(r.kind, r.cut.Kind))

@@ -39,16 +39,16 @@ func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 	c := connect(t, n.URL(), nil)
 	must(t, c.declare(amqp.Table{"x-max-length-bytes": limit}))
 	m := amqp.Publishing{Body: make([]byte, 100_000)}
-	var most, rest int64
+	var highest, rest int64
 	for range times * 10 {
 		c.fill(0, int(limit)/10/len(m.Body), func(int) amqp.Publishing { return m })
 		_, kept := files(t, n)
 		all, err := n.DataBytes()
 		must(t, err)
-		most, rest = max(most, kept), max(rest, all-kept)
+		highest, rest = max(highest, kept), max(rest, all-kept)
 	}
-	t.Logf("%d MB through a limit of %d MB: its files took %d MB at most, all else %d MB", int64(times)*limit/1e6, limit/1e6, most/1e6, rest/1e6)
-	if most > limit+300e6 || rest > 2e9 { // files go with the next checkpoint
+	t.Logf("%d MB through a limit of %d MB: its files took %d MB at most, all else %d MB", int64(times)*limit/1e6, limit/1e6, highest/1e6, rest/1e6)
+	if highest > limit+300e6 || rest > 2e9 { // files go with the next checkpoint
 		t.Error("that is too much")
 	}
 	await(t, func() error {
@@ -79,7 +79,7 @@ func TestStreamCase9AReaderAheadOfAPromotedStandbyMissesNothingNew(t *testing.T)
 	r := connect(t, source.URL(), named()).read(from("first"))
 	must(t, r.want(0, 90).Ack(true))
 	awaitProgress(t, source, 90)
-	must(t, p.WaitCaughtUp(patience))
+	must(t, p.WaitCaughtUp(timeout))
 	p.CutLinks()
 	w.fill(100, 150, number)
 	r.want(90, 150)
@@ -99,7 +99,7 @@ func TestStreamCase11ReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n := c.Node(2)
 	filled(t, n.URL(), 1000)
-	must(t, c.Fingerprints(patience))
+	must(t, c.Fingerprints(timeout))
 	names, size := files(t, n)
 	f, err := os.OpenFile(names[0], os.O_WRONLY, 0)
 	must(t, err)
@@ -124,14 +124,14 @@ func TestStreamCase13StreamsWaitForTheLastNodeOfTheFirstRelease(t *testing.T) {
 	for _, n := range c.Members() {
 		must(t, n.Start())
 	}
-	must(t, c.WaitReady(patience))
+	must(t, c.WaitReady(timeout))
 	for _, url := range c.URLs() {
 		var refusal *amqp.Error
 		if err := connect(t, url, nil).declare(nil); !errors.As(err, &refusal) || refusal.Code != amqp.PreconditionFailed {
 			t.Fatalf("%s answers %v, want 406", url, err)
 		}
 	}
-	must(t, c.Fingerprints(patience))
+	must(t, c.Fingerprints(timeout))
 	must(t, old.Replace(t.Context(), harness.Binary(t)))
 	await(t, func() error {
 		_, err := old.Do(t.Context(), "POST", "/api/upgrade/finish", nil)

@@ -103,7 +103,7 @@ func (c *client) want(from, to int) (d amqp.Delivery) {
 			if string(d.Body) != fmt.Sprint(i) {
 				c.t.Fatalf("got %q, want %d", d.Body, i)
 			}
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			c.t.Fatalf("%d does not come", i)
 		}
 	}

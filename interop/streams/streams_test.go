@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-const patience = 2 * time.Minute
+const timeout = 2 * time.Minute
 
 func channel(url string) (*amqp.Connection, *amqp.Channel, error) {
 	c, err := amqp.DialConfig(url, amqp.Config{Heartbeat: 5 * time.Second})
@@ -50,8 +50,8 @@ func publish(ctx context.Context, url string, first int) (confirmed []int, next 
 		what *amqp.DeferredConfirmation
 	}
 	var window []sent
-	settle := func(most int) bool {
-		for len(window) > most {
+	settle := func(limit int) bool {
+		for len(window) > limit {
 			wait, stop := context.WithTimeout(context.Background(), 20*time.Second)
 			ok, err := window[0].what.WaitContext(wait)
 			stop()
@@ -109,7 +109,7 @@ func read(t *testing.T, url, last string) (bodies []string) {
 			if string(d.Body) == last {
 				return bodies
 			}
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatalf("%s: nothing comes after %d messages", url, len(bodies))
 		}
 	}
@@ -118,7 +118,7 @@ func read(t *testing.T, url, last string) (bodies []string) {
 func TestStreamCase3NothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
-	ctx, stop := context.WithTimeout(t.Context(), 5*patience)
+	ctx, stop := context.WithTimeout(t.Context(), 5*timeout)
 	defer stop()
 	done := make(chan struct{})
 	go func() {
@@ -132,7 +132,7 @@ func TestStreamCase3NothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t 
 				t.Error(err)
 				return
 			}
-			wait, stop := context.WithTimeout(context.Background(), patience)
+			wait, stop := context.WithTimeout(context.Background(), timeout)
 			err := n.WaitReady(wait)
 			stop()
 			if err != nil {
@@ -150,7 +150,7 @@ func TestStreamCase3NothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t 
 		}
 	}
 	<-done
-	if err := c.WaitReady(patience); err != nil {
+	if err := c.WaitReady(timeout); err != nil {
 		t.Fatal(err)
 	}
 	conn, ch, err := channel(c.URLs()[0])

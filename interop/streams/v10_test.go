@@ -37,7 +37,7 @@ func attach(t *testing.T, s *amqp10.Session, offset any, o amqp10.ReceiverOption
 }
 
 func (l link) next() (*amqp10.Message, error) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 	defer cancel()
 	return l.Receive(ctx, nil)
 }
@@ -89,7 +89,7 @@ func TestALinkGetsItsCreditAndADrainEndsWithTheStream(t *testing.T) {
 		t.Helper()
 		must(t, l.IssueCredit(credit))
 		l.want(from, to)
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		if must(t, l.DrainCredit(ctx, nil)); l.Prefetched() != nil {
 			t.Fatalf("more than up to %d has come", to)

@@ -78,16 +78,16 @@ var reads = []struct {
 }
 
 // missing are the fields that an answer lacks. A list with rows to look at must have one.
-func missing(v any, fields string) (lacks []string) {
+func missing(v any, fields string) (absent []string) {
 	for field := range strings.FieldsSeq(fields) {
 		if strings.HasSuffix(field, "?") {
 			continue // read where it is there
 		}
 		if !there(v, strings.Split(field, ".")) {
-			lacks = append(lacks, field)
+			absent = append(absent, field)
 		}
 	}
-	return lacks
+	return absent
 }
 
 func there(v any, path []string) bool {
@@ -109,14 +109,14 @@ func TestEveryFieldThatToolsReadIsThere(t *testing.T) {
 	busy(t, node.URL())
 	all := map[string]bool{}
 	for _, r := range reads {
-		var lacks []string
+		var absent []string
 		for end := time.Now().Add(10 * time.Second); ; time.Sleep(100 * time.Millisecond) { // listings of RabbitMQ's are late
-			if lacks = missing(get(t, admin, r.path), r.fields); lacks == nil || time.Now().After(end) {
+			if absent = missing(get(t, admin, r.path), r.fields); absent == nil || time.Now().After(end) {
 				break
 			}
 		}
-		if lacks != nil {
-			t.Errorf("%s: %s lacks %v", r.tool, r.path, lacks)
+		if absent != nil {
+			t.Errorf("%s: %s lacks %v", r.tool, r.path, absent)
 		}
 		all[r.tool] = true
 	}

@@ -167,7 +167,7 @@ func TestZabbixTemplatesFindWhatTheyAskFor(t *testing.T) {
 		fill := strings.NewReplacer("{$RABBITMQ.API.SCHEME}://{HOST.CONN}:{$RABBITMQ.API.PORT}", "", "{$RABBITMQ.API.SCHEME}://{$RABBITMQ.API.CLUSTER_HOST}:{$RABBITMQ.API.PORT}", "",
 			"{$RABBITMQ.CLUSTER.NAME}", called, "{HOST.NAME}", host, "{$RABBITMQ.API.PORT}", address.Port(),
 			"{#QUEUE}", "t/q", "{#VHOST}", "/", "{#EXCHANGE}", "t.x", "{#TYPE}", "topic", "{#SINGLETON}", "")
-		found, lacking := 0, 0
+		found, missing := 0, 0
 		for _, x := range items {
 			look := func() error {
 				status, answer, err := call(b.admin, "GET", fill.Replace(x.url), "")
@@ -192,12 +192,12 @@ func TestZabbixTemplatesFindWhatTheyAskFor(t *testing.T) {
 			case err == nil:
 				found++
 			case x.optional:
-				lacking++
+				missing++
 			default:
 				t.Errorf("%s: %s: GET %s: %v", b.name, x.name, fill.Replace(x.url), err)
 			}
 		}
-		if t.Logf("%s: %d items have a value, %d take 0", b.name, found, lacking); len(items) < 50 {
+		if t.Logf("%s: %d items have a value, %d take 0", b.name, found, missing); len(items) < 50 {
 			t.Errorf("the templates have %d items only", len(items))
 		}
 	}

@@ -67,8 +67,8 @@ func (r *round) run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	patience := time.AfterFunc(harness.Patience, func() { _ = conn.Close() })
-	defer patience.Stop()
+	timeout := time.AfterFunc(harness.Patience, func() { _ = conn.Close() })
+	defer timeout.Stop()
 	if err := r.transact(conn); err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (r *round) run(ctx context.Context) error {
 			return err
 		}
 	}
-	err = r.judge()
+	err = r.evaluate()
 	if late {
 		err = errors.Join(err, victim.Start())
 	}
@@ -257,8 +257,8 @@ func (r *round) die(w *rawlink.Worker) error {
 	return nil
 }
 
-// judge empties the queues once nobody holds anything of them, and looks what there is.
-func (r *round) judge() error {
+// evaluate empties the queues once nobody holds anything of them, and looks what there is.
+func (r *round) evaluate() error {
 	all := slices.Concat(r.from, r.to)
 	survivor := r.cluster.Node(r.victim%len(r.cluster.Members()) + 1)
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {

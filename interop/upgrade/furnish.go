@@ -82,7 +82,7 @@ func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Con
 		return nil, err
 	}
 	open = append(open, conn)
-	for _, step := range []func(*amqp.Channel) error{r.declare, fill, bury, transact, hold} {
+	for _, step := range []func(*amqp.Channel) error{r.declare, fill, deadLetterMessages, transact, hold} {
 		ch, err := conn.Channel()
 		if err == nil {
 			err = step(ch)
@@ -178,8 +178,8 @@ func fill(ch *amqp.Channel) error {
 	return nil
 }
 
-// bury has messages die of each cause, and one wait for its next try.
-func bury(ch *amqp.Channel) error {
+// deadLetterMessages has messages die of each cause, and one wait for its next try.
+func deadLetterMessages(ch *amqp.Channel) error {
 	for _, queue := range []string{"aged", "short", "short", "picky", "limited", "again"} {
 		if err := publish(ch, "", queue, amqp.Publishing{Headers: amqp.Table{"CC": []any{"plain"}}, Body: []byte("from " + queue)}); err != nil {
 			return err

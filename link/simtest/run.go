@@ -118,7 +118,7 @@ func (w *World) planned() error {
 	go func() {
 		var err error
 		for try := range 3 {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			err = w.conductors[(first+try)%nodes].Switchover(ctx, time.Second)
 			cancel()
 			if err == nil {
@@ -175,7 +175,7 @@ func (w *World) forced() error {
 	answers := make([]error, 1+w.rng.IntN(nodes))
 	for i := range answers {
 		asked.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			answers[i] = w.conductors[i].Promote(ctx)
 		})

@@ -24,11 +24,11 @@ const (
 	sourceID  = "the-source"
 	standbyID = "the-standby"
 
-	// lagMost is how many milliseconds later a source node that does not lead (all but the first) may see an entry.
-	lagMost = 4000
+	// lagMax is how many milliseconds later a source node that does not lead (all but the first) may see an entry.
+	lagMax = 4000
 
-	// patience bounds, in simulated time, how long the standby may take for what it can do.
-	patience = 2 * time.Minute
+	// timeout bounds, in simulated time, how long the standby may take for what it can do.
+	timeout = 2 * time.Minute
 )
 
 // World is a source and its standby.
@@ -145,8 +145,8 @@ func (w *World) fail(format string, args ...any) {
 }
 
 // after does something in a while, most at the latest, with w.mu held.
-func (w *World) after(most time.Duration, do func()) {
-	time.AfterFunc(time.Duration(w.jitter.Int64N(int64(most)+1)), func() {
+func (w *World) after(limit time.Duration, do func()) {
+	time.AfterFunc(time.Duration(w.jitter.Int64N(int64(limit)+1)), func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		do()
@@ -154,9 +154,9 @@ func (w *World) after(most time.Duration, do func()) {
 }
 
 // pause lets a little time pass, most at the most.
-func (w *World) pause(most time.Duration) {
+func (w *World) pause(limit time.Duration) {
 	w.mu.Lock()
-	d := time.Duration(w.jitter.Int64N(int64(most)))
+	d := time.Duration(w.jitter.Int64N(int64(limit)))
 	w.mu.Unlock()
 	time.Sleep(d)
 }
@@ -182,14 +182,14 @@ func (w *World) live(d time.Duration) {
 			w.publish(uint64(w.rng.IntN(groups)))
 		}
 		if w.rng.IntN(20) == 0 {
-			w.trouble()
+			w.injectFault()
 		}
 		w.mu.Unlock()
 	}
 }
 
-// trouble changes something for the worse or the better. w.mu is held.
-func (w *World) trouble() {
+// injectFault changes something for the worse or the better. w.mu is held.
+func (w *World) injectFault() {
 	r := road{w.rng.IntN(nodes), w.rng.IntN(nodes)}
 	switch w.rng.IntN(8) {
 	case 0, 1:
@@ -204,7 +204,7 @@ func (w *World) trouble() {
 		w.Met["new leaders"]++
 		w.standby[w.rng.IntN(groups)].leader = w.rng.IntN(nodes)
 	case 6:
-		w.lags[1+w.rng.IntN(nodes-1)] = time.Duration(1+w.rng.IntN(lagMost)) * time.Millisecond
+		w.lags[1+w.rng.IntN(nodes-1)] = time.Duration(1+w.rng.IntN(lagMax)) * time.Millisecond
 		a, b := w.rng.IntN(nodes), w.rng.IntN(nodes)
 		if pair := [2]int{min(a, b), max(a, b)}; a != b {
 			w.Met["nodes apart"]++
@@ -257,7 +257,7 @@ func (w *World) cutOff() {
 
 // await waits until something holds, with w.mu held, or fails.
 func (w *World) await(what string, holds func() bool) error {
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		w.mu.Lock()
 		done, err := holds(), w.err
 		w.mu.Unlock()

@@ -91,8 +91,8 @@ func pause(ctx context.Context, d time.Duration) {
 
 func (s *Server) answer(w http.ResponseWriter, log Log, q wire.ReadRequest) {
 	id, at := s.o.Identity(), q.After
-	most := min(max(q.BytesMax, 1), wire.ReadBytesMax)
-	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(stepBytes, most))
+	limit := min(max(q.BytesMax, 1), wire.ReadBytesMax)
+	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(stepBytes, limit))
 	if err != nil {
 		s.o.Logger.Error("the log cannot be read for a standby", "group", at.Group, "after", at.Index, "error", err)
 		wire.WriteJSON(w, http.StatusServiceUnavailable, wire.Refusal{Reason: "this node cannot read its log: " + err.Error()})
@@ -109,7 +109,7 @@ func (s *Server) answer(w http.ResponseWriter, log Log, q wire.ReadRequest) {
 	b := s.buffers.Get().(*buffer)
 	defer s.buffers.Put(b)
 	out := b.to(w)
-	stream(wire.NewWriter(out, head), log, first, most)
+	stream(wire.NewWriter(out, head), log, first, limit)
 	_ = out.Flush() // who does not get the end asks again
 }
 
@@ -119,7 +119,7 @@ var statuses = map[replication.ReadStatus]wire.Status{
 }
 
 // stream writes entries, the first of which are read already, until there are most bytes of them or what is applied is reached.
-func stream(out *wire.Writer, log Log, r replication.LinkRead, most int) {
+func stream(out *wire.Writer, log Log, r replication.LinkRead, limit int) {
 	sum := 0
 	for len(r.Entries) > 0 {
 		for _, e := range r.Entries {
@@ -132,12 +132,12 @@ func stream(out *wire.Writer, log Log, r replication.LinkRead, most int) {
 			}
 			sum += len(e.Data)
 		}
-		if sum >= most {
+		if sum >= limit {
 			break
 		}
 		last := r.Entries[len(r.Entries)-1]
 		var err error
-		if r, err = log.ReadLink(last.Index, last.Term, last.Hash, min(stepBytes, most-sum)); err != nil {
+		if r, err = log.ReadLink(last.Index, last.Term, last.Hash, min(stepBytes, limit-sum)); err != nil {
 			break // what was sent is whole
 		}
 	}

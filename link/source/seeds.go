@@ -26,9 +26,9 @@ import (
 )
 
 const (
-	seedsMax     = 2                // snapshots kept ready at a time: they take the room of the state
-	seedIdle     = 10 * time.Minute // a snapshot that nobody has asked for goes
-	seedPatience = 5 * time.Second  // how long a request waits for a snapshot to be ready before it is told to ask again
+	seedsMax    = 2                // snapshots kept ready at a time: they take the room of the state
+	seedIdle    = 10 * time.Minute // a snapshot that nobody has asked for goes
+	seedTimeout = 5 * time.Second  // how long a request waits for a snapshot to be ready before it is told to ask again
 )
 
 // Exporter cuts a snapshot of a group; *replication.Group is one.
@@ -197,7 +197,7 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 	}
 	select {
 	case <-p.ready:
-	case <-time.After(seedPatience):
+	case <-time.After(seedTimeout):
 		wire.WriteJSON(w, http.StatusAccepted, wire.Seed{ID: p.ID})
 		return
 	case <-r.Context().Done():

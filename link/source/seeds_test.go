@@ -139,7 +139,7 @@ func TestASeedThatTakesLongIsAskedForAgain(t *testing.T) {
 		p := &picture{text: "state", ready: make(chan struct{})}
 		r, _ := seeding(t, p)
 		begin := time.Now()
-		if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusAccepted || time.Since(begin) != seedPatience {
+		if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusAccepted || time.Since(begin) != seedTimeout {
 			t.Errorf("status %d after %v", w.Code, time.Since(begin))
 		}
 		close(p.ready)

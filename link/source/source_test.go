@@ -164,7 +164,7 @@ func (r *rig) read(q wire.ReadRequest) (wire.Head, []wire.Item) {
 func TestABusySourceAnswersAReaderFiftyTimesASecondAtMost(t *testing.T) {
 	for _, c := range []struct {
 		hurried bool
-		most    int
+		limit   int
 	}{{false, 51}, {true, 2000}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 1<<40, nil)
@@ -177,8 +177,8 @@ func TestABusySourceAnswersAReaderFiftyTimesASecondAtMost(t *testing.T) {
 					t.Fatalf("%d entries", len(items))
 				}
 			}
-			if answers > c.most || c.hurried && answers < c.most {
-				t.Errorf("hurried %v: %d answers in a second, want %d", c.hurried, answers, c.most)
+			if answers > c.limit || c.hurried && answers < c.limit {
+				t.Errorf("hurried %v: %d answers in a second, want %d", c.hurried, answers, c.limit)
 			}
 		})
 	}
@@ -219,12 +219,12 @@ func TestAReaderForWhomNothingComesIsAnsweredInTheEnd(t *testing.T) {
 func TestAnAnswerHoldsWhatWasAskedForAndNoMore(t *testing.T) {
 	r := newRig(t, 1000, nil)
 	r.notes.hurried = true
-	for most, want := range map[int]int{0: 1, -1: 1, 10: 1, 95: 10, 1 << 20: 1000, 1 << 40: 1000} {
+	for limit, want := range map[int]int{0: 1, -1: 1, 10: 1, 95: 10, 1 << 20: 1000, 1 << 40: 1000} {
 		q := ask(0)
-		q.BytesMax = most
+		q.BytesMax = limit
 		head, items := r.read(q)
 		if len(items) != want || head.Applied != 1000 || head.Cluster != "source" {
-			t.Errorf("%d bytes at most: %d entries, want %d; %+v", most, len(items), want, head)
+			t.Errorf("%d bytes at most: %d entries, want %d; %+v", limit, len(items), want, head)
 		}
 		for i, x := range items {
 			if x.Index != uint64(i+1) || string(x.Data) != fmt.Sprintf("%010d", i+1) {

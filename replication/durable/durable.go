@@ -20,7 +20,7 @@ func SyncDir(fs vfs.FS, dir string) error {
 
 // MakeDir makes a folder, and those above it that are missing, with these permissions. One that is there stays as it is.
 func MakeDir(fs vfs.FS, dir string, perm os.FileMode) error {
-	missing, there, err := lacking(fs, dir)
+	missing, there, err := missingDirectories(fs, dir)
 	if err != nil {
 		return err
 	}
@@ -49,8 +49,8 @@ func syncFound(fs vfs.FS, name string) error {
 	return nil
 }
 
-// lacking finds the folders from dir upwards that are not there, the lowest first, and the lowest that is.
-func lacking(fs vfs.FS, dir string) (missing []string, there string, err error) {
+// missingDirectories finds the folders from dir upwards that are not there, the lowest first, and the lowest that is.
+func missingDirectories(fs vfs.FS, dir string) (missing []string, there string, err error) {
 	for {
 		_, err := fs.Stat(dir)
 		up := fs.PathDir(dir)

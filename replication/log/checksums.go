@@ -22,14 +22,14 @@ type summed struct {
 	crc uint32
 }
 
-// summedMost is how many of them a group remembers.
-const summedMost = 128
+// summedMax is how many of them a group remembers.
+const summedMax = 128
 
 // Checksum is the CRC32C of an entry's data, where the log happens to know it: of a long one, soon after it was written. Safe from any goroutine.
 func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.summed[index%summedMost]
+	s := g.summed[index%summedMax]
 	return s.crc, s.position == position{index, term}
 }
 

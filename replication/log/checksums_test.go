@@ -21,7 +21,7 @@ func TestTheChecksumOfALongEntryIsKnownAndNeverAnothers(t *testing.T) {
 			if want := checksum(testData(1, index, term, size)); known != (size > chunkBytes) || known && crc != want {
 				t.Errorf("entry %d of %d bytes: %x, %v; want %x", index, size, crc, known, want)
 			}
-			if _, known := g.Checksum(index+summedMost, term); known {
+			if _, known := g.Checksum(index+summedMax, term); known {
 				t.Error("that of an entry which is not there is known")
 			}
 		}

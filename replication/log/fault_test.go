@@ -174,9 +174,9 @@ func (r *walkRig) follow(left func() *pagecache.Disk) error {
 	return r.start()
 }
 
-// judge starts another process on what the cache shows, and has the machine lose its power before and after that has
+// validate starts another process on what the cache shows, and has the machine lose its power before and after that has
 // written. What the process has seen once is there also when the cache forgets it.
-func (r *walkRig) judge() {
+func (r *walkRig) validate() {
 	for _, writes := range []int{0, 3} {
 		err := r.follow(r.disk.Restart)
 		r.disk.Evict()
@@ -219,7 +219,7 @@ func countCalls(t *testing.T) map[errorfs.OpKind]int64 {
 	mu.Lock()
 	counted := maps.Clone(calls)
 	mu.Unlock()
-	r.judge()
+	r.validate()
 	return counted
 }
 
@@ -242,7 +242,7 @@ func TestNoFailedCallTakesBackWhatTheLogHasSaid(t *testing.T) {
 				if !failed.Load() {
 					t.Errorf("%s: it was not made", r.name)
 				}
-				r.judge()
+				r.validate()
 				cases++
 			}
 		}

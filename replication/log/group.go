@@ -22,7 +22,7 @@ type Group struct {
 	snapshot func() (*raftpb.Snapshot, error)
 	pins     map[*pin]struct{}
 	verified verifiedCache
-	summed   [summedMost]summed // by index
+	summed   [summedMax]summed // by index
 
 	written groupState // what the files say: the writer's own
 	// durable is the truncation point that is on disk.
@@ -193,7 +193,7 @@ func (g *Group) place(marks []mark) {
 			g.index.slots[m.index-g.index.base] = m.slot
 		}
 		if chunksOf(m.slot.bytes()) > 0 {
-			g.summed[m.index%summedMost] = summed{position{m.index, m.slot.term}, m.whole}
+			g.summed[m.index%summedMax] = summed{position{m.index, m.slot.term}, m.whole}
 		}
 	}
 }

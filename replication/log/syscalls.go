@@ -15,8 +15,8 @@ import (
 // The two calls that every confirm waits for go to the kernel directly where the file system is the kernel's. Any other one, as tests have
 // them, sees one WriteAt and one SyncData.
 
-// piecesMost is how many pieces one pwritev takes (IOV_MAX).
-const piecesMost = 1024
+// piecesMax is how many pieces one pwritev takes (IOV_MAX).
+const piecesMax = 1024
 
 // writeAt writes pieces one behind the other, and uses the list up.
 func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
@@ -30,7 +30,7 @@ func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
 // writeAll repeats a write that may take only a part of what it is given.
 func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, error)) error {
 	for len(pieces) > 0 {
-		n, err := write(pieces[:min(len(pieces), piecesMost)], offset)
+		n, err := write(pieces[:min(len(pieces), piecesMax)], offset)
 		switch {
 		case errors.Is(err, unix.EINTR):
 			continue

@@ -15,17 +15,17 @@ import (
 
 func TestAWriteThatIsCutShortOrInterruptedGoesOnWhereItWas(t *testing.T) {
 	const want = "..one and another"
-	for most := 1; most <= len(want); most++ {
+	for limit := 1; limit <= len(want); limit++ {
 		file, calls := bytes.Repeat([]byte("."), len(want)), 0
 		err := writeAll([][]byte{[]byte("one"), nil, []byte(" and "), []byte("another"), nil}, 2, func(pieces [][]byte, offset int64) (int, error) {
 			if calls++; calls%2 == 0 {
 				return -1, unix.EINTR
 			}
 			b := slices.Concat(pieces...)
-			return copy(file[offset:], b[:min(len(b), most)]), nil
+			return copy(file[offset:], b[:min(len(b), limit)]), nil
 		})
 		if err != nil || string(file) != want {
-			t.Errorf("%d bytes a call: %q, %v", most, file, err)
+			t.Errorf("%d bytes a call: %q, %v", limit, file, err)
 		}
 	}
 	if err := writeAll([][]byte{{1}}, 0, func([][]byte, int64) (int, error) { return 0, nil }); !errors.Is(err, io.ErrShortWrite) {
@@ -39,7 +39,7 @@ func TestTheKernelGetsAnyNumberOfPiecesAndItsErrorsAreTold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := make([]byte, 7*piecesMost)
+	want := make([]byte, 7*piecesMax)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(want)
 	if err := errors.Join(writeAt(fs, f, slices.Collect(slices.Chunk(want, 3)), 5), syncData(fs, f, true), f.Close()); err != nil {
 		t.Fatal(err)

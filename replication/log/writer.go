@@ -48,14 +48,14 @@ type tailRange struct {
 
 // writer encodes ops and writes them. One goroutine owns it.
 type writer struct {
-	log     *Log
-	current *segment
-	next    uint64 // number of the next segment
-	offset  int64  // after what is written
-	durable int64  // up to here the current segment is synced
-	chain   uint32 // crc of the last record, in the buffer or written
-	number  uint64 // of writes
-	duty    duty
+	log      *Log
+	current  *segment
+	next     uint64 // number of the next segment
+	offset   int64  // after what is written
+	durable  int64  // up to here the current segment is synced
+	chain    uint32 // crc of the last record, in the buffer or written
+	number   uint64 // of writes
+	syncLoad syncLoad
 
 	buf   buffer // records not yet written; they begin at offset
 	marks []mark
@@ -423,13 +423,13 @@ func (w *writer) sync() error {
 		return nil
 	}
 	begun := time.Now()
-	if err := syncData(w.log.o.FS, w.current.file, w.duty.handsOver(w.offset-w.durable, soleProcessor())); err != nil {
+	if err := syncData(w.log.o.FS, w.current.file, w.syncLoad.handsOver(w.offset-w.durable, soleProcessor())); err != nil {
 		return fmt.Errorf("log: fdatasync of %s: %w", w.log.segmentPath(w.current.id), durable.OfSync(err))
 	}
 	w.log.stats.syncs.Add(1)
 	w.durable = w.offset
 	took := time.Since(begun)
-	w.duty.synced(begun, took)
+	w.syncLoad.synced(begun, took)
 	w.log.o.Synced(took.Seconds())
 	return nil
 }

@@ -205,8 +205,8 @@ func (s *state) run(index uint64, commands []byte, keep bool) error {
 				s.Live[index] += valueBytes
 			}
 		case cmdSettle:
-			most := int64(d.uvarint())
-			maps.DeleteFunc(s.Live, func(_ uint64, bytes int64) bool { return bytes >= most })
+			limit := int64(d.uvarint())
+			maps.DeleteFunc(s.Live, func(_ uint64, bytes int64) bool { return bytes >= limit })
 		case cmdBytes:
 			s.Count++
 			size := len(d.take(d.uvarint()))

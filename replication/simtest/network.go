@@ -45,8 +45,8 @@ type network struct {
 	taken int  // in this step
 	sim   *Sim
 
-	errands []*errand
-	running *errand
+	transfers []*transfer
+	running   *transfer
 }
 
 func (n *network) link(from, to uint64, urgent bool) *link {
@@ -106,7 +106,7 @@ func (w wire) Stream(ctx context.Context, to, group uint64, header []byte, body 
 	next, stop := iter.Pull(pieces(body))
 	defer stop()
 	w.sim.Snapshots++
-	r := &pieceReader{ctx: ctx, net: w.network, link: w.link(w.self, to, false), node: target, at: target.node, next: next, errand: w.running}
+	r := &pieceReader{ctx: ctx, net: w.network, link: w.link(w.self, to, false), node: target, at: target.node, next: next, transfer: w.running}
 	return target.node.ReceiveSnapshot(w.self, group, header, r)
 }
 
@@ -128,25 +128,25 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // pieceReader is a snapshot as it arrives.
 type pieceReader struct {
-	ctx    context.Context
-	net    *network
-	link   *link
-	node   *simNode
-	at     *replication.Manual // the process that receives
-	next   func() ([]byte, bool)
-	errand *errand // the sender's
-	left   []byte
+	ctx      context.Context
+	net      *network
+	link     *link
+	node     *simNode
+	at       *replication.Manual // the process that receives
+	next     func() ([]byte, bool)
+	transfer *transfer // the sender's
+	left     []byte
 }
 
 // Read implements io.Reader.
 func (r *pieceReader) Read(p []byte) (int, error) {
 	for len(r.left) == 0 {
-		if r.errand.freed || r.ctx.Err() != nil || r.link.blocked || r.node.node != r.at {
+		if r.transfer.freed || r.ctx.Err() != nil || r.link.blocked || r.node.node != r.at {
 			r.net.sim.Broken++
 			return 0, errCut
 		}
 		if r.net.taken >= r.net.pace || r.node.full {
-			if !r.errand.yield(struct{}{}) {
+			if !r.transfer.yield(struct{}{}) {
 				return 0, errCut
 			}
 			continue
@@ -164,7 +164,7 @@ func (r *pieceReader) Read(p []byte) (int, error) {
 }
 
 // Close implements io.Closer.
-func (r *pieceReader) Close() error { r.errand.freed = true; return nil }
+func (r *pieceReader) Close() error { r.transfer.freed = true; return nil }
 
 // SetPeer makes the links to a peer.
 func (w wire) SetPeer(id uint64, _ string) {
@@ -179,7 +179,7 @@ func (w wire) RemovePeer(uint64) {}
 func (n *network) advance() {
 	n.step++
 	n.taken = 0
-	n.runErrands()
+	n.runTransfers()
 	for _, l := range slices.Clone(n.order) {
 		to, from := n.sim.nodes[l.to], n.sim.nodes[l.from]
 		if to == nil || from == nil || to.node == nil || from.node == nil || l.blocked {

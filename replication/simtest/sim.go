@@ -16,7 +16,7 @@ import (
 const (
 	tickTime  = 100 * time.Millisecond
 	turnsTick = 6 // rounds of steps in which each node may move, per tick
-	paceMost  = 1 << 20
+	paceMax   = 1 << 20
 )
 
 // Sim is a cluster of one group on one goroutine.
@@ -96,7 +96,7 @@ func newSim(seed uint64) *Sim {
 	if os.Getenv("REPLICATION_LOG") != "" {
 		s.debug = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	s.net = network{rng: s.rng, links: map[[3]uint64]*link{}, slow: 3, pace: paceMost, sim: s}
+	s.net = network{rng: s.rng, links: map[[3]uint64]*link{}, slow: 3, pace: paceMax, sim: s}
 	return s
 }
 
@@ -144,7 +144,7 @@ func (n *simNode) start() {
 		},
 	}
 	n.disk.Immediate = true
-	node, err := replication.StartManual(o, map[uint64]replication.GroupLog{0: n.disk}, wire{&s.net, n.id}, func() time.Duration { return s.now }, n.errand)
+	node, err := replication.StartManual(o, map[uint64]replication.GroupLog{0: n.disk}, wire{&s.net, n.id}, func() time.Duration { return s.now }, n.transfer)
 	n.disk.Immediate = false
 	if err != nil {
 		s.fail("start node %d: %v", n.id, err)
@@ -280,7 +280,7 @@ func (s *Sim) Run(ticks int) error {
 		if s.err != nil {
 			return s.err
 		}
-		s.trouble()
+		s.injectFault()
 		s.tick(3)
 	}
 	s.heal()
@@ -291,8 +291,8 @@ func (s *Sim) Run(ticks int) error {
 	return s.check()
 }
 
-// trouble brings about faults, and ends some.
-func (s *Sim) trouble() {
+// injectFault brings about faults, and ends some.
+func (s *Sim) injectFault() {
 	n := s.nodes[s.ids[s.rng.IntN(len(s.ids))]]
 	switch s.rng.IntN(60) {
 	case 0:
@@ -424,7 +424,7 @@ func (s *Sim) partition(id uint64) {
 }
 
 func (s *Sim) heal() {
-	s.net.slow, s.net.pace = 2, paceMost
+	s.net.slow, s.net.pace = 2, paceMax
 	for _, l := range s.net.order {
 		l.blocked = false
 	}

@@ -148,14 +148,14 @@ func TestLogBehindAFollowerThatDoesNotTakeItsSnapshotIsBounded(t *testing.T) {
 	s.sendSnapshot(t, leader, follower, 4*lagBytes)
 	for range 10 * retentionLags * lagBytes / loadBytes {
 		s.write(leader)
-		if n, most := leader.kept(), (retentionLags+4)*lagBytes; n > most {
-			t.Fatalf("the log has %d bytes, not at most %d", n, most)
+		if n, limit := leader.kept(), (retentionLags+4)*lagBytes; n > limit {
+			t.Fatalf("the log has %d bytes, not at most %d", n, limit)
 		}
 	}
 	if s.Snapshots > 7 { // half of the time goes into them
 		t.Errorf("%d snapshots were begun meanwhile", s.Snapshots)
 	}
-	s.net.pace, follower.busy = paceMost, false
+	s.net.pace, follower.busy = paceMax, false
 	s.settle(1500)
 	if s.err != nil || follower.machine.Installed == 0 {
 		t.Errorf("%d installed: %v", follower.machine.Installed, s.err)

@@ -11,7 +11,7 @@ import (
 
 const (
 	attachAt    = 1  // where the source's log begins
-	readMost    = 20 // entries that a reader hands over at once
+	readMax     = 20 // entries that a reader hands over at once
 	readerPause = 12 // ticks without progress after which a reader begins again from what is applied
 	ownValues   = 1_000_000
 )
@@ -57,11 +57,11 @@ func (n *simNode) read() {
 		r.at, r.sent = n.sim.ticks, position
 	}
 	from := r.sent + 1
-	if from > s.last() || from > position+3*readMost {
+	if from > s.last() || from > position+3*readMax {
 		return
 	}
 	var list [][]byte
-	for i := from; i <= s.last() && len(list) < readMost; i++ {
+	for i := from; i <= s.last() && len(list) < readMax; i++ {
 		list = append(list, Replay(i, s.entries[i-attachAt-1]))
 	}
 	if err := n.node.Group(0).Replay(from, list); err == nil {
@@ -116,7 +116,7 @@ func (s *Sim) RunStandby(ticks int) error {
 				s.nodes[id].reads = s.rng.IntN(2) == 0
 			}
 		}
-		s.trouble()
+		s.injectFault()
 		s.tick(3)
 	}
 	s.heal()

@@ -83,7 +83,7 @@ func (t *Transport) takeFrames(conn net.Conn, from uint64, fr *frameReader) erro
 		return err
 	}
 	for {
-		if err := conn.SetReadDeadline(time.Now().Add(silenceMost)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(silenceMax)); err != nil {
 			return err
 		}
 		f, err := fr.next()
@@ -92,7 +92,7 @@ func (t *Transport) takeFrames(conn net.Conn, from uint64, fr *frameReader) erro
 		}
 		switch {
 		case f.Kind == kindPing:
-			if err := conn.SetWriteDeadline(time.Now().Add(writeMost)); err != nil {
+			if err := conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
 				return err
 			}
 			err = writeFrame(conn, Frame{Kind: kindPong})

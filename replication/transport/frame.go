@@ -56,8 +56,8 @@ func (f *Frame) size() int {
 }
 
 const (
-	// frameBytesMost bounds a frame.
-	frameBytesMost = 64 << 20
+	// frameBytesMax bounds a frame.
+	frameBytesMax = 64 << 20
 	// readFirst is the size of a reader's buffer until a frame is bigger.
 	readFirst = 64 << 10
 	// readStep is how much memory a frame is given before the bytes to fill it have come.
@@ -98,13 +98,13 @@ func writeFrame(w io.Writer, f Frame) error {
 // frameReader reads as much as has come into a buffer that it uses again, and hands frames out where they lie.
 type frameReader struct {
 	r          io.Reader
-	most       int
+	limit      int
 	buf        []byte
 	start, end int // of what is read and not handed out
 }
 
 func newFrameReader(r io.Reader) *frameReader {
-	return &frameReader{r: r, most: frameBytesMost, buf: make([]byte, readFirst)}
+	return &frameReader{r: r, limit: frameBytesMax, buf: make([]byte, readFirst)}
 }
 
 // next reads one frame; its payload is valid until the next call.
@@ -114,8 +114,8 @@ func (fr *frameReader) next() (Frame, error) {
 		return Frame{}, err
 	}
 	n := int(binary.BigEndian.Uint32(b)) - coveredHead
-	if n < 0 || n > fr.most {
-		return Frame{}, fmt.Errorf("%w: %d bytes, at most %d", errTooLong, n, fr.most)
+	if n < 0 || n > fr.limit {
+		return Frame{}, fmt.Errorf("%w: %d bytes, at most %d", errTooLong, n, fr.limit)
 	}
 	if b, err = fr.peek(prefixBytes + n); err != nil {
 		return Frame{}, err

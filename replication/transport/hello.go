@@ -77,9 +77,9 @@ func decodeHello(b []byte) (Hello, error) {
 	return h, nil
 }
 
-// judge says why a hello is refused. Two that both know their cluster must agree on it; while one is forming it takes
+// validate says why a hello is refused. Two that both know their cluster must agree on it; while one is forming it takes
 // the other's word. What members and data have to do with it is Admit's to say.
-func (t *Transport) judge(h *Hello) error {
+func (t *Transport) validate(h *Hello) error {
 	if h.To != t.opts.Self {
 		return fmt.Errorf("%w: this is node %d, the peer (node %d) looked for node %d: check the members' addresses", ErrRefused, t.opts.Self, h.From, h.To)
 	}
@@ -107,7 +107,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 		return nil, err
 	}
 	fr := newFrameReader(conn)
-	fr.most = helloBytes
+	fr.limit = helloBytes
 	f, err := fr.next()
 	if err != nil {
 		return nil, fmt.Errorf("no welcome: %w", err)
@@ -119,7 +119,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 			err = fmt.Errorf("%w: the peer is node %d, not node %d", ErrRefused, peer.From, to)
 		}
 		if err == nil {
-			err = t.judge(&peer)
+			err = t.validate(&peer)
 		}
 		if err != nil {
 			return nil, err
@@ -150,7 +150,7 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 		return Hello{}, nil, errors.New("not a peer: this port is for nodes of the cluster")
 	}
 	fr := newFrameReader(conn)
-	fr.most = helloBytes
+	fr.limit = helloBytes
 	f, err := fr.next()
 	if err != nil {
 		return Hello{}, nil, err
@@ -160,12 +160,12 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 	}
 	h, err := decodeHello(f.Payload)
 	if err == nil {
-		err = t.judge(&h)
+		err = t.validate(&h)
 	}
 	if err != nil {
 		_ = writeFrame(conn, Frame{Kind: kindRefusal, Payload: []byte(err.Error())})
 		return h, nil, err
 	}
-	fr.most = frameBytesMost
+	fr.limit = frameBytesMax
 	return h, fr, writeFrame(conn, Frame{Kind: kindHello, Payload: t.hello(h.From, h.role)})
 }

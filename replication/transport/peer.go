@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	bulkBytesMost   = 128 << 20
-	urgentBytesMost = 4 << 20
+	bulkBytesMax   = 128 << 20
+	urgentBytesMax = 4 << 20
 )
 
 // peer is another node, as this one sends to it.
@@ -29,9 +29,9 @@ type peer struct {
 func newPeer(t *Transport, id uint64, address string) *peer {
 	p := &peer{id: id, address: address}
 	p.ctx, p.cancel = context.WithCancel(t.ctx)
-	shared := &trouble{begun: time.Now()}
-	p.bulk = newPipe(t, id, roleBulk, bulkBytesMost, shared)
-	p.urgent = newPipe(t, id, roleUrgent, urgentBytesMost, shared)
+	shared := &errorLog{begun: time.Now()}
+	p.bulk = newPipe(t, id, roleBulk, bulkBytesMax, shared)
+	p.urgent = newPipe(t, id, roleUrgent, urgentBytesMax, shared)
 	return p
 }
 
@@ -56,12 +56,12 @@ func (p *peer) currentAddress() string {
 
 // pipe is one outgoing connection and the frames that wait for it.
 type pipe struct {
-	t    *Transport
-	to   uint64
-	role role
-	most int
+	t     *Transport
+	to    uint64
+	role  role
+	limit int
 
-	trouble *trouble // of both of a peer's
+	errorLog *errorLog // of both of a peer's
 
 	mu     sync.Mutex
 	up     bool
@@ -71,14 +71,14 @@ type pipe struct {
 	wake   chan struct{}
 }
 
-func newPipe(t *Transport, to uint64, r role, most int, shared *trouble) *pipe {
-	return &pipe{t: t, to: to, role: r, most: most, trouble: shared, wake: make(chan struct{}, 1)}
+func newPipe(t *Transport, to uint64, r role, limit int, shared *errorLog) *pipe {
+	return &pipe{t: t, to: to, role: r, limit: limit, errorLog: shared, wake: make(chan struct{}, 1)}
 }
 
 func (p *pipe) put(f Frame) bool {
 	size := f.size()
 	p.mu.Lock()
-	if !p.up || p.bytes+size > p.most {
+	if !p.up || p.bytes+size > p.limit {
 		p.mu.Unlock()
 		return false
 	}
@@ -136,7 +136,7 @@ func (p *pipe) log(err error) {
 	if err == nil {
 		return
 	}
-	if unsaid, say := p.trouble.tell(err, time.Now()); say {
+	if unsaid, say := p.errorLog.tell(err, time.Now()); say {
 		p.t.opts.Logger.Warn("no connection to a peer", "peer", p.to, "error", err, "failures_before", unsaid)
 	}
 }
@@ -146,7 +146,7 @@ func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error 
 	begun := time.Now()
 	err := p.serve(ctx, conn, fr)
 	if time.Since(begun) > soundAfter {
-		p.trouble.over(time.Now())
+		p.errorLog.over(time.Now())
 	}
 	return err
 }
@@ -160,7 +160,7 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader) error 
 	}()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	p.set(true)
-	if p.trouble.connected() {
+	if p.errorLog.connected() {
 		p.t.opts.Logger.Info("connected to a peer again", "peer", p.to)
 	}
 	err := panics.Try(p.t.opts.Logger, panics.Peer, func() error {
@@ -181,7 +181,7 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader) error 
 
 func readPongs(conn net.Conn, fr *frameReader) error {
 	for {
-		if err := conn.SetReadDeadline(time.Now().Add(silenceMost)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(silenceMax)); err != nil {
 			return err
 		}
 		f, err := fr.next()
@@ -213,7 +213,7 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 		if len(frames) == 0 {
 			continue
 		}
-		if err := conn.SetWriteDeadline(time.Now().Add(writeMost)); err != nil {
+		if err := conn.SetWriteDeadline(time.Now().Add(writeMax)); err != nil {
 			return err
 		}
 		if err := out.write(conn, frames); err != nil {

@@ -11,10 +11,10 @@ import (
 
 const (
 	chunkBytes = 256 << 10
-	// stallMost is how long one chunk of a snapshot may take, either way; stageMost how long the receiver may take to
+	// stallMax is how long one chunk of a snapshot may take, either way; stageMax how long the receiver may take to
 	// bring the last of it to disk.
-	stallMost = 30 * time.Second
-	stageMost = 5 * time.Minute
+	stallMax = 30 * time.Second
+	stageMax = 5 * time.Minute
 )
 
 // Stream sends a snapshot over a connection of its own: header, then what body writes. It answers nil once the receiver
@@ -37,7 +37,7 @@ func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte,
 	if err := errors.Join(w.flush(), w.frame(kindEnd, nil)); err != nil {
 		return fmt.Errorf("send a snapshot's end: %w", err)
 	}
-	if err := conn.SetReadDeadline(time.Now().Add(stageMost)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(stageMax)); err != nil {
 		return err
 	}
 	f, err := fr.next()
@@ -82,7 +82,7 @@ func (w *chunkWriter) flush() error {
 }
 
 func (w *chunkWriter) frame(k Kind, payload []byte) error {
-	if err := w.conn.SetWriteDeadline(time.Now().Add(stallMost)); err != nil {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(stallMax)); err != nil {
 		return err
 	}
 	return writeFrame(w.conn, Frame{Kind: k, Group: w.group, Payload: payload})
@@ -93,7 +93,7 @@ func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) erro
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return err
 	}
-	fr.most = chunkBytes + helloBytes
+	fr.limit = chunkBytes + helloBytes
 	r := &chunkReader{conn: conn, fr: fr}
 	f, err := r.next()
 	if err != nil {
@@ -111,7 +111,7 @@ func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) erro
 		text := []byte(err.Error())
 		answer = Frame{Kind: kindRefusal, Payload: text[:min(len(text), helloBytes)]}
 	}
-	if e := conn.SetWriteDeadline(time.Now().Add(stallMost)); e != nil {
+	if e := conn.SetWriteDeadline(time.Now().Add(stallMax)); e != nil {
 		return e
 	}
 	return errors.Join(err, writeFrame(conn, answer))
@@ -126,7 +126,7 @@ type chunkReader struct {
 }
 
 func (r *chunkReader) next() (Frame, error) {
-	if err := r.conn.SetReadDeadline(time.Now().Add(stallMost)); err != nil {
+	if err := r.conn.SetReadDeadline(time.Now().Add(stallMax)); err != nil {
 		return Frame{}, err
 	}
 	f, err := r.fr.next()

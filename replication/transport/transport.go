@@ -42,11 +42,11 @@ type Options struct {
 }
 
 const (
-	pingEvery   = time.Second
-	silenceMost = 4 * time.Second
-	writeMost   = 10 * time.Second
-	backoffMin  = 50 * time.Millisecond
-	backoffMax  = time.Second
+	pingEvery  = time.Second
+	silenceMax = 4 * time.Second
+	writeMax   = 10 * time.Second
+	backoffMin = 50 * time.Millisecond
+	backoffMax = time.Second
 )
 
 var errUnexpected = errors.New("an unexpected frame")
@@ -60,10 +60,10 @@ type Transport struct {
 	wait     sync.WaitGroup
 	slots    chan struct{}
 
-	mu       sync.Mutex
-	peers    map[uint64]*peer
-	troubles map[uint64]*trouble // with incoming connections
-	closed   bool
+	mu        sync.Mutex
+	peers     map[uint64]*peer
+	errorLogs map[uint64]*errorLog // with incoming connections
+	closed    bool
 }
 
 // Start listens and begins to accept peers.
@@ -74,7 +74,7 @@ func Start(o Options) (*Transport, error) {
 	if o.ConnectionsMax == 0 {
 		o.ConnectionsMax = 1024
 	}
-	t := &Transport{opts: o, peers: map[uint64]*peer{}, troubles: map[uint64]*trouble{}, slots: make(chan struct{}, o.ConnectionsMax)}
+	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}, slots: make(chan struct{}, o.ConnectionsMax)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if o.Listen == "" {
 		return t, nil

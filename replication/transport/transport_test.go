@@ -257,7 +257,7 @@ func raw(t *testing.T, e *end) net.Conn {
 
 func TestDamageAndNonsenseCloseTheConnection(t *testing.T) {
 	damaged := append(appendPrefix(nil, &Frame{Kind: Raft, Payload: []byte("abc")}), "abd"...)
-	long := binary.BigEndian.AppendUint32(nil, frameBytesMost+100)
+	long := binary.BigEndian.AppendUint32(nil, frameBytesMax+100)
 	for _, c := range []struct {
 		name, want string
 		bytes      []byte
@@ -297,7 +297,7 @@ func TestStrangersAtThePeerPortAreTurnedAway(t *testing.T) {
 }
 
 func TestAnnouncedLengthTakesNoMemoryBeforeItsBytesCome(t *testing.T) {
-	head := binary.BigEndian.AppendUint32(nil, frameBytesMost)
+	head := binary.BigEndian.AppendUint32(nil, frameBytesMax)
 	fr := newFrameReader(bytes.NewReader(append(head, make([]byte, 100)...)))
 	if _, err := fr.next(); err == nil {
 		t.Fatal("a frame that never came was read")

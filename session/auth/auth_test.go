@@ -141,7 +141,7 @@ func TestConcurrentGuessesGainNothing(t *testing.T) {
 	const burst = 50
 	a := auth.New(auth.Options{Iterations: 1, Users: users(), Limit: auth.Limit{Burst: burst, Every: time.Hour}})
 	var mu sync.Mutex
-	var judged int
+	var checked int
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -149,15 +149,15 @@ func TestConcurrentGuessesGainNothing(t *testing.T) {
 				_, err := a.Authenticate("app", "wrong", tcp("192.0.2.1"))
 				if strings.Contains(err.(*auth.Refusal).Reason, "invalid credentials") {
 					mu.Lock()
-					judged++
+					checked++
 					mu.Unlock()
 				}
 			}
 		})
 	}
 	wg.Wait()
-	if judged != burst {
-		t.Errorf("%d guesses were judged, want %d", judged, burst)
+	if checked != burst {
+		t.Errorf("%d guesses were judged, want %d", checked, burst)
 	}
 }
 

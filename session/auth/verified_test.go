@@ -54,8 +54,8 @@ func (s storm) run(t *testing.T) (in, hashes int64) {
 
 func TestOneSlowHashServesAllWhoWaitWithTheSameLogin(t *testing.T) {
 	in, hashes := storm{users: []string{"app"}, comings: 500}.run(t)
-	if most := int64(cap(newVerifier(1).turns)); in != 500 || hashes > most {
-		t.Errorf("%d of 500 are in after %d slow hashes; at most %d are begun before one is known", in, hashes, most)
+	if limit := int64(cap(newVerifier(1).turns)); in != 500 || hashes > limit {
+		t.Errorf("%d of 500 are in after %d slow hashes; at most %d are begun before one is known", in, hashes, limit)
 	}
 }
 

@@ -127,8 +127,8 @@ func TestADirectReadWaitsForTheStandby(t *testing.T) {
 // files is a stream as this node has it.
 type files struct{ unread []message.Numbered }
 
-func (f *files) Next(most int) ([]message.Numbered, error) {
-	list := f.unread[:min(most, len(f.unread))]
+func (f *files) Next(limit int) ([]message.Numbered, error) {
+	list := f.unread[:min(limit, len(f.unread))]
 	f.unread = f.unread[len(list):]
 	return list, nil
 }

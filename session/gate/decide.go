@@ -13,7 +13,7 @@ const (
 	caughtUp = time.Second
 	// proposalPause passes before a change that was not applied is proposed again.
 	proposalPause = 2 * time.Second
-	samplesMost   = 1024
+	samplesMax    = 1024
 )
 
 // decision is what was proposed last.
@@ -40,7 +40,7 @@ func (g *group) decide(now time.Time) {
 	if g.set(now) {
 		g.release()
 	}
-	state, standby, why := g.judge(now)
+	state, standby, why := g.evaluate(now)
 	changes := (state != g.link.Confirms || standby != g.link.ConfirmsFor) && g.link.Role != core.RoleStandby
 	d := decision{state, standby, now}
 	again := d.state == g.decided.state && d.standby == g.decided.standby && now.Sub(g.decided.at) < proposalPause
@@ -63,8 +63,8 @@ func (g *group) sample(now time.Time) {
 	if g.covered().index >= index {
 		return
 	}
-	if len(g.samples) >= samplesMost { // the oldest tells the lag, the newest the end
-		g.samples = append(g.samples[:1], g.samples[samplesMost/2:]...)
+	if len(g.samples) >= samplesMax { // the oldest tells the lag, the newest the end
+		g.samples = append(g.samples[:1], g.samples[samplesMax/2:]...)
 	}
 	g.samples = append(g.samples, sample{index, now})
 }
@@ -77,8 +77,8 @@ func (g *group) lag(now time.Time) time.Duration {
 	return now.Sub(g.samples[0].at)
 }
 
-// judge says what the gate should be.
-func (g *group) judge(now time.Time) (state entry.GateState, standby, why string) {
+// evaluate says what the gate should be.
+func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why string) {
 	l := &g.link
 	switch {
 	case len(g.confirms) == 0:
@@ -88,7 +88,7 @@ func (g *group) judge(now time.Time) (state entry.GateState, standby, why string
 			return entry.GateUp, name, "the standby has caught up"
 		}
 	case l.Confirms == entry.GateUp:
-		if after, ok := g.patience(); ok && g.lag(now) > after {
+		if after, ok := g.shortestTimeout(); ok && g.lag(now) > after {
 			return entry.GateDegraded, l.ConfirmsFor, fmt.Sprintf("the standby is more than %v behind", after)
 		}
 	case l.Confirms == entry.GateDegraded:
@@ -99,8 +99,8 @@ func (g *group) judge(now time.Time) (state entry.GateState, standby, why string
 	return l.Confirms, l.ConfirmsFor, ""
 }
 
-// patience is the shortest time after which a vhost's policy gives a standby up; false if none does.
-func (g *group) patience() (shortest time.Duration, ok bool) {
+// shortestTimeout is the shortest time after which a vhost's policy gives a standby up; false if none does.
+func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	for _, c := range g.confirms {
 		if d := time.Duration(c.Degrade) * time.Millisecond; c.Degrade >= 0 && (!ok || d < shortest) {
 			shortest, ok = d, true

@@ -162,15 +162,15 @@ func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	return true
 }
 
-// standbysMost bounds how many names are remembered, beyond those heard of lately.
+// standbysMax bounds how many names are remembered, beyond those heard of lately.
 const (
-	standbysMost = 64
-	silentAfter  = 2 * time.Second
+	standbysMax = 64
+	silentAfter = 2 * time.Second
 )
 
 // forgetSilent makes room for a name. x.mu is held.
 func (x *Gate) forgetSilent() {
-	if len(x.standbys) < standbysMost {
+	if len(x.standbys) < standbysMax {
 		return
 	}
 	for name, s := range x.standbys {

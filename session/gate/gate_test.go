@@ -307,8 +307,8 @@ func TestPublishersAreNotStoppedAndLetGoAtEveryLookAboutTheBound(t *testing.T) {
 			}
 		}
 		t.Logf("a link that takes %v: publishers were stopped or let go %d times in a minute, %d messages", takes, changes, published)
-		if most := 2*int(time.Minute/bound) + 1; changes > most {
-			t.Errorf("a link that takes %v: publishers were stopped or let go %d times in a minute, want no more than %d", takes, changes, most)
+		if limit := 2*int(time.Minute/bound) + 1; changes > limit {
+			t.Errorf("a link that takes %v: publishers were stopped or let go %d times in a minute, want no more than %d", takes, changes, limit)
 		}
 	}
 }

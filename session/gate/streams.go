@@ -137,16 +137,16 @@ type reader struct {
 }
 
 // Next implements session.Reader.
-func (r *reader) Next(most int) ([]message.Numbered, error) {
+func (r *reader) Next(maximum int) ([]message.Numbered, error) {
 	if len(r.ahead) == 0 {
-		list, err := r.from.Next(most)
+		list, err := r.from.Next(maximum)
 		if err != nil {
 			return nil, err
 		}
 		r.ahead = list
 	}
 	limit := r.horizons.limit(r.stream) // after reading: a message is marked before it can be read
-	n := min(most, len(r.ahead))
+	n := min(maximum, len(r.ahead))
 	for n > 0 && r.ahead[n-1].Offset >= limit {
 		n--
 	}

@@ -54,7 +54,7 @@ func TestAURLNamesCertificatesAsItDoesForTheLibrary(t *testing.T) {
 	clients.AddCert(own.Leaf)
 	b := startBroker(t, &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients})
 	query := url.Values{"cacertfile": {cert}, "certfile": {cert}, "keyfile": {key}, "server_name_indication": {"broker.test"}}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	s, err := Dial(ctx, Options{URLs: []string{"amqps://" + b.l.Addr().String() + "/?" + query.Encode()}})
 	if err != nil {

@@ -148,8 +148,8 @@ func (l *ledger) arrived(n int, ch settling) {
 func (l *ledger) prune(now time.Time) {
 	for len(l.done) > 0 {
 		r := l.done[0]
-		young := now.Sub(r.at) <= l.window || now.Sub(l.attached) <= l.window
-		if young && (!r.arrived || len(l.done) <= doneMax) {
+		recent := now.Sub(r.at) <= l.window || now.Sub(l.attached) <= l.window
+		if recent && (!r.arrived || len(l.done) <= doneMax) {
 			return
 		}
 		l.forget(r)

@@ -9,8 +9,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// patience bounds every wait of these tests.
-const patience = time.Minute
+// timeout bounds every wait of these tests.
+const timeout = time.Minute
 
 func TestPlacesKeepTheRolesNumbersAndLeaveOneForTheGeneralChannel(t *testing.T) {
 	for _, c := range []struct{ roles, want []int }{
@@ -39,7 +39,7 @@ func TestPlacesKeepTheRolesNumbersAndLeaveOneForTheGeneralChannel(t *testing.T) 
 // The library's channel numbers begin again after the last that the broker allows, and fill what was closed.
 func TestASessionComesBackAfterMoreChannelsThanAConnectionHasNumbers(t *testing.T) {
 	b := startBroker(t, nil)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	resumed := make(chan struct{}, 10)
 	events := func(e Event) {

@@ -135,11 +135,11 @@ func New(o Options) *Handler {
 }
 
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	most := int64(bodyBytesMax)
+	highest := int64(bodyBytesMax)
 	if path := r.URL.EscapedPath(); strings.HasPrefix(path, "/api/definitions") || strings.HasSuffix(path, "/publish") {
-		most = bigBodyBytesMax
+		highest = bigBodyBytesMax
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, most)
+	r.Body = http.MaxBytesReader(w, r.Body, highest)
 	h.root.ServeHTTP(w, r)
 }
 

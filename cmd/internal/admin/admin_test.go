@@ -74,7 +74,7 @@ func (f *fake) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int) 
 	for _, q := range sorted(rows, itself, url.Values{"sort": {p.By}, "sort_reverse": {strconv.FormatBool(p.Reverse)}}) {
 		refs = append(refs, api.QueueRef{Name: q.Name, Vhost: q.Vhost})
 	}
-	return refs[:min(p.Most, len(refs))], len(refs), all
+	return refs[:min(p.Max, len(refs))], len(refs), all
 }
 func (f *fake) ObjectTotals([]string) api.ObjectTotals { return api.ObjectTotals{} }
 func (f *fake) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {
@@ -494,11 +494,11 @@ func TestAQueuesBindingsAreItsOwn(t *testing.T) {
 // crowd counts how many ask the nodes at once.
 type crowd struct {
 	*fake
-	at, most atomic.Int32
+	at, limit atomic.Int32
 }
 
 func (c *crowd) Nodes(ctx context.Context) []api.Node {
-	c.most.Store(max(c.most.Load(), c.at.Add(1)))
+	c.limit.Store(max(c.limit.Load(), c.at.Add(1)))
 	defer c.at.Add(-1)
 	time.Sleep(time.Millisecond)
 	return c.fake.Nodes(ctx)
@@ -519,8 +519,8 @@ func TestCallersWithoutAPasswordAskTheNodesOneAfterTheOther(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if c.most.Load() != 1 {
-		t.Errorf("%d asked at once", c.most.Load())
+	if c.limit.Load() != 1 {
+		t.Errorf("%d asked at once", c.limit.Load())
 	}
 }
 

@@ -29,7 +29,7 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !fromPage(r) && (r.Header.Get("Authorization") != "" || h.secretOf(r) == "") {
 			user, password, _ := r.BasicAuth() // who gives none is judged as nobody
-			if caller, ok := h.judge(w, r, user, password); ok {
+			if caller, ok := h.authenticate(w, r, user, password); ok {
 				next.ServeHTTP(w, by(r, caller))
 			}
 			return
@@ -44,8 +44,8 @@ func by(r *http.Request, caller api.Whoami) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), callerKey{}, caller))
 }
 
-// judge lets in whose password is good and who has a tag; false if it has answered the caller.
-func (h *Handler) judge(w http.ResponseWriter, r *http.Request, user, password string) (api.Whoami, bool) {
+// authenticate lets in whose password is good and who has a tag; false if it has answered the caller.
+func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, password string) (api.Whoami, bool) {
 	caller, err := h.o.Login(user, password, peerOf(r))
 	switch {
 	case errors.As(err, new(Unavailable)):

@@ -168,13 +168,13 @@ func (f *fake) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeked, 
 	return api.Peeked{Total: 7}, f.called("%s looks into %s %s: %+v", user, vhost, queue, p)
 }
 
-func (f *fake) Unacked(vhost, queue string, most int) []api.Delivery {
-	_ = f.called("%d of %s %s", most, vhost, queue)
+func (f *fake) Unacked(vhost, queue string, limit int) []api.Delivery {
+	_ = f.called("%d of %s %s", limit, vhost, queue)
 	return []api.Delivery{{User: "guest", Session: new("s")}, {User: "management", Session: new("own")}}
 }
 
-func (f *fake) SessionDeliveries(s api.Session, most int) []api.Delivery {
-	_ = f.called("%d of session %s", most, s.ID)
+func (f *fake) SessionDeliveries(s api.Session, limit int) []api.Delivery {
+	_ = f.called("%d of session %s", limit, s.ID)
 	return []api.Delivery{}
 }
 

@@ -128,12 +128,12 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// auditDefault and auditMost are how many lines of the record one answer has.
-const auditDefault, auditMost = 100, 1000
+// auditDefault and auditMax are how many lines of the record one answer has.
+const auditDefault, auditMax = 100, 1000
 
 func (h *Handler) audit(w http.ResponseWriter, r *http.Request) {
 	q := numbers{query: r.URL.Query()}
-	ask := api.AuditAsk{Count: q.read("count", auditDefault, 1, auditMost), Changes: asked(r, "changes")}
+	ask := api.AuditAsk{Count: q.read("count", auditDefault, 1, auditMax), Changes: asked(r, "changes")}
 	if before := q.read("before", 0, 0, math.MaxInt); before > 0 {
 		ask.Before = time.UnixMilli(int64(before))
 	}

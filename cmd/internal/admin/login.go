@@ -92,7 +92,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	} else if !decode(w, r, &l) {
 		return
 	}
-	caller, ok := h.judge(w, r, l.Username, l.Password)
+	caller, ok := h.authenticate(w, r, l.Username, l.Password)
 	if !ok {
 		return
 	}

@@ -25,8 +25,8 @@ type Messages interface {
 	// MoveMessages moves ready messages to another queue, or would: with dry it counts them. It may end before all have moved, and says so.
 	MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error)
 	// Unacked lists up to so many of a queue's deliveries that await their settlement, and SessionDeliveries of a session's: the oldest first.
-	Unacked(vhost, queue string, most int) []api.Delivery
-	SessionDeliveries(s api.Session, most int) []api.Delivery
+	Unacked(vhost, queue string, limit int) []api.Delivery
+	SessionDeliveries(s api.Session, limit int) []api.Delivery
 }
 
 func (h *Handler) messageRoutes() router {
@@ -69,24 +69,24 @@ func (h *Handler) peekMessages(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) unacked(w http.ResponseWriter, r *http.Request) {
 	if vhost, name, ok := h.queueThere(w, r); ok {
-		h.deliveries(w, r, func(most int) []api.Delivery { return h.o.Messages.Unacked(vhost, name, most) })
+		h.deliveries(w, r, func(limit int) []api.Delivery { return h.o.Messages.Unacked(vhost, name, limit) })
 	}
 }
 
 func (h *Handler) sessionDeliveries(w http.ResponseWriter, r *http.Request) {
 	if s, ok := h.namedSession(w, r); ok {
-		h.deliveries(w, r, func(most int) []api.Delivery { return h.o.Messages.SessionDeliveries(s, most) })
+		h.deliveries(w, r, func(limit int) []api.Delivery { return h.o.Messages.SessionDeliveries(s, limit) })
 	}
 }
 
 // deliveries answers them, without the ids of sessions that the caller may not see.
-func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(most int) []api.Delivery) {
+func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(limit int) []api.Delivery) {
 	q := numbers{query: r.URL.Query()}
-	most := q.read("count", deliveriesDefault, 1, deliveriesMax)
+	limit := q.read("count", deliveriesDefault, 1, deliveriesMax)
 	if q.refused(w) {
 		return
 	}
-	rows := list(most)
+	rows := list(limit)
 	for i := range rows {
 		if !seesAll(r) && rows[i].User != caller(r).Name {
 			rows[i].Session = nil
@@ -101,14 +101,14 @@ type numbers struct {
 	fault string
 }
 
-func (n *numbers) read(name string, unless, least, most int) int {
+func (n *numbers) read(name string, unless, minimum, limit int) int {
 	text := n.query.Get(name)
 	if text == "" {
 		return unless
 	}
 	x, err := strconv.Atoi(text)
-	if err != nil || x < least || x > most {
-		n.fault = fmt.Sprintf("%s %q is no number from %d to %d", name, text, least, most)
+	if err != nil || x < minimum || x > limit {
+		n.fault = fmt.Sprintf("%s %q is no number from %d to %d", name, text, minimum, limit)
 	}
 	return x
 }

@@ -86,12 +86,12 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 
 // pickQueues picks queues by their numbers. To make rows of all takes seconds where there are 100,000: that is for orders that only rows know.
 func pickQueues(state State, p api.QueuePick, q url.Values, rows rowsOf[api.QueueRef, api.Queue]) picker[api.QueueRef] {
-	return func(match func(string) bool, most int) ([]api.QueueRef, int, int) {
-		p.Match, p.Most = match, most
+	return func(match func(string) bool, limit int) ([]api.QueueRef, int, int) {
+		p.Match, p.Max = match, limit
 		if slices.Contains(api.QueueOrders, p.By) {
 			return state.PickQueues(p)
 		}
-		p.By, p.Most = "", math.MaxInt
+		p.By, p.Max = "", math.MaxInt
 		refs, kept, all := state.PickQueues(p)
 		return sorted(refs, rows, q), kept, all
 	}

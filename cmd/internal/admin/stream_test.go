@@ -65,8 +65,8 @@ func (l *lossy) Write(b []byte) (int, error) {
 
 // get has the rows of all queues listed for a caller.
 func (l *lossy) get() {
-	pick := func(match func(string) bool, most int) ([]api.QueueRef, int, int) {
-		return l.rows.PickQueues(api.QueuePick{Vhosts: []string{"/"}, Match: match, Most: most})
+	pick := func(match func(string) bool, limit int) ([]api.QueueRef, int, int) {
+		return l.rows.PickQueues(api.QueuePick{Vhosts: []string{"/"}, Match: match, Max: limit})
 	}
 	listPicked(l, url.Values{}, pick, func(refs []api.QueueRef) iter.Seq2[int, api.Queue] { return l.rows.QueuesAt(refs, api.Ranges{}) })
 }
@@ -77,10 +77,10 @@ func TestRowsOfALongListAreMadeAsTheirCallerTakesThem(t *testing.T) {
 	for i := range many {
 		f.queues = append(f.queues, queueRow(fmt.Sprint(i), 1))
 	}
-	patient := &lossy{ResponseRecorder: httptest.NewRecorder(), rows: f, takes: 1 << 30}
-	patient.get()
-	if f.made != many || patient.madeYet > many/4 {
-		t.Errorf("%d rows were made, %d of them before the caller had any", f.made, patient.madeYet)
+	unlimited := &lossy{ResponseRecorder: httptest.NewRecorder(), rows: f, takes: 1 << 30}
+	unlimited.get()
+	if f.made != many || unlimited.madeYet > many/4 {
+		t.Errorf("%d rows were made, %d of them before the caller had any", f.made, unlimited.madeYet)
 	}
 	f.made = 0
 	gone := &lossy{ResponseRecorder: httptest.NewRecorder(), rows: f, takes: 3 * answerBytes}

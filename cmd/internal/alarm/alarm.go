@@ -84,8 +84,8 @@ func (l Limits) DiskBytes(r Reading) uint64 {
 // slackPart is by what part of its limit a gauge has to be clear of it for an alarm to go off.
 const slackPart = 20
 
-// Judge answers the alarms that there are now, where there were some before.
-func (l Limits) Judge(before Alarms, r Reading) Alarms {
+// Evaluate answers the alarms that there are now, where there were some before.
+func (l Limits) Evaluate(before Alarms, r Reading) Alarms {
 	var now Alarms
 	memory, disk := l.MemoryBytes(r), l.DiskBytes(r)
 	if before&Memory != 0 {

@@ -30,11 +30,11 @@ func TestAlarmsGoOnAtTheLimitAndOffWellClearOfIt(t *testing.T) {
 		{"nothing can be read", 0, Reading{}, 0},
 		{"both", Memory, Reading{MemoryUsed: 9 * gib, MemoryTotal: 10 * gib, DiskFree: 1, DiskTotal: gib}, Memory | Disk},
 	} {
-		if got := l.Judge(c.before, c.r); got != c.want {
+		if got := l.Evaluate(c.before, c.r); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got.Names(), c.want.Names())
 		}
 	}
-	if got := (Limits{}).Judge(0, Reading{MemoryUsed: gib, MemoryTotal: 1, DiskTotal: gib}); got != 0 {
+	if got := (Limits{}).Evaluate(0, Reading{MemoryUsed: gib, MemoryTotal: 1, DiskTotal: gib}); got != 0 {
 		t.Errorf("without limits: %v", got.Names())
 	}
 }

@@ -16,7 +16,7 @@ var limitNames = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
 
 // memoryLimit is the least that any control group allows this process: its own, which may be a service's, or one above.
 // root is "/", or a folder that stands for it. 0 is no limit.
-func memoryLimit(root string) (least uint64) {
+func memoryLimit(root string) (minimum uint64) {
 	for _, folder := range controlGroups(root) {
 		for _, name := range limitNames {
 			b, err := os.ReadFile(filepath.Join(root, folder, name))
@@ -24,12 +24,12 @@ func memoryLimit(root string) (least uint64) {
 				continue
 			}
 			n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64) // "max" is none
-			if err == nil && n > 0 && (least == 0 || n < least) {
-				least = n
+			if err == nil && n > 0 && (minimum == 0 || n < minimum) {
+				minimum = n
 			}
 		}
 	}
-	return least
+	return minimum
 }
 
 // controlGroups are the folders of the groups that this process is in for its memory, as far up as they are mounted.

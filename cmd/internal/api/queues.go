@@ -7,7 +7,7 @@ type QueuePick struct {
 	Only    []string // of QueueFilters; all have to hold
 	By      string   // of QueueOrders
 	Reverse bool
-	Most    int
+	Max     int
 }
 
 // QueueOrders are the fields of a queue's row that queues are sorted by quickly however many there are; "" is by vhost and name.

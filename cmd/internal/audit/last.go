@@ -10,7 +10,7 @@ import (
 )
 
 // Last answers up to so many of the newest lines that are wanted, the newest first. It reads what the current files have.
-func (l *Log) Last(most int, wanted func(*Event) bool) (events []Event, err error) {
+func (l *Log) Last(limit int, wanted func(*Event) bool) (events []Event, err error) {
 	for n := range l.o.Files {
 		text, err := durable.Read(l.o.FS, l.numbered(n), 2*l.o.FileBytesMax)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -19,7 +19,7 @@ func (l *Log) Last(most int, wanted func(*Event) bool) (events []Event, err erro
 		if err != nil {
 			return events, err
 		}
-		for len(text) > 0 && len(events) < most {
+		for len(text) > 0 && len(events) < limit {
 			at := bytes.LastIndexByte(bytes.TrimSuffix(text, []byte("\n")), '\n') + 1
 			var e Event
 			if json.Unmarshal(text[at:], &e) == nil && wanted(&e) {
@@ -27,7 +27,7 @@ func (l *Log) Last(most int, wanted func(*Event) bool) (events []Event, err erro
 			}
 			text = text[:at]
 		}
-		if len(events) == most {
+		if len(events) == limit {
 			break
 		}
 	}

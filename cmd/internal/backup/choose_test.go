@@ -17,7 +17,7 @@ func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
 	list := []*Backup{
 		made("a1", "a", "", 1, 6), made("a2", "a", "", 5, 8),
 		made("b1", "b", "a", 10, 12), // was promoted in a's place
-		{ID: "torn", State: Unfinished, Trouble: "it has no manifest"},
+		{ID: "torn", State: Unfinished, Fault: "it has no manifest"},
 	}
 	hour := func(h int) time.Time { return list[0].From.Add(time.Duration(h-1) * time.Hour) }
 	for _, x := range []struct {

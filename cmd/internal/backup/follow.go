@@ -214,6 +214,6 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 func (r *run) serving(ctx context.Context) (string, error) {
 	t := r.taking(newID(time.Now()))
 	defer t.leave()
-	a, err := t.watch.await(ctx, r.o.Pace.Patience)
+	a, err := t.watch.await(ctx, r.o.Pace.Timeout)
 	return a.Cluster, err
 }

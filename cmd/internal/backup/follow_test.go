@@ -32,7 +32,7 @@ func follow(t *testing.T, o RunOptions) (end func()) {
 			if err != nil {
 				t.Errorf("following ended with %v", err)
 			}
-		case <-time.After(nodetest.Patience):
+		case <-time.After(nodetest.Timeout):
 			t.Error("following does not end")
 		}
 	}

@@ -38,8 +38,8 @@ type Backup struct {
 	Bytes int64     `json:"bytes"`
 	Files int       `json:"files"`
 	State State     `json:"state"`
-	// Trouble says more of a State that is not Whole.
-	Trouble string `json:"trouble,omitempty"`
+	// Fault says more of a State that is not Whole.
+	Fault string `json:"trouble,omitempty"`
 
 	in       Place
 	manifest manifest
@@ -93,7 +93,7 @@ func List(ctx context.Context, p Place) ([]*Backup, error) {
 		}
 	}
 	for _, b := range list {
-		b.judge()
+		b.validate()
 	}
 	slices.SortStableFunc(list, func(a, b *Backup) int { return a.place().Compare(b.place()) })
 	return list, nil
@@ -112,7 +112,7 @@ func (b *Backup) take(ctx context.Context, f File, name string) error {
 			return err
 		}
 		if err != nil {
-			b.State, b.Trouble = Damaged, err.Error()
+			b.State, b.Fault = Damaged, err.Error()
 		}
 	default:
 		b.seeds = append(b.seeds, f)
@@ -130,19 +130,19 @@ func (b *Backup) read(ctx context.Context, name string, bytesMax int64) ([]byte,
 	return unseal(name, in, bytesMax)
 }
 
-// judge says what the backup is good for.
-func (b *Backup) judge() {
+// validate says what the backup is good for.
+func (b *Backup) validate() {
 	m := &b.manifest
 	b.Cluster, b.Version = m.Seed.Cluster, m.Version
 	switch {
 	case b.State == Damaged:
 		return
 	case m.Format == 0:
-		b.State, b.Trouble = Unfinished, "it has no manifest: it is being taken, or was broken off"
+		b.State, b.Fault = Unfinished, "it has no manifest: it is being taken, or was broken off"
 		return
 	case m.Format > format:
 		b.State = Newer
-		b.Trouble = fmt.Sprintf("it was written by %s (format %d); this version reads up to %d: use %s or later", m.Version, m.Format, format, m.Version)
+		b.Fault = fmt.Sprintf("it was written by %s (format %d); this version reads up to %d: use %s or later", m.Version, m.Format, format, m.Version)
 		return
 	}
 	b.State, b.From = Whole, time.UnixMilli(m.from()).UTC()
@@ -150,13 +150,13 @@ func (b *Backup) judge() {
 	for i, x := range b.pieces { // two runs that went on with one backup have written some twice
 		if x.number > last+1 {
 			b.pieces = b.pieces[:i]
-			b.State, b.Trouble = Short, fmt.Sprintf("piece %d of its log is missing", last+1)
+			b.State, b.Fault = Short, fmt.Sprintf("piece %d of its log is missing", last+1)
 			break
 		}
 		last = x.number
 	}
 	if last == 0 {
-		b.State, b.Trouble = Damaged, "its log is missing"
+		b.State, b.Fault = Damaged, "its log is missing"
 		return
 	}
 	b.Until = b.pieces[len(b.pieces)-1].until

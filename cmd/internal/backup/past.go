@@ -80,7 +80,7 @@ func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
 func nothing(list []*Backup, id string) error {
 	for _, b := range slices.Backward(list) {
 		if id == "" || b.ID == id {
-			return fmt.Errorf("no backup can be restored: %s: %s", b.ID, b.Trouble)
+			return fmt.Errorf("no backup can be restored: %s: %s", b.ID, b.Fault)
 		}
 	}
 	if id != "" {

@@ -20,7 +20,7 @@ import (
 // quick is a pace for tests: what takes days takes moments.
 var quick = Pace{
 	Look: 20 * time.Millisecond, Piece: 50 * time.Millisecond, Mark: time.Minute, Renew: time.Hour, Again: time.Millisecond,
-	Patience: 5 * time.Second, Retry: 50 * time.Millisecond,
+	Timeout: 5 * time.Second, Retry: 50 * time.Millisecond,
 }
 
 func options(t *testing.T, c config.Config) node.Options {
@@ -64,7 +64,7 @@ func source(t *testing.T) (config.Config, RunOptions) {
 
 func take(t *testing.T, o RunOptions) *Backup {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
 	b, err := Run(ctx, o)
 	if err != nil {

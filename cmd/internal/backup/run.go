@@ -29,19 +29,19 @@ type RunOptions struct {
 
 // Pace is when things are due.
 type Pace struct {
-	Look     time.Duration // between looks for new entries
-	Piece    time.Duration // in which an entry is written at the latest, but for the time that a look and the writing take
-	Mark     time.Duration // after which it is noted that nothing has come
-	Renew    time.Duration // of a backup that is followed, until the next one begins
-	Again    time.Duration // from one beginning to the next at least, where backups break off
-	Patience time.Duration // for a source that does not answer, and for its proof of what is committed
-	Retry    time.Duration // after a failure of the place, or of the source
+	Look    time.Duration // between looks for new entries
+	Piece   time.Duration // in which an entry is written at the latest, but for the time that a look and the writing take
+	Mark    time.Duration // after which it is noted that nothing has come
+	Renew   time.Duration // of a backup that is followed, until the next one begins
+	Again   time.Duration // from one beginning to the next at least, where backups break off
+	Timeout time.Duration // for a source that does not answer, and for its proof of what is committed
+	Retry   time.Duration // after a failure of the place, or of the source
 }
 
 // DefaultPace is Run's.
 var DefaultPace = Pace{
 	Look: time.Second, Piece: 8 * time.Second, Mark: 5 * time.Minute, Renew: 7 * 24 * time.Hour, Again: 10 * time.Minute,
-	Patience: 15 * time.Second, Retry: 5 * time.Second,
+	Timeout: 15 * time.Second, Retry: 5 * time.Second,
 }
 
 // beginTries is how often a backup is begun anew, where it is not to follow.

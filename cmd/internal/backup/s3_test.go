@@ -21,7 +21,7 @@ import (
 const secretKey = "a-secret-that-is-nowhere"
 
 // store is an S3 store in this process with a bucket "kept". Where trouble answers true it has answered a request itself.
-func store(t *testing.T, trouble func(w http.ResponseWriter, r *http.Request) bool) {
+func store(t *testing.T, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
 	back := s3mem.New()
 	if err := back.CreateBucket("kept"); err != nil {
@@ -29,7 +29,7 @@ func store(t *testing.T, trouble func(w http.ResponseWriter, r *http.Request) bo
 	}
 	serve := gofakes3.New(back).Server()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if trouble == nil || !trouble(w, r) {
+		if fault == nil || !fault(w, r) {
 			serve.ServeHTTP(w, r)
 		}
 	}))

@@ -66,7 +66,7 @@ func reads(t *testing.T, n *node.Node, messages int) {
 			if string(d.Body) != fmt.Sprint(i) {
 				t.Fatalf("got %q, want %d", d.Body, i)
 			}
-		case <-time.After(nodetest.Patience):
+		case <-time.After(nodetest.Timeout):
 			t.Fatalf("message %d does not come", i)
 		}
 	}

@@ -60,7 +60,7 @@ var (
 
 // begin takes the snapshots, and what the source has come to since. With the manifest it is a backup.
 func (t *taking) begin(ctx context.Context) error {
-	source, err := t.watch.await(ctx, t.o.Pace.Patience)
+	source, err := t.watch.await(ctx, t.o.Pace.Timeout)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func (t *taking) snapshot(ctx context.Context, address string, i int, progress f
 // catchUp reads until everything is there that was committed at some moment since the snapshots. A source that has no majority proves
 // nothing: it gives what it has.
 func (t *taking) catchUp(ctx context.Context) error {
-	end := time.Now().Add(t.o.Pace.Patience)
+	end := time.Now().Add(t.o.Pace.Timeout)
 	for {
 		more, err := t.look(ctx)
 		if err != nil {
@@ -176,7 +176,7 @@ func (t *taking) catchUp(ctx context.Context) error {
 			return t.write(ctx)
 		}
 		if more {
-			end = time.Now().Add(t.o.Pace.Patience)
+			end = time.Now().Add(t.o.Pace.Timeout)
 			continue
 		}
 		pause(ctx, t.o.Pace.Look/10)
@@ -229,7 +229,7 @@ func (t *taking) read(ctx context.Context, i int) error {
 		t.lost[i] = time.Time{}
 	case t.lost[i].IsZero():
 		t.lost[i] = time.Now()
-	case time.Since(t.lost[i]) > 4*t.o.Pace.Patience:
+	case time.Since(t.lost[i]) > 4*t.o.Pace.Timeout:
 		return fmt.Errorf("%w: no node is as far any more (group %d, entry %d)", errHistory, at.Group, at.Index)
 	}
 	return nil

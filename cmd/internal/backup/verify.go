@@ -26,7 +26,7 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 		return err
 	}
 	if b.State != Whole && b.State != Unfinished {
-		faults = append(faults, Fault{b.ID, b.ID, b.Trouble})
+		faults = append(faults, Fault{b.ID, b.ID, b.Fault})
 	}
 	if !b.usable() {
 		return faults, nil

@@ -172,8 +172,8 @@ func (w *watch) why() (err error, passes bool) {
 }
 
 // await waits until a node can be backed up from; for no longer than patience, and not where nothing of what is wrong may pass.
-func (w *watch) await(ctx context.Context, patience time.Duration) (wire.BeatAnswer, error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
 		w.mu.Lock()

@@ -116,7 +116,7 @@ func checkFault(t *testing.T, n *node.Node, protocol string, f *fault) {
 	nodetest.Eventually(t, "the panic is recorded", func() bool { return panics.Recorded(log)[panics.Bridge].Count == 1 })
 	nodetest.Call(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",
 		fmt.Sprintf(`{"properties":{},"routing_key":%q,"payload":"body %d","payload_encoding":"string"}`, name, messages), 200)
-	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
 	got, err := bridge.ReceiveRaw(ctx, "amqp://guest:guest@"+nodetest.Address(n, "amqp"), "amqp091", name+".to", messages+1)
 	if err != nil {

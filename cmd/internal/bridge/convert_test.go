@@ -129,7 +129,7 @@ func startNode(t *testing.T) *node.Node {
 func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
 	const messages = 40
 	n := startNode(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*nodetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*nodetest.Timeout)
 	defer cancel()
 	uri, r := "amqp://guest:guest@"+nodetest.Address(n, "amqp"), random{rand.New(rand.NewPCG(*seed, 0))}
 	for from, generate := range []func() bridge.Raw{r.message091, r.message10} {

@@ -185,10 +185,10 @@ func fieldOf(v any) any {
 
 // shown is a value for an error: cut, and without a password that may stand in the wrong place.
 func shown(v any) string {
-	const most = 64
+	const limit = 64
 	text, _ := json.Marshal(redacted(v))
-	if len(text) > most {
-		return string(text[:most]) + "..."
+	if len(text) > limit {
+		return string(text[:limit]) + "..."
 	}
 	return string(text)
 }

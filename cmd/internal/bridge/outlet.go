@@ -102,8 +102,8 @@ func (o *outlet) pause(reason error) {
 	o.schedule(pauseMin, pauseMax)
 }
 
-func (o *outlet) schedule(least, limit time.Duration) {
-	o.backoff = min(max(2*o.backoff, least), limit)
+func (o *outlet) schedule(minimum, limit time.Duration) {
+	o.backoff = min(max(2*o.backoff, minimum), limit)
 	o.notBefore = time.Now().Add(o.backoff)
 	time.AfterFunc(o.backoff, func() { signal(o.due) })
 }

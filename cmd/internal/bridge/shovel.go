@@ -246,11 +246,11 @@ func setText(which message.Property, field func(*message.Properties) *string) se
 	}
 }
 
-func setNumber(which message.Property, most int, set func(*message.Properties, int)) setter {
+func setNumber(which message.Property, limit int, set func(*message.Properties, int)) setter {
 	return func(m *message.Properties, v any) error {
 		n, ok := whole(v)
-		if !ok || n > most {
-			return fmt.Errorf("should be a number from 0 to %d", most)
+		if !ok || n > limit {
+			return fmt.Errorf("should be a number from 0 to %d", limit)
 		}
 		set(m, n)
 		m.Set |= which

@@ -118,10 +118,10 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 }
 
 // each judges the entries of a list.
-func each[T any](c *check, d *File, section string, entries []T, judge func(T)) {
+func each[T any](c *check, d *File, section string, entries []T, validate func(T)) {
 	for i, x := range entries {
 		c.place = d.places[section][i]
-		judge(x)
+		validate(x)
 	}
 }
 

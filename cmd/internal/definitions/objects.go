@@ -31,17 +31,17 @@ func (c *check) exchange(x api.DefinedExchange) {
 }
 
 func (c *check) queue(q api.DefinedQueue) {
-	var lacked []string // earlier versions took what the type lacks, as RabbitMQ's import does
+	var unsupported []string // earlier versions took what the type lacks, as RabbitMQ's import does
 	exact := exactIn(q.Exact)
 	q.Name = session.CleanName(exactText(q.Name, exact.Name))
 	c.declare("queues", q.Vhost, q.Name, q.Arguments, exact, func(arguments []byte) entry.Addressed {
-		arguments, lacked = core.SplitArguments(KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
+		arguments, unsupported = core.SplitArguments(KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
 		return &entry.QueueDeclare{
 			Ref: at(), Name: q.Name, Durable: bool(q.Durable), AutoDelete: bool(q.AutoDelete), Generated: generated(q.Name), Arguments: arguments,
 		}
 	})
-	if len(lacked) > 0 && c.skip {
-		c.fault("queues: '%s': queues of its type have no %s", q.Name, strings.Join(lacked, ", "))
+	if len(unsupported) > 0 && c.skip {
+		c.fault("queues: '%s': queues of its type have no %s", q.Name, strings.Join(unsupported, ", "))
 	}
 }
 

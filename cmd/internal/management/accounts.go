@@ -25,11 +25,11 @@ const (
 
 // AccountsOptions are what Accounts work with.
 type AccountsOptions struct {
-	View    func(func(*core.Machine)) // reads the system group
-	Submit  func(commands []byte, n int) error
-	Frozen  func() error // as in Options
-	Changed func()       // called when the registry, or where vhosts are, has changed
-	Audit   func(audit.Event)
+	View     func(func(*core.Machine)) // reads the system group
+	Submit   func(commands []byte, n int) error
+	ReadOnly func() error // as in Options
+	Changed  func()       // called when the registry, or where vhosts are, has changed
+	Audit    func(audit.Event)
 	// Loopback are the users that log in from the node's own machine only.
 	Loopback []string
 }
@@ -103,15 +103,15 @@ func (a *Accounts) Refresh() {
 	}
 }
 
-// Judge is what judge answers by the newest that the system group's state says: what the registry knows is a moment old.
-func (a *Accounts) Judge(judge func() (*auth.Identity, error)) (*auth.Identity, error) {
+// Authenticate is what judge answers by the newest that the system group's state says: what the registry knows is a moment old.
+func (a *Accounts) Authenticate(authenticate func() (*auth.Identity, error)) (*auth.Identity, error) {
 	known := a.registry.Version()
-	who, err := judge()
+	who, err := authenticate()
 	if err == nil {
 		return who, nil
 	}
 	if a.Refresh(); a.registry.Version() != known {
-		return judge()
+		return authenticate()
 	}
 	return nil, err
 }
@@ -174,7 +174,7 @@ func (a *Accounts) change(ctx context.Context, what audit.Event, command func(re
 // propose has the system group carry out a command and answers its reply or refusal: by then this node judges by the new
 // state. command makes it with its number. Errors: admin.Unavailable, and then the change may still come.
 func (a *Accounts) propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
-	if err := a.o.Frozen(); err != nil {
+	if err := a.o.ReadOnly(); err != nil {
 		return core.Effect{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)

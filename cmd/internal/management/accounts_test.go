@@ -15,7 +15,7 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	a := NewAccounts(AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
 	a.Refresh()
 	calls := 0
-	_, err := a.Judge(func() (*auth.Identity, error) {
+	_, err := a.Authenticate(func() (*auth.Identity, error) {
 		if calls++; calls == 2 {
 			return &auth.Identity{User: "app"}, nil
 		}
@@ -25,7 +25,7 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	if err != nil || calls != 2 {
 		t.Errorf("judged %d times: %v", calls, err)
 	}
-	_, err = a.Judge(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
+	_, err = a.Authenticate(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
 	if err == nil || calls != 3 {
 		t.Errorf("where nothing has changed: judged %d times, %v", calls-2, err)
 	}

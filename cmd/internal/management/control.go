@@ -27,7 +27,7 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 
 // controlGroup is control for a group.
 func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
-	if err := c.o.Frozen(); err != nil {
+	if err := c.o.ReadOnly(); err != nil {
 		return err
 	}
 	if full, why := c.raft.ReadOnly(); full {

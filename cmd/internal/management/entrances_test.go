@@ -122,7 +122,7 @@ func must[T any](value T, err error) func(*testing.T) T {
 
 func over10(t *testing.T, n *running, user, password, vhost string) entrance {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	t.Cleanup(cancel)
 	options := &amqp10.ConnOptions{HostName: "vhost:" + vhost, SASLType: amqp10.SASLTypePlain(user, password)}
 	conn := must(amqp10.Dial(ctx, "amqp://"+address(n, "amqp"), options))(t)

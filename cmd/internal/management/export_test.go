@@ -22,9 +22,9 @@ func (c *Cluster) Control(ctx context.Context, vhost string, cmd entry.Command, 
 	return c.control(ctx, vhost, cmd, shows)
 }
 
-// RunsErrands says whether the admin API has a session in a vhost.
-func (c *Cluster) RunsErrands(vhost string) bool {
-	return slices.ContainsFunc(c.sessions(newPace(), vhost), func(s core.SessionInfo) bool { return s.Connection == errandName })
+// RunsAdminSessions says whether the admin API has a session in a vhost.
+func (c *Cluster) RunsAdminSessions(vhost string) bool {
+	return slices.ContainsFunc(c.sessions(newPace(), vhost), func(s core.SessionInfo) bool { return s.Connection == adminSessionName })
 }
 
 // Watched is the same cluster over again, which calls before each look into a group's state.
@@ -49,6 +49,6 @@ func (w watched) View(read func(m *core.Machine)) {
 
 // QueueRefs are the queues of one vhost, or with "" of all, by name in each.
 func (c *Cluster) QueueRefs(vhost string) []api.QueueRef {
-	refs, _, _ := c.PickQueues(api.QueuePick{Vhosts: c.vhostsToList(vhost), Match: func(string) bool { return true }, Most: math.MaxInt})
+	refs, _, _ := c.PickQueues(api.QueuePick{Vhosts: c.vhostsToList(vhost), Match: func(string) bool { return true }, Max: math.MaxInt})
 	return refs
 }

@@ -13,7 +13,7 @@ import (
 func TestQuestionsBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 	answers := map[string]any{
 		"attached": new([]bool), "attempts": new([]api.LoginAttempts), "audit": new([]api.AuditLine), "close": new(bool), "close-user": new(bool),
-		"connections": new([]api.Connection), "federation-links": new([]api.FederationLink), "history": new([][]float64), "lacking": new([]lacked), "logins": new([]login),
+		"connections": new([]api.Connection), "federation-links": new([]api.FederationLink), "history": new([][]float64), "lacking": new([]unsupportedUse), "logins": new([]login),
 		"node": new(api.Node), "problems": new([]api.Problem), "restart-bridge": new(bool), "shovels": new([]api.Shovel), "users": new(map[string]int),
 	}
 	now := "question " + golden.Fields(new(question))

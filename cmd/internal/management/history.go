@@ -39,13 +39,13 @@ type ring struct {
 	next int // place of the oldest, once it is full
 }
 
-func (r *ring) add(x moment, most int) {
-	if len(r.all) < most {
+func (r *ring) add(x moment, limit int) {
+	if len(r.all) < limit {
 		r.all = append(r.all, x)
 		return
 	}
 	r.all[r.next] = x
-	r.next = (r.next + 1) % most
+	r.next = (r.next + 1) % limit
 }
 
 // after lists what is newer than a time, as api.History has it.

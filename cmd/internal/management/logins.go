@@ -23,7 +23,7 @@ import (
 const (
 	loginLasts      = admin.LoginLasts
 	loginIdles      = time.Hour
-	loginsMost      = 1000        // that are known at once: the one that was used longest ago makes way
+	loginsMax       = 1000        // that are known at once: the one that was used longest ago makes way
 	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
 )
 
@@ -86,10 +86,10 @@ func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 		l.known = map[string]knownLogin{}
 	}
 	l.known[hash] = x
-	if len(l.known) > loginsMost {
+	if len(l.known) > loginsMax {
 		maps.DeleteFunc(l.known, func(_ string, x knownLogin) bool { return now.Sub(x.begun) >= loginLasts })
 	}
-	if len(l.known) > loginsMost {
+	if len(l.known) > loginsMax {
 		oldest := slices.MinFunc(slices.Collect(maps.Keys(l.known)), func(a, b string) int {
 			return cmp.Or(l.known[a].used.Compare(l.known[b].used), strings.Compare(a, b))
 		})

@@ -55,10 +55,10 @@ func TestNodesTellEachOtherWhatTheyKnowOfLogins(t *testing.T) {
 func TestLoginsAreBounded(t *testing.T) {
 	var l logins
 	began := time.Now()
-	for i := range loginsMost + 10 {
+	for i := range loginsMax + 10 {
 		l.exchange(began.Add(time.Duration(i)*time.Millisecond), []login{{Hash: fmt.Sprint(i), User: "u"}})
 	}
-	if _, known := l.known["9"]; known || len(l.known) != loginsMost {
+	if _, known := l.known["9"]; known || len(l.known) != loginsMax {
 		t.Errorf("%d logins are kept, and not the last that were used", len(l.known))
 	}
 }

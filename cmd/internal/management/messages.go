@@ -44,7 +44,7 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	t, err := c.errand(ctx, user, vhost)
+	t, err := c.adminSession(ctx, user, vhost)
 	if err != nil {
 		return nil, err
 	}
@@ -54,18 +54,18 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 		return nil, err
 	}
 	if last > 0 {
-		t.Settle(errandChannel, outcome, true, 0, last)
+		t.Settle(adminChannel, outcome, true, 0, last)
 	}
-	_, err = t.do(ctx, &entry.ChannelClose{Ref: onErrand(), Reply: true}) // once it answers, the settlement is applied
+	_, err = t.do(ctx, &entry.ChannelClose{Ref: withAdminSession(), Reply: true}) // once it answers, the settlement is applied
 	return rows, err
 }
 
 // getSome gets messages one after the other; last is the newest one's tag.
-func (t *errand) getSome(ctx context.Context, queue string, q api.GetMessages) (rows []api.Message, last uint64, err error) {
+func (t *adminSession) getSome(ctx context.Context, queue string, q api.GetMessages) (rows []api.Message, last uint64, err error) {
 	rows = []api.Message{}
 	until := time.Now().Add(getTime)
 	for bytes := uint64(0); len(rows) < int(q.Count) && bytes < getBytesMax && time.Now().Before(until); {
-		e, err := t.do(ctx, &entry.Get{Ref: onErrand(), Queue: queue})
+		e, err := t.do(ctx, &entry.Get{Ref: withAdminSession(), Queue: queue})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -84,7 +84,7 @@ func (t *errand) getSome(ctx context.Context, queue string, q api.GetMessages) (
 }
 
 // render reads a message that was got.
-func (t *errand) render(e *session.Event, q api.GetMessages) (api.Message, error) {
+func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message, error) {
 	record, parts, err := t.Content(e)
 	if err != nil {
 		return api.Message{}, admin.Unavailable{Err: err}
@@ -156,21 +156,21 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	t, err := c.errand(ctx, user, vhost)
+	t, err := c.adminSession(ctx, user, vhost)
 	if err != nil {
 		return false, err
 	}
 	defer t.End()
-	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: onErrand()}); err != nil {
+	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: withAdminSession()}); err != nil {
 		return false, err
 	}
 	fragmented := len(body) > fragmentBytes
 	for len(body) > fragmentBytes {
-		t.Fragment(errandChannel, body[:fragmentBytes])
+		t.Fragment(adminChannel, body[:fragmentBytes])
 		body = body[fragmentBytes:]
 	}
 	rec.Body = body
-	t.Publish(errandChannel, true, fragmented, &rec)
+	t.Publish(adminChannel, true, fragmented, &rec)
 	for routed = true; ; {
 		e, err := t.answer(ctx)
 		switch {
@@ -237,8 +237,8 @@ func (c *Cluster) recordOf(user, exchange string, p api.PublishMessage) (rec mes
 	default:
 		return rec, nil, fmt.Errorf("unknown payload_encoding '%s': there are string and base64", p.PayloadEncoding)
 	}
-	if most := int64(c.cfg.MaxMessageBytes); int64(len(body)) > most {
-		return rec, nil, fmt.Errorf("message size %d is larger than configured max size %d", len(body), most)
+	if limit := int64(c.cfg.MaxMessageBytes); int64(len(body)) > limit {
+		return rec, nil, fmt.Errorf("message size %d is larger than configured max size %d", len(body), limit)
 	}
 	properties, err := encodeProperties(p.Properties)
 	if err != nil {

@@ -24,8 +24,8 @@ func (c *Cluster) messages() telemetry.Messages {
 	for _, s := range c.raft.Statuses()[1:] {
 		read := c.tryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
-				counters, buried := m.Counters(v.Name)
-				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.cfg.NodeID, counters, buried)
+				counters, deadLettered := m.Counters(v.Name)
+				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.cfg.NodeID, counters, deadLettered)
 			}
 		})
 		for at, last := range c.tally.seen {
@@ -127,7 +127,7 @@ func (o objects) Bindings(vhost string) []core.BindingInfo { return led(o.c, vho
 
 func (o objects) Channels(vhost string) []core.ChannelInfo {
 	return slices.DeleteFunc(o.c.channels(newPace(), vhost), func(h core.ChannelInfo) bool {
-		return h.Session.Node != o.c.cfg.NodeID || h.Session.Connection == errandName
+		return h.Session.Node != o.c.cfg.NodeID || h.Session.Connection == adminSessionName
 	})
 }
 

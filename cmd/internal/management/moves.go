@@ -33,7 +33,7 @@ type moves struct {
 	only         map[uint64]bool // of Numbers
 	pace         *pace
 	refusals     map[string]string // why nothing goes to a queue, "" where it does
-	errand       *errand           // nil: nothing moves, it is counted
+	adminSession *adminSession     // nil: nothing moves, it is counted
 	out          api.Moved
 }
 
@@ -66,10 +66,10 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 		if err := c.publishersBlocked(vhost); err != nil {
 			return v.out, err
 		}
-		if v.errand, err = c.errand(ctx, user, vhost); err != nil {
+		if v.adminSession, err = c.adminSession(ctx, user, vhost); err != nil {
 			return v.out, err
 		}
-		defer v.errand.End()
+		defer v.adminSession.End()
 	}
 	err = v.run(ctx)
 	slices.SortStableFunc(v.out.Queues, func(a, b api.MovedTo) int {
@@ -167,7 +167,7 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 		if x.Extra != nil && x.Extra.Moved {
 			to, reason = cmp.Or(v.To, x.Extra.FirstQueue), x.Extra.FirstReason
 		}
-		if text := v.refusal(to); text != "" || v.errand == nil {
+		if text := v.refusal(to); text != "" || v.adminSession == nil {
 			v.count(to, reason, text)
 			continue
 		}
@@ -217,7 +217,7 @@ func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
 	if b.n == 0 {
 		return 0, nil
 	}
-	e, err := v.errand.do(ctx, &entry.Move{Ref: onErrand(), Queue: v.queue, To: b.to, Messages: b.messages})
+	e, err := v.adminSession.do(ctx, &entry.Move{Ref: withAdminSession(), Queue: v.queue, To: b.to, Messages: b.messages})
 	b.messages, b.n, b.read = nil, 0, 0
 	if err != nil {
 		return 0, err
@@ -288,7 +288,7 @@ func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paus
 		}
 		var old error
 		c.states[home.Group].View(func(m *core.Machine) { old = readable(moveLevel, m) })
-		return &entry.QueuePause{Ref: onErrand(), Name: name, Paused: paused}, old
+		return &entry.QueuePause{Ref: withAdminSession(), Name: name, Paused: paused}, old
 	})
 	if err == nil {
 		what := map[bool]string{true: "queue_paused", false: "queue_resumed"}[paused]

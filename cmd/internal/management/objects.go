@@ -20,7 +20,7 @@ import (
 // DeclareQueue declares a queue; created says that it was not there before.
 func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
-	cmd := &entry.QueueDeclare{Ref: onErrand(), Name: name, Durable: q.Durable == nil || bool(*q.Durable), AutoDelete: bool(q.AutoDelete)}
+	cmd := &entry.QueueDeclare{Ref: withAdminSession(), Name: name, Durable: q.Durable == nil || bool(*q.Durable), AutoDelete: bool(q.AutoDelete)}
 	if cmd.Arguments, err = jsontable.Encode(q.Arguments); err != nil {
 		return false, fmt.Errorf("arguments: %w", err)
 	}
@@ -34,13 +34,13 @@ func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q 
 // DeleteQueue deletes a queue.
 func (c *Cluster) DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error {
 	name = session.CleanName(name) // for the lookup
-	cmd := &entry.QueueDelete{Ref: onErrand(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
+	cmd := &entry.QueueDelete{Ref: withAdminSession(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
 
 // PurgeQueue drops a queue's ready messages.
 func (c *Cluster) PurgeQueue(ctx context.Context, user, vhost, name string) error {
-	cmd := &entry.QueuePurge{Ref: onErrand(), Name: name}
+	cmd := &entry.QueuePurge{Ref: withAdminSession(), Name: name}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
 
@@ -66,7 +66,7 @@ func (c *Cluster) hasExchange(vhost, name string) bool {
 func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
 	cmd := &entry.ExchangeDeclare{
-		Ref: onErrand(), Name: name, Type: x.Type, Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
+		Ref: withAdminSession(), Name: name, Type: x.Type, Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
 		Internal: bool(x.Internal),
 	}
 	if cmd.Arguments, err = jsontable.Encode(x.Arguments); err != nil {
@@ -82,7 +82,7 @@ func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string,
 // DeleteExchange deletes an exchange.
 func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error {
 	name = session.CleanName(name) // for the lookup
-	cmd := &entry.ExchangeDelete{Ref: onErrand(), Name: name, IfUnused: ifUnused}
+	cmd := &entry.ExchangeDelete{Ref: withAdminSession(), Name: name, IfUnused: ifUnused}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) {
 		if c.hasExchange(vhost, name) {
 			return cmd, nil
@@ -124,12 +124,12 @@ func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, pr
 }
 
 func bindingAt(at api.BindingRef, key string, arguments []byte) entry.Binding {
-	return entry.Binding{Ref: onErrand(), Source: at.Source, Destination: at.Destination, Key: key, Arguments: arguments}
+	return entry.Binding{Ref: withAdminSession(), Source: at.Source, Destination: at.Destination, Key: key, Arguments: arguments}
 }
 
 func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, bool) {
-	list := all(c, newPace(), at.Vhost, func(m *core.Machine, vhost string, place *core.Place, most int) []core.BindingInfo {
-		return m.BindingsTo(vhost, at.Destination, at.ToQueue, place, most)
+	list := all(c, newPace(), at.Vhost, func(m *core.Machine, vhost string, place *core.Place, limit int) []core.BindingInfo {
+		return m.BindingsTo(vhost, at.Destination, at.ToQueue, place, limit)
 	})
 	i := slices.IndexFunc(list, func(b core.BindingInfo) bool {
 		return b.Source == at.Source && propertiesKeyOf(b.Key, b.Arguments) == propertiesKey

@@ -42,7 +42,7 @@ func TestQueuesAreDeclaredPurgedAndDeletedOverTheAPI(t *testing.T) {
 		{"DELETE", "/api/queues/%2F/plain?if-empty=true", "", 204, ""},
 		{"GET", "/api/queues/%2F/plain", "", 404, "Not Found"},
 	})
-	eventually(t, "the API's sessions have ended", func() bool { return !n.Management().RunsErrands("/") })
+	eventually(t, "the API's sessions have ended", func() bool { return !n.Management().RunsAdminSessions("/") })
 }
 
 func TestAClientsExclusiveQueueIsNotTheAPIsToDelete(t *testing.T) {

@@ -51,7 +51,7 @@ var wants = map[string]func(*Cluster, question) any{
 	"shovels":          func(c *Cluster, _ question) any { return c.ownShovels() },
 	"federation-links": func(c *Cluster, _ question) any { return c.ownFederationLinks() },
 	"restart-bridge":   func(c *Cluster, q question) any { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) },
-	"lacking":          func(c *Cluster, _ question) any { return c.ownLacking() },
+	"lacking":          func(c *Cluster, _ question) any { return c.ownUnsupported() },
 	"close":            func(c *Cluster, q question) any { return c.clients.CloseConnection(q.Name, q.Reason) },
 	"close-user": func(c *Cluster, q question) any {
 		c.clients.CloseConnectionsOf(q.Name, q.Reason)

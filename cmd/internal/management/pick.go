@@ -67,7 +67,7 @@ type pickedQueue struct {
 // PickQueues answers the first queues of those that p keeps, in its order, and counts those that it keeps and all. It reads numbers, and
 // names alone where these will do; rows are another matter.
 func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int) {
-	first := best[pickedQueue]{most: p.Most, compare: queueOrder(p)}
+	first := best[pickedQueue]{limit: p.Max, compare: queueOrder(p)}
 	take := func(vhost, name string, q *numbered) {
 		all++
 		if !p.Match(name) {

@@ -18,7 +18,7 @@ const (
 )
 
 // portion is a listing of the machine's that is read in portions.
-type portion[T any] = func(m *core.Machine, vhost string, at *core.Place, most int) []T
+type portion[T any] = func(m *core.Machine, vhost string, at *core.Place, limit int) []T
 
 // pace has a listing pause now and then.
 type pace struct{ since time.Time }

@@ -69,10 +69,10 @@ type view struct {
 	guest        bool              // the user guest has its first password, and is not alone on this machine
 }
 
-// judgements find problems, each of its kind.
-var judgements = []func(v *view) []api.Problem{
+// rules find problems, each of its kind.
+var rules = []func(v *view) []api.Problem{
 	excludedNodes, misaddressedNode, skewedClocks, driftedTime,
-	shortages, groupsInTrouble, damagedStreams, overruns, silentNodes, linkInTrouble, holdsInTrouble, bridgesInTrouble, bridgesHeldUp,
+	shortages, groupProblems, damagedStreams, overruns, silentNodes, linkProblems, retentionProblems, bridgeProblems, bridgesHeldUp,
 	certificatesThatEnd, mixedVersions, openDoors,
 	recentPanics, stalledGroups, reachedLimits,
 }
@@ -101,7 +101,7 @@ func shortages(v *view) (list []api.Problem) {
 	return list
 }
 
-func groupsInTrouble(v *view) (list []api.Problem) {
+func groupProblems(v *view) (list []api.Problem) {
 	for _, g := range v.groups {
 		about := "group " + strconv.FormatUint(g.Group, 10)
 		switch {
@@ -145,7 +145,7 @@ func silentNodes(v *view) (list []api.Problem) {
 	return list
 }
 
-func linkInTrouble(v *view) (list []api.Problem) {
+func linkProblems(v *view) (list []api.Problem) {
 	for _, g := range v.link.Groups {
 		if g.State == "halted" {
 			why := "It found a difference to its source."
@@ -168,7 +168,7 @@ func linkInTrouble(v *view) (list []api.Problem) {
 	return list
 }
 
-func holdsInTrouble(v *view) (list []api.Problem) {
+func retentionProblems(v *view) (list []api.Problem) {
 	for _, h := range v.link.Holds {
 		if wire.IsBackup(h.Name) {
 			list = append(list, silentBackup(v, &h)...)
@@ -194,7 +194,7 @@ func holdsInTrouble(v *view) (list []api.Problem) {
 	return list
 }
 
-func bridgesInTrouble(v *view) (list []api.Problem) {
+func bridgeProblems(v *view) (list []api.Problem) {
 	for _, s := range v.bridges {
 		x := api.Problem{
 			ID: api.ProblemBridge, Severity: api.Warning, Node: v.node, About: s.Component + " " + s.Vhost + "/" + s.Name,
@@ -316,11 +316,11 @@ type problemKey struct{ id, node, about string }
 
 func keyOf(p *api.Problem) problemKey { return problemKey{p.ID, p.Node, p.About} }
 
-// judge lists the problems that a view shows, each with its time.
-func (w *problems) judge(v *view) []api.Problem {
+// evaluate lists the problems that a view shows, each with its time.
+func (w *problems) evaluate(v *view) []api.Problem {
 	list := []api.Problem{}
-	for _, judgement := range judgements {
-		list = append(list, judgement(v)...)
+	for _, rule := range rules {
+		list = append(list, rule(v)...)
 	}
 	list = slices.DeleteFunc(list, v.explained)
 	w.mu.Lock()
@@ -371,7 +371,7 @@ func (c *Cluster) Problems(ctx context.Context) []api.Problem {
 }
 
 // ownProblems are what this node sees.
-func (c *Cluster) ownProblems() []api.Problem { return c.problems.judge(c.view(time.Now())) }
+func (c *Cluster) ownProblems() []api.Problem { return c.problems.evaluate(c.view(time.Now())) }
 
 // watchProblems looks for problems until ctx is done, so that their times are known when somebody asks.
 func (c *Cluster) watchProblems(ctx context.Context) {
@@ -442,8 +442,8 @@ func (c *Cluster) hasGuest() bool {
 	}
 	c.problems.mu.Lock()
 	defer c.problems.mu.Unlock()
-	known, judged := c.problems.guests[u.PasswordHash]
-	if !judged { // that takes a while
+	known, checked := c.problems.guests[u.PasswordHash]
+	if !checked { // that takes a while
 		known = auth.Verify(u.PasswordHash, u.Algorithm, wellKnownUser)
 		c.problems.guests = map[string]bool{u.PasswordHash: known}
 	}

@@ -82,7 +82,7 @@ func TestEachProblemIsSeen(t *testing.T) {
 	} {
 		v := healthy()
 		c.change(v)
-		got := (&problems{}).judge(v)
+		got := (&problems{}).evaluate(v)
 		text := ""
 		for _, p := range got {
 			text += p.What + p.Why + p.Remedy
@@ -98,9 +98,9 @@ func TestAProblemIsOneSinceTheFirstNodeHasSeenItAndOnceItHasLasted(t *testing.T)
 	v := healthy()
 	v.groups[0].Leader, v.alarms.Memory, v.versions["understudy@2"] = 0, true, "new"
 	first := v.now
-	one.judge(v)
+	one.evaluate(v)
 	v.now = first.Add(10 * time.Second)
-	told := [][]api.Problem{one.judge(v), two.judge(v)}
+	told := [][]api.Problem{one.evaluate(v), two.evaluate(v)}
 	if got := together(first.Add(time.Second), told); !slices.Equal(ids(got), []string{"memory!"}) {
 		t.Errorf("after a second: %+v", got)
 	}
@@ -110,8 +110,8 @@ func TestAProblemIsOneSinceTheFirstNodeHasSeenItAndOnceItHasLasted(t *testing.T)
 	if got := together(first.Add(7*24*time.Hour), told); len(got) != 3 || got[2].ID != api.ProblemVersions {
 		t.Errorf("after a week: %+v", got)
 	}
-	one.judge(healthy())
-	if again := one.judge(v); again[0].Since != v.now.UnixMilli() {
+	one.evaluate(healthy())
+	if again := one.evaluate(v); again[0].Since != v.now.UnixMilli() {
 		t.Errorf("what was over and comes again has the time %d", again[0].Since)
 	}
 }

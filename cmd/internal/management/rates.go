@@ -15,7 +15,7 @@ import (
 const (
 	sampleEvery = 5 * time.Second
 	sampleShare = 20      // of the time at most one part in so many goes into samples
-	samplesMost = 121     // of one thing: ten minutes
+	samplesMax  = 121     // of one thing: ten minutes
 	samplesAll  = 500_000 // that all things share, some 100 bytes each
 )
 
@@ -62,7 +62,7 @@ type count struct {
 func (m *meter) begin(now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.passes = append(m.passes[max(0, len(m.passes)-samplesMost+1):], now)
+	m.passes = append(m.passes[max(0, len(m.passes)-samplesMax+1):], now)
 }
 
 func (m *meter) end(now int64) {
@@ -87,8 +87,8 @@ func (m *meter) note(now int64, whose subject, counts []count) {
 	if len(s.at) > 0 && slices.EqualFunc(s.by(now), counts, func(was uint64, c count) bool { return was == c.value }) {
 		return
 	}
-	if most := max(2, min(samplesMost, samplesAll/len(m.series))); len(s.at) >= most {
-		gone := len(s.at) - most + 1
+	if limit := max(2, min(samplesMax, samplesAll/len(m.series))); len(s.at) >= limit {
+		gone := len(s.at) - limit + 1
 		s.at, s.values = slices.Delete(s.at, 0, gone), slices.Delete(s.values, 0, gone*len(counts))
 	}
 	s.at = append(s.at, now)

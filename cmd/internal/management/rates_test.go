@@ -80,16 +80,16 @@ func TestAStreamIsInNoTroubleForWhatItKeeps(t *testing.T) {
 }
 
 func TestTheBestOfManyAreKept(t *testing.T) {
-	for _, most := range []int{0, 1, 7, 100, 5000, math.MaxInt} {
-		b := best[int]{most: most, compare: func(a, b int) int { return b - a }}
+	for _, limit := range []int{0, 1, 7, 100, 5000, math.MaxInt} {
+		b := best[int]{limit: limit, compare: func(a, b int) int { return b - a }}
 		for i := range 3000 {
 			b.add(i * 7919 % 3000)
-			if len(b.items) > max(2*most, most+65) && most < 3000 {
-				t.Fatalf("%d are kept for the best %d", len(b.items), most)
+			if len(b.items) > max(2*limit, limit+65) && limit < 3000 {
+				t.Fatalf("%d are kept for the best %d", len(b.items), limit)
 			}
 		}
-		if got := b.sorted(); len(got) != min(most, 3000) || len(got) > 0 && (got[0] != 2999 || got[len(got)-1] != 3000-len(got)) {
-			t.Errorf("the best %d are %d", most, len(got))
+		if got := b.sorted(); len(got) != min(limit, 3000) || len(got) > 0 && (got[0] != 2999 || got[len(got)-1] != 3000-len(got)) {
+			t.Errorf("the best %d are %d", limit, len(got))
 		}
 	}
 }

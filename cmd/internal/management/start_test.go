@@ -12,7 +12,7 @@ import (
 )
 
 // The words of nodetest, short.
-const patience = nodetest.Patience
+const timeout = nodetest.Timeout
 
 type exchange = nodetest.Exchange
 

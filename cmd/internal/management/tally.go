@@ -26,15 +26,15 @@ type source struct {
 }
 
 type counted struct {
-	counters core.Counters
-	buried   core.Buried
+	counters     core.Counters
+	deadLettered core.Buried
 }
 
 // vhost takes what a vhost has counted since the last look. What no client did, and dead letters, are the leader's to tell.
-func (t *tally) vhost(seen map[source]counted, at source, leads bool, own uint64, counters []core.Counters, buried core.Buried) {
+func (t *tally) vhost(seen map[source]counted, at source, leads bool, own uint64, counters []core.Counters, deadLettered core.Buried) {
 	before := t.seen[at]
 	if leads {
-		t.sum.Buried.Add(buried.Since(before.buried))
+		t.sum.Buried.Add(deadLettered.Since(before.deadLettered))
 	}
 	for _, x := range counters {
 		if x.Node == 0 {
@@ -52,7 +52,7 @@ func (t *tally) vhost(seen map[source]counted, at source, leads bool, own uint64
 			seen[key] = counted{counters: x}
 		}
 	}
-	seen[at] = counted{before.counters, buried}
+	seen[at] = counted{before.counters, deadLettered}
 }
 
 // group takes what a group has counted of sessions since the last look.

@@ -8,13 +8,13 @@ import (
 
 // look is one look at a vhost that has counted so many publishes and dead letters.
 type look struct {
-	name      string
-	there     bool // the vhost
-	leads     bool
-	published uint64
-	buried    uint64
-	total     uint64 // publishes told from then on
-	dead      uint64
+	name         string
+	there        bool // the vhost
+	leads        bool
+	published    uint64
+	deadLettered uint64
+	total        uint64 // publishes told from then on
+	dead         uint64
 }
 
 func TestNoTotalFallsWhateverBecomesOfWhatIsCounted(t *testing.T) {
@@ -30,7 +30,7 @@ func TestNoTotalFallsWhateverBecomesOfWhatIsCounted(t *testing.T) {
 	} {
 		seen := map[source]counted{}
 		if l.there {
-			c.vhost(seen, source{group: 1, vhost: "id"}, l.leads, 7, []core.Counters{{Node: 7, Published: l.published}, {Node: 8, Published: 100}}, core.Buried{Expired: l.buried})
+			c.vhost(seen, source{group: 1, vhost: "id"}, l.leads, 7, []core.Counters{{Node: 7, Published: l.published}, {Node: 8, Published: 100}}, core.Buried{Expired: l.deadLettered})
 		}
 		if c.seen = seen; c.sum.Counters.Published != l.total || c.sum.Buried.Expired != l.dead {
 			t.Errorf("%s: %d published, %d dead, want %d and %d", l.name, c.sum.Counters.Published, c.sum.Buried.Expired, l.total, l.dead)

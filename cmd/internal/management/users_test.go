@@ -157,7 +157,7 @@ func TestARevokedConsumerHearsNothingMore(t *testing.T) {
 			}
 			<-deliveries
 			revoke(t, n)
-			limit := time.After(patience)
+			limit := time.After(timeout)
 			for open := true; open; {
 				select {
 				case _, open = <-deliveries:
@@ -204,7 +204,7 @@ func TestARevocationReachesTheOtherNodes(t *testing.T) {
 	select {
 	case e := <-closed:
 		wantReply(t, "close", error(e), 320, "CONNECTION_FORCED - user 'app' was deleted")
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Error("still connected after the answer")
 	}
 	stop(t, second)

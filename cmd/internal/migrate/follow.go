@@ -80,7 +80,7 @@ func (f *Follow) Run(ctx context.Context) error {
 		switch s := f.survey(ctx); {
 		case len(s.pending) > 0:
 		case len(s.stuck) > 0:
-			return Remains(s.stuck)
+			return Leftovers(s.stuck)
 		default:
 			return nil
 		}

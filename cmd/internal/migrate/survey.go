@@ -12,10 +12,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
 
-// Remains lists the messages that are still at RabbitMQ and cannot be moved, each with its remedy.
-type Remains []string
+// Leftovers lists the messages that are still at RabbitMQ and cannot be moved, each with its remedy.
+type Leftovers []string
 
-func (r Remains) Error() string {
+func (r Leftovers) Error() string {
 	return "RabbitMQ is not empty, so do not stop it yet: " + strings.Join(r, "; ")
 }
 

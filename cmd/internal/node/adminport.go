@@ -44,7 +44,7 @@ func (n *Node) serveAdmin() error {
 func (n *Node) manage() {
 	n.management = management.New(management.Options{
 		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, States: n.states, Broker: n.broker,
-		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, Frozen: n.frozen, Listeners: n.Listeners,
+		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.readOnly, Listeners: n.Listeners,
 		Attempts: n.ownAttempts, Alarms: n.alarms.own, Gauges: n.alarmMetrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.Link,
 		AwaitStandby: n.gate.Await, BackupAge: n.lastBackupAge, Limits: n.limits,
 	})
@@ -74,24 +74,26 @@ func (n *Node) showMeanwhile(reason string, pages map[string]http.HandlerFunc) {
 	}))
 }
 
-// face is what a port shows at the moment.
-type face struct{ now atomic.Pointer[http.Handler] }
+// swappableHandler is what a port shows at the moment.
+type swappableHandler struct{ now atomic.Pointer[http.Handler] }
 
-func (f *face) ServeHTTP(w http.ResponseWriter, r *http.Request) { (*f.now.Load()).ServeHTTP(w, r) }
+func (f *swappableHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	(*f.now.Load()).ServeHTTP(w, r)
+}
 
 // openAdmin has the admin port answer by page from now on, and the port for metrics, which is for everybody, by plain.
 func (n *Node) openAdmin(page, plain http.Handler) {
-	n.adminFace.now.Store(&page)
-	n.metricsFace.now.Store(&plain)
+	n.adminHandler.now.Store(&page)
+	n.metricsHandler.now.Store(&plain)
 	if n.admin != nil {
 		return
 	}
 	if n.adminTLS == nil {
-		n.admin = n.serveHTTP(protocolHTTP, &n.adminFace, nil, n.shares.Admin)
+		n.admin = n.serveHTTP(protocolHTTP, &n.adminHandler, nil, n.shares.Admin)
 	} else {
-		n.admin = n.serveHTTP(protocolHTTPS, strictly(&n.adminFace), n.adminTLS, n.shares.Admin)
+		n.admin = n.serveHTTP(protocolHTTPS, strictly(&n.adminHandler), n.adminTLS, n.shares.Admin)
 	}
-	n.metricsServer = n.serveHTTP(protocolPrometheus, &n.metricsFace, nil, n.shares.Admin)
+	n.metricsServer = n.serveHTTP(protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
 }
 
 // strictly has browsers ask this host by HTTPS alone for a day. They take that for all of its ports, other programs' and that for metrics included:

@@ -51,7 +51,7 @@ func visit(t *testing.T, n *Node, a *certstest.Authority) visitor {
 // ask gets a path, and answers the serial number of the certificate that was shown at the handshake.
 func (v visitor) ask(t *testing.T, path string) (*http.Response, int64) {
 	t.Helper()
-	if err := v.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := v.SetDeadline(time.Now().Add(timeout)); err != nil {
 		t.Fatal(err)
 	}
 	fmt.Fprintf(v, "GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n", path)
@@ -111,7 +111,7 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 	n.showMeanwhile("it waits", map[string]http.HandlerFunc{"/api/link": func(http.ResponseWriter, *http.Request) {}})
 	for path, want := range map[string]int{"/health/live": 200, "/health/ready": 503, "/api/link": 404} {
 		w := httptest.NewRecorder()
-		if n.metricsFace.ServeHTTP(w, httptest.NewRequest("GET", path, nil)); w.Code != want {
+		if n.metricsHandler.ServeHTTP(w, httptest.NewRequest("GET", path, nil)); w.Code != want {
 			t.Errorf("before the node has started, %s: %d, want %d", path, w.Code, want)
 		}
 	}

@@ -40,7 +40,7 @@ func (n *Node) watchAlarms(ctx context.Context) {
 	tick := time.NewTicker(alarmInterval)
 	defer tick.Stop()
 	for {
-		n.judgeAlarms()
+		n.evaluateAlarms()
 		select {
 		case <-ctx.Done():
 			return
@@ -49,12 +49,12 @@ func (n *Node) watchAlarms(ctx context.Context) {
 	}
 }
 
-func (n *Node) judgeAlarms() {
+func (n *Node) evaluateAlarms() {
 	a := n.alarms
 	r := a.gauges()
 	r.DiskFull, _ = n.raft.ReadOnly()
 	before := a.own()
-	own := a.limits.Judge(before, r)
+	own := a.limits.Evaluate(before, r)
 	if own != before {
 		a.now.Store(uint32(own))
 		n.log.Warn("alarms of this node have changed", "alarms", own.Names(), "before", before.Names(), "memory_used", r.MemoryUsed,

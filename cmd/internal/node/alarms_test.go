@@ -53,8 +53,8 @@ func wantBlocking(t *testing.T, from <-chan amqp.Blocking, active bool, reason s
 		if b.Active != active || b.Reason != reason {
 			t.Fatalf("heard %+v, want %t for %q", b, active, reason)
 		}
-	case <-time.After(patience):
-		t.Fatalf("not told within %v", patience)
+	case <-time.After(timeout):
+		t.Fatalf("not told within %v", timeout)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestAPublisherWaitsForAnAlarmWhileItsAcksAndOthersGoOn(t *testing.T) {
 
 	g.now.Store(&well)
 	wantBlocking(t, heard, false, "")
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if ok, err := confirm.WaitContext(ctx); err != nil || !ok {
 		t.Fatalf("confirm %v, %v", ok, err)

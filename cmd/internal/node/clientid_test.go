@@ -17,7 +17,7 @@ func openAsSole(t *testing.T, n *Node) (net.Conn, bool) {
 	c, err := net.Dial("tcp", dial(t, n).RemoteAddr().String())
 	succeed(t, err)
 	t.Cleanup(func() { _ = c.Close() })
-	succeed(t, c.SetDeadline(time.Now().Add(patience)))
+	succeed(t, c.SetDeadline(time.Now().Add(timeout)))
 	open := &wire.Open{ContainerID: "billing", MaxFrameSize: 4096, DesiredCapabilities: []amqp10.Symbol{"sole-connection-for-container"}}
 	_, err = c.Write(wire.AppendFrame([]byte(v10.Header), wire.TypeAMQP, 0, open))
 	succeed(t, err)

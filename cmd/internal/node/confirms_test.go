@@ -63,7 +63,7 @@ func publish(t *testing.T, ch *amqp.Channel) *amqp.DeferredConfirmation {
 // mustConfirm waits for a confirm.
 func mustConfirm(t *testing.T, c *amqp.DeferredConfirmation) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	if ok, err := c.WaitContext(ctx); err != nil || !ok {
 		t.Fatalf("confirmed %v, %v", ok, err)

@@ -48,7 +48,7 @@ func startExternal(t *testing.T, authority *certstest.Authority, from string) *N
 // allow makes a user without a password who may do everything.
 func allow(t *testing.T, n *Node, name string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	noPassword := ""
 	if err := n.accounts.PutUser(ctx, "test", name, api.NewUser{PasswordHash: &noPassword}); err != nil {

@@ -27,7 +27,7 @@ func (n *Node) form(ctx context.Context) {
 	defer tick.Stop()
 	var proposed proposal
 	var since, waiting time.Time
-	n.young.Store(!n.standsBy() && n.levelOf(systemGroup) == 0 && n.unraised())
+	n.bootstrapping.Store(!n.standsBy() && n.levelOf(systemGroup) == 0 && n.unraised())
 	for {
 		var changed <-chan struct{} // what was proposed may have come; asked for before anybody looks
 		if !proposed.at.IsZero() {
@@ -37,9 +37,9 @@ func (n *Node) form(ctx context.Context) {
 			n.o.Fatal(err)
 			return
 		}
-		if _, deaf := n.registered.missing(n.groups); n.formed.Load() && !deaf {
+		if _, unregistered := n.registered.missing(n.groups); n.formed.Load() && !unregistered {
 			n.meetOnce.Do(func() { since = time.Now(); close(n.met) })
-			if n.young.Store(n.unraised() && time.Since(since) < levelPatience); !n.young.Load() {
+			if n.bootstrapping.Store(n.unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
 				n.loadDefinitions(ctx)
 			}
 		}

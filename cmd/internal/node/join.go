@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	joinPatience    = 2 * time.Minute // machines and containers start in any order
+	joinLimit       = 2 * time.Minute // machines and containers start in any order
 	joinPause       = time.Second
 	joinTold        = 15 * time.Second // between lines that say the same
 	joinTimeout     = 15 * time.Second
@@ -33,12 +33,12 @@ const (
 
 // joining asks a cluster to take a node.
 type joining struct {
-	cfg             config.Config
-	password        string // of the default user
-	unattended      bool
-	patience, pause time.Duration
-	web             *http.Client
-	log             *slog.Logger
+	cfg            config.Config
+	password       string // of the default user
+	unattended     bool
+	timeout, pause time.Duration
+	web            *http.Client
+	log            *slog.Logger
 }
 
 // join asks the cluster behind the admin URLs to take this node as a learner, and answers what it told of itself. Meanwhile the admin
@@ -57,13 +57,13 @@ func (n *Node) joining(password string) (*joining, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--admin-ca: %w", err)
 	}
-	return &joining{cfg: n.cfg, password: password, unattended: n.unattended, patience: joinPatience, pause: joinPause, web: web, log: n.log}, nil
+	return &joining{cfg: n.cfg, password: password, unattended: n.unattended, timeout: joinLimit, pause: joinPause, web: web, log: n.log}, nil
 }
 
 // run asks until the cluster takes the node, and waits where it is not there yet or still forming. A refusal ends it at once, and so
 // does ctx. Errors list what each URL said last.
 func (j *joining) run(ctx context.Context) (api.Cluster, error) {
-	bounded, cancel := context.WithTimeout(ctx, j.patience)
+	bounded, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
 	var last error
 	var told time.Time
@@ -74,7 +74,7 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 		}
 		if bounded.Err() == nil && (last == nil || last.Error() != err.Error() || time.Since(told) > joinTold) {
 			told = time.Now()
-			j.log.Info("waiting for the cluster to join", "at_most", j.patience.String(), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
+			j.log.Info("waiting for the cluster to join", "at_most", j.timeout.String(), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		if last == nil || bounded.Err() == nil { // what is broken off says nothing
 			last = err
@@ -85,7 +85,7 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 			if ctx.Err() != nil {
 				return api.Cluster{}, fmt.Errorf("told to stop while no node of the cluster to join had taken this one:\n%w", last)
 			}
-			return api.Cluster{}, fmt.Errorf("no node of the cluster to join has taken this one in %v:\n%w", j.patience, last)
+			return api.Cluster{}, fmt.Errorf("no node of the cluster to join has taken this one in %v:\n%w", j.timeout, last)
 		}
 	}
 }

@@ -49,18 +49,18 @@ func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
 }
 
 // tribunal is a cluster that answers a call of its API by what judge makes of the number of the call.
-func tribunal(t *testing.T, judge func(call int64) (status int, body string)) *joining {
+func tribunal(t *testing.T, respond func(call int64) (status int, body string)) *joining {
 	t.Helper()
 	var calls atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		status, body := judge(calls.Add(1))
+		status, body := respond(calls.Add(1))
 		w.WriteHeader(status)
 		fmt.Fprint(w, body)
 	}))
 	t.Cleanup(s.Close)
 	c := config.Default()
 	c.NodeID, c.Peer, c.Join = 4, "10.0.0.4:7400", s.URL
-	return &joining{cfg: c, web: http.DefaultClient, patience: time.Hour, pause: time.Millisecond, log: slog.New(slog.DiscardHandler)}
+	return &joining{cfg: c, web: http.DefaultClient, timeout: time.Hour, pause: time.Millisecond, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
@@ -92,7 +92,7 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 func TestAJoinEndsWithItsPatienceOrASignalAndTellsWhatItWaitedFor(t *testing.T) {
 	const why = "cannot reach the system group's leader"
 	j := tribunal(t, func(int64) (int, string) { return 503, `{"reason":"` + why + `"}` })
-	j.patience = 50 * time.Millisecond
+	j.timeout = 50 * time.Millisecond
 	_, err := j.run(t.Context())
 	wantError(t, err, "in 50ms", why)
 

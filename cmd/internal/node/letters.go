@@ -11,7 +11,7 @@ import (
 
 // Bounds of what is read for dead letters in one go, and the time after which what nobody has taken note of is read again.
 const (
-	lettersMost = 1000
+	lettersMax  = 1000
 	lettersSize = 1 << 20
 	lettersLook = time.Second
 )
@@ -47,7 +47,7 @@ func (n *Node) readLetters(ctx context.Context) {
 
 func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
 	var list []core.Unread
-	n.states[group].TryView(func(m *core.Machine) { list = m.Unread(lettersMost) })
+	n.states[group].TryView(func(m *core.Machine) { list = m.Unread(lettersMax) })
 	if len(list) == 0 || list[0] == told[group] || n.standsBy() || n.raft.Group(group).Status().Leader != n.cfg.NodeID {
 		return
 	}

@@ -16,8 +16,8 @@ import (
 // levelLook is the time between looks whether the feature level can be raised.
 const levelLook = time.Second
 
-// levelPatience is how long a new cluster waits for all its members to tell what they read, before it serves clients.
-const levelPatience = 3 * time.Second
+// levelTimeout is how long a new cluster waits for all its members to tell what they read, before it serves clients.
+const levelTimeout = 3 * time.Second
 
 // returnTime is for how long every node can go back to an older version after the last one has come to a newer.
 const returnTime = 24 * time.Hour
@@ -90,7 +90,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 	held := ""
 	for {
 		pause := levelLook
-		if n.young.Load() {
+		if n.bootstrapping.Load() {
 			pause = formInterval
 		}
 		select {
@@ -105,7 +105,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 			continue
 		}
 		level, by := n.raisable()
-		if !n.young.Load() { // its members have yet to tell
+		if !n.bootstrapping.Load() { // its members have yet to tell
 			if by != held && by != "" {
 				n.log.Info("the feature level stays", "all_read", level, "this_node_reads", n.level(), "held_by", by)
 			}

@@ -117,16 +117,16 @@ func (n *Node) serveLink() error {
 // roomForSeed refuses a snapshot for which the disk has no room: it is written here first, with all messages of streams.
 func (n *Node) roomForSeed() error {
 	r := n.alarms.gauges()
-	var most uint64
+	var limit uint64
 	for _, g := range n.groups {
-		most += n.states[g].Files().Bytes()
+		limit += n.states[g].Files().Bytes()
 	}
-	least := n.alarms.limits.DiskBytes(r)
-	if most == 0 || r.DiskTotal == 0 || r.DiskFree >= most+least {
+	minimum := n.alarms.limits.DiskBytes(r)
+	if limit == 0 || r.DiskTotal == 0 || r.DiskFree >= limit+minimum {
 		return nil
 	}
 	return fmt.Errorf("a snapshot has the messages of streams, %d MiB, and the disk of node %d has %d MiB free, of which %d are to stay free: make room, or ask another node",
-		most>>20, n.cfg.NodeID, r.DiskFree>>20, least>>20)
+		limit>>20, n.cfg.NodeID, r.DiskFree>>20, minimum>>20)
 }
 
 // linkServerTLS is TLS for the link port, nil for a plain one: with an authority, standbys have to show a certificate of it.

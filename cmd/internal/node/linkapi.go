@@ -61,11 +61,11 @@ func (n *Node) planned() *api.LinkSwitch {
 			fenced++
 		}
 	}
-	judged := first.Switch != "" && (now.ID == "" || now.ID == first.Switch)
+	checked := first.Switch != "" && (now.ID == "" || now.ID == first.Switch)
 	switch {
-	case judged && first.SwitchState == core.SwitchCancelled:
+	case checked && first.SwitchState == core.SwitchCancelled:
 		now = api.LinkSwitch{ID: first.Switch, Step: "cancelled"}
-	case judged:
+	case checked:
 		now = api.LinkSwitch{ID: first.Switch, Step: "accepted"}
 	case now.ID == "":
 		return nil

@@ -60,15 +60,15 @@ func (n *Node) takeDefinitions() error {
 	case err != nil:
 		n.log.Warn("definitions are not looked at", "error", err)
 	case load.first:
-		return n.judge(&load)
+		return n.validate(&load)
 	default:
 		n.takeChanged(&load)
 	}
 	return nil
 }
 
-// judge has definitions loaded at a first start, if they are good.
-func (n *Node) judge(load *toLoad) error {
+// validate has definitions loaded at a first start, if they are good.
+func (n *Node) validate(load *toLoad) error {
 	d, err := definitions.Read("", load.sources...)
 	if err == nil {
 		if _, err = definitions.Check(d, n.firstState(), n.cfg.SkipRefused); err != nil {

@@ -73,11 +73,11 @@ func (n *Node) certified(names []string) string {
 }
 
 // entering judges an AMQP client and takes note, unless nobody can be judged now.
-func (n *Node) entering(user, how string, peer net.Addr, judge func() (*auth.Identity, error)) (string, error) {
+func (n *Node) entering(user, how string, peer net.Addr, authenticate func() (*auth.Identity, error)) (string, error) {
 	if err := n.undecided(); err != nil {
 		return "", &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
 	}
-	name, err := amqp.NameOf(n.accounts.Judge(judge))
+	name, err := amqp.NameOf(n.accounts.Authenticate(authenticate))
 	n.noteLogin(user, how, peer, err)
 	return name, err
 }
@@ -91,8 +91,8 @@ func (n *Node) undecided() error {
 	if n.noUsersYet() {
 		return errors.New(standbyReason)
 	}
-	if _, deaf := n.registered.missing([]uint64{systemGroup}); deaf && !n.standsBy() && !n.promotedLately() {
-		return errDeaf
+	if _, unregistered := n.registered.missing([]uint64{systemGroup}); unregistered && !n.standsBy() && !n.promotedLately() {
+		return errUnregistered
 	}
 	return nil
 }
@@ -120,8 +120,8 @@ func (n *Node) nobody(peer net.Addr) (api.Whoami, bool) {
 	return api.Whoami{Name: n.cfg.DefaultUser, Tags: api.Tags{admin.TagAdministrator}}, true
 }
 
-// errDeaf is why a node that has lost the system group's leader lets nobody in.
-var errDeaf = errors.New("node cannot reach the system group's leader")
+// errUnregistered is why a node that has lost the system group's leader lets nobody in.
+var errUnregistered = errors.New("node cannot reach the system group's leader")
 
 // login judges callers of the admin API as AMQP clients are judged, but lets in whom it knows also while the node is cut off:
 // that is when people want to look. Who is refused then, or before the node knows anybody, hears admin.Unavailable.
@@ -132,7 +132,7 @@ func (n *Node) login(user, password string, peer net.Addr) (api.Whoami, error) {
 	if n.accounts.Registry().Version() == 0 {
 		return api.Whoami{}, admin.Unavailable{Err: fmt.Errorf("users are not known yet: %w", cmp.Or(n.undecided(), errForming))}
 	}
-	who, err := n.accounts.Judge(func() (*auth.Identity, error) { return n.logins.Authenticate(user, password, peer) })
+	who, err := n.accounts.Authenticate(func() (*auth.Identity, error) { return n.logins.Authenticate(user, password, peer) })
 	if why := n.undecided(); err != nil && why != nil {
 		return api.Whoami{}, admin.Unavailable{Err: fmt.Errorf("%w, and by what it knew last the login is refused", why)}
 	}

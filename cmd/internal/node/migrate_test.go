@@ -36,7 +36,7 @@ func finishMigration(t *testing.T, from, to *Node, fromVhost string) (moved int6
 			return err
 		},
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
 	err = f.Run(ctx)
 	return f.Moved(), err
@@ -58,13 +58,13 @@ func TestAMigrationFinishesOnlyWhenEveryVhostIsEmpty(t *testing.T) {
 	nodetest.Call(t, to, "PUT", "/api/vhosts/billing", `{}`, 201)
 	nodetest.Call(t, to, "PUT", "/api/queues/billing/invoices", `{"durable":true}`, 201)
 
-	var remains migrate.Remains
+	var leftovers migrate.Leftovers
 	moved, err := finishMigration(t, from, to, "billing")
-	if moved != 2 || !errors.As(err, &remains) || len(remains) != 2 || !strings.Contains(err.Error(), "'orders' in vhost 'shop' has 1 message") {
+	if moved != 2 || !errors.As(err, &leftovers) || len(leftovers) != 2 || !strings.Contains(err.Error(), "'orders' in vhost 'shop' has 1 message") {
 		t.Fatalf("one vhost: %d moved, %v", moved, err)
 	}
 	moved, err = finishMigration(t, from, to, "")
-	if moved != 1 || !errors.As(err, &remains) || len(remains) != 1 || !strings.Contains(remains[0], "'events' in vhost 'shop'") {
+	if moved != 1 || !errors.As(err, &leftovers) || len(leftovers) != 1 || !strings.Contains(leftovers[0], "'events' in vhost 'shop'") {
 		t.Fatalf("all vhosts: %d moved, %v", moved, err)
 	}
 	nodetest.Call(t, from, "DELETE", "/api/queues/shop/events", "", 204)

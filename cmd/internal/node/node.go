@@ -101,13 +101,13 @@ type Node struct {
 
 	management *management.Cluster
 
-	adminTLS    *tls.Config // nil: the admin port is plain
-	adminFace   face
-	metricsFace face
-	audit       *audit.Log
-	logins      *auth.Authenticator
-	attempts    attempts
-	admin       *http.Server
+	adminTLS       *tls.Config // nil: the admin port is plain
+	adminHandler   swappableHandler
+	metricsHandler swappableHandler
+	audit          *audit.Log
+	logins         *auth.Authenticator
+	attempts       attempts
+	admin          *http.Server
 
 	password   string // of the first user
 	noPassword error  // why it is not known
@@ -116,11 +116,11 @@ type Node struct {
 	registered    registrations
 	announcements chan toSay
 	letters       chan struct{} // wakes readLetters
-	lacking       chan struct{} // wakes fetchStreams
+	gapsFound     chan struct{} // wakes fetchStreams
 	unattended    bool          // it has joined, or is to, and nobody will promote it: findPlace
 	clusterID     atomic.Pointer[string]
 	formed        atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
-	young         atomic.Bool // the cluster is new, and its groups have not come to their first feature level
+	bootstrapping atomic.Bool // the cluster is new, and its groups have not come to their first feature level
 	served        atomic.Bool // it has formed, and this process was registered in every group since: no more a standby's
 	metricsServer *http.Server
 	draining      atomic.Bool
@@ -230,7 +230,7 @@ func newNode(o Options, folder *Folder) *Node {
 		registered:    registrations{in: map[uint64]bool{}},
 		announcements: make(chan toSay, announcementsMax),
 		letters:       make(chan struct{}, 1),
-		lacking:       make(chan struct{}, 1),
+		gapsFound:     make(chan struct{}, 1),
 		federates:     map[string]federated{},
 		alarms:        newAlarms(o),
 		shares:        descriptors.Of(listener.FilesMax()),
@@ -347,7 +347,7 @@ func (n *Node) openStore() error {
 		FilesMax: n.shares.Store,
 		Level:    n.level(),
 		Skip:     skip,
-		Wanted:   n.streamsLack,
+		Wanted:   n.streamGaps,
 		Streams:  filepath.Join(n.cfg.Data, streamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
 	})
@@ -372,7 +372,7 @@ func (n *Node) openStore() error {
 	}
 	n.accounts = management.NewAccounts(management.AccountsOptions{
 		Loopback: n.cfg.LoopbackUsers(),
-		View:     n.states[systemGroup].View, Submit: n.handle[systemGroup].Submit, Frozen: n.frozen,
+		View:     n.states[systemGroup].View, Submit: n.handle[systemGroup].Submit, ReadOnly: n.readOnly,
 		Changed: func() { n.broker.Reauthorize() }, Audit: func(e audit.Event) { n.audit.Keep(e) },
 	})
 	n.logins = auth.New(auth.Options{Users: n.accounts.Registry()})
@@ -499,7 +499,7 @@ func (n *Node) Ready() error {
 	if err := n.excluded(); err != nil {
 		return err
 	}
-	if err := n.troubled(); err != nil {
+	if err := n.unhealthy(); err != nil {
 		return err
 	}
 	if n.standsBy() {
@@ -508,7 +508,7 @@ func (n *Node) Ready() error {
 	if g, missing := n.registered.missing(n.groups); missing {
 		return fmt.Errorf("node is not registered in group %d", g)
 	}
-	if !n.formed.Load() || n.young.Load() {
+	if !n.formed.Load() || n.bootstrapping.Load() {
 		return errForming
 	}
 	if full, why := n.raft.ReadOnly(); full {

@@ -305,7 +305,7 @@ func TestUnusableCertificatesStopTheStart(t *testing.T) {
 
 // queuesOf lists a vhost's queues.
 func queuesOf(n *Node, vhost string) (rows []api.Queue) {
-	refs, _, _ := n.management.PickQueues(api.QueuePick{Vhosts: []string{vhost}, Match: func(string) bool { return true }, Most: math.MaxInt})
+	refs, _, _ := n.management.PickQueues(api.QueuePick{Vhosts: []string{vhost}, Match: func(string) bool { return true }, Max: math.MaxInt})
 	for _, row := range n.management.QueuesAt(refs, api.Ranges{}) {
 		rows = append(rows, row)
 	}
@@ -315,7 +315,7 @@ func queuesOf(n *Node, vhost string) (rows []api.Queue) {
 func TestADrainMovesLeadershipBeforeClientsAreClosed(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	nodes := trio(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	for _, group := range nodes[0].groups {
 		if err := nodes[0].raft.TransferLeader(ctx, group, 1); err != nil {

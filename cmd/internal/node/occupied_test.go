@@ -60,8 +60,8 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 		name     string
 		attached map[uint64][]uint64
 		occupant occupant
-		least    time.Duration
-		most     time.Duration
+		minimum  time.Duration
+		limit    time.Duration
 	}{
 		{"it says so", map[uint64][]uint64{2: {7}}, stays, 0, 0},
 		{"it says nothing", nil, stays, 10 * time.Second, 10 * time.Second},
@@ -76,8 +76,8 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRoll((&peers{attached: c.attached}).ask)
-				if d := waited(r, c.occupant); d < c.least || d > c.most {
-					t.Errorf("it waited %v, want %v to %v", d, c.least, c.most)
+				if d := waited(r, c.occupant); d < c.minimum || d > c.limit {
+					t.Errorf("it waited %v, want %v to %v", d, c.minimum, c.limit)
 				}
 				time.Sleep(rollTimeout) // the last question's
 			})

@@ -94,7 +94,7 @@ func TestNoUserIsMadeWithoutAPassword(t *testing.T) {
 	select {
 	case err := <-fatal:
 		wantError(t, err, "the cluster has no user yet", "admin needs a password")
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Error("nobody asks for a password")
 	}
 }
@@ -121,7 +121,7 @@ func TestGivenServeWithoutFlagsGuestComesFromThisMachineAlone(t *testing.T) {
 				r.Header.Set(c.header, "x")
 			}
 			w := httptest.NewRecorder()
-			n.adminFace.ServeHTTP(w, r)
+			n.adminHandler.ServeHTTP(w, r)
 			if w.Code != want {
 				t.Errorf("%s: GET %s: %d %s, want %d", name, path, w.Code, w.Body, want)
 			}

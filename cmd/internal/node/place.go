@@ -16,8 +16,8 @@ import (
 // successorStep is by how much the id of a node is above that of the removed one whose place it takes: no id is used twice.
 const successorStep = 100
 
-// placePatience is how long a node with an empty folder waits to hear whether there is a cluster already.
-const placePatience = 3 * time.Second
+// placeTimeout is how long a node with an empty folder waits to hear whether there is a cluster already.
+const placeTimeout = 3 * time.Second
 
 // findPlace leaves one of --cluster and --join where both are set, and gives a successor its id. It is called before anything runs.
 func (n *Node) findPlace(ctx context.Context) {
@@ -55,7 +55,7 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 	}
 	for _, u := range n.cfg.JoinURLs() {
 		var cluster api.Cluster
-		ctx, cancel := context.WithTimeout(ctx, placePatience)
+		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 		err := j.call(ctx, http.MethodGet, strings.TrimRight(u, "/")+clusterPath, nil, &cluster)
 		if cancel(); err == nil {
 			return cluster.Removed

@@ -87,12 +87,12 @@ func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, co
 		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
 		ErrorLog: log.New(complaints{n.log}, "", 0),
 	}
-	most := func() int { return connectionsMax }
+	limit := func() int { return connectionsMax }
 	for _, p := range n.listeners {
 		if p.protocol != protocol {
 			continue
 		}
-		var l net.Listener = listener.New(p.Listener, listener.Options{Open: open.Open, Max: most, Logger: n.log})
+		var l net.Listener = listener.New(p.Listener, listener.Options{Open: open.Open, Max: limit, Logger: n.log})
 		if secure != nil {
 			l = tls.NewListener(l, secure)
 		}

@@ -18,8 +18,8 @@ const promotionFile = "promotion.json"
 // sessionsInterval is how old the count of live sessions in a report may be: counting takes looking at each.
 const sessionsInterval = 2 * time.Second
 
-// cutPatience is how long the report, and with it the first client, waits for a group that is not promoted yet.
-const cutPatience = 5 * time.Second
+// cutTimeout is how long the report, and with it the first client, waits for a group that is not promoted yet.
+const cutTimeout = 5 * time.Second
 
 // reports is what the node last knew of its source before the promotion.
 type reports struct {
@@ -75,7 +75,7 @@ func (n *Node) watchPromotion(ctx context.Context) {
 		}
 	}
 	fresh := n.linkage.reports.get().At == 0
-	whole := n.promotedWhole(ctx, cutPatience)
+	whole := n.promotedWhole(ctx, cutTimeout)
 	if fresh {
 		n.keepForFormer()
 		n.report(live)
@@ -89,10 +89,10 @@ func (n *Node) watchPromotion(ctx context.Context) {
 
 // promotedWhole waits until every group is promoted here, for at most patience (0: no bound): until then a group may replay
 // what is still under way, and where it is cut is not known.
-func (n *Node) promotedWhole(ctx context.Context, patience time.Duration) bool {
-	if patience > 0 {
+func (n *Node) promotedWhole(ctx context.Context, timeout time.Duration) bool {
+	if timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	for _, g := range n.groups {
@@ -114,7 +114,7 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 			n.o.Fatal(err)
 			return
 		}
-		if _, deaf := n.registered.missing(n.groups); n.formed.Load() && !deaf {
+		if _, unregistered := n.registered.missing(n.groups); n.formed.Load() && !unregistered {
 			break
 		}
 		if !n.formed.Load() {

@@ -13,8 +13,8 @@ import (
 // sees to both groups itself; this is for what was left half done.
 const reconcileInterval = time.Second
 
-// stepsMost bounds what one look proposes.
-const stepsMost = 1000
+// stepsLimit bounds what one look proposes.
+const stepsLimit = 1000
 
 // reconcile finishes, where this node leads the system group, what was begun with vhosts and not finished.
 func (n *Node) reconcile(ctx context.Context) {
@@ -45,7 +45,7 @@ func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
 	plan := vhosts.Plan(systemGroup, known, held)
 	commands := map[uint64][]byte{}
 	seen = make(map[string]bool, len(plan))
-	for _, step := range plan[:min(len(plan), stepsMost)] {
+	for _, step := range plan[:min(len(plan), stepsLimit)] {
 		b := entry.Append(nil, step.Command)
 		if seen[string(b)] = true; before[string(b)] {
 			commands[step.Group] = append(commands[step.Group], b...)

@@ -17,7 +17,7 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 	id := uuid.NewString()
 	registered := func(m *core.Machine) bool { _, is := m.RegisteredVhost("v"); return is }
 	put := func(n *Node) { carryOut(t, n, systemGroup, &entry.VhostPut{ID: id, Name: "v", Groups: 2}, registered) }
-	bury := func(n *Node) {
+	tombstone := func(n *Node) {
 		carryOut(t, n, systemGroup, &entry.VhostBury{ID: id}, func(m *core.Machine) bool { return !registered(m) })
 	}
 	create := func(n *Node, group uint64) {
@@ -32,11 +32,11 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 		"buried, not deleted": {func(n *Node) {
 			put(n)
 			create(n, 2)
-			bury(n)
+			tombstone(n)
 		}, false},
 		"buried, made late": {func(n *Node) {
 			put(n)
-			bury(n)
+			tombstone(n)
 			create(n, 2)
 		}, false},
 	} {
@@ -96,7 +96,7 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := newNode(options(t, c), folder)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, step := range []func() error{
 		old.takePassword, func() error { return old.claim(ctx, nil) }, old.openAudit, old.openStore, old.openClients, func() error { return old.startRaft("") },

@@ -23,10 +23,10 @@ import (
 const restoringFile = "restoring"
 
 const (
-	restoreBytes   = 4 << 20          // of entries that are handed over at a time
-	restoreItems   = 512              // and how many
-	restorePause   = 2 * time.Second  // before entries that do not show are handed over again
-	restorePatient = 10 * time.Minute // for any step without progress
+	restoreBytes     = 4 << 20          // of entries that are handed over at a time
+	restoreItems     = 512              // and how many
+	restorePause     = 2 * time.Second  // before entries that do not show are handed over again
+	restoreWithRetry = 10 * time.Minute // for any step without progress
 )
 
 // Past is what a backup has of a cluster: snapshots, and the entries that follow.
@@ -115,14 +115,14 @@ func (f *Folder) refuseOccupied() error {
 
 // hasRoom refuses a folder whose volume would be full before the snapshots are taken in: a full store waits for room.
 func (f *Folder) hasRoom(seed wire.Seed) error {
-	var most uint64
+	var limit uint64
 	for _, x := range seed.Files {
-		most += 2 * uint64(x.Bytes) // as they came, and in the store
+		limit += 2 * uint64(x.Bytes) // as they came, and in the store
 	}
 	u, err := f.fs.GetDiskUsage(f.path)
-	if err == nil && u.AvailBytes < most {
+	if err == nil && u.AvailBytes < limit {
 		return fmt.Errorf("data folder %s has room for %d MiB, and the snapshots take %d: make room, or name another folder (--data)",
-			f.path, u.AvailBytes>>20, most>>20)
+			f.path, u.AvailBytes>>20, limit>>20)
 	}
 	return nil // not known is not full
 }
@@ -208,7 +208,7 @@ func (n *Node) relive(ctx context.Context, record *seedRecord, past Past) (r Res
 
 // carryOut has a local fact carried out.
 func (n *Node) carryOut(ctx context.Context, group uint64, cmd entry.Command, done func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, restorePatient)
+	ctx, cancel := context.WithTimeout(ctx, restoreWithRetry)
 	defer cancel()
 	g := n.raft.Group(group)
 	if err := g.Insist(ctx, g.ControlLocal, entry.Append(nil, cmd), done); err != nil {
@@ -271,7 +271,7 @@ func (x *replaying) flush(ctx context.Context) error {
 			return ctx.Err()
 		case now.Position.Index > at:
 			began, at = time.Now(), now.Position.Index
-		case time.Since(began) > restorePatient:
+		case time.Since(began) > restoreWithRetry:
 			return fmt.Errorf("group %d does not go on from entry %d", x.group, at)
 		}
 		held = slices.DeleteFunc(held, func(e entry.Replay) bool { return e.Position.Index <= now.Position.Index })

@@ -131,8 +131,8 @@ func next(t *testing.T, deliveries <-chan amqp.Delivery) amqp.Delivery {
 	select {
 	case d := <-deliveries:
 		return d
-	case <-time.After(patience):
-		t.Fatalf("nothing was delivered within %v", patience)
+	case <-time.After(timeout):
+		t.Fatalf("nothing was delivered within %v", timeout)
 		return amqp.Delivery{}
 	}
 }

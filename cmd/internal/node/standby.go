@@ -17,8 +17,8 @@ import (
 // standbyReason is what clients of a standby are told.
 const standbyReason = "standby, not promoted"
 
-// frozen is why callers of the admin API may change nothing here, nil if they may.
-func (n *Node) frozen() error {
+// readOnly is why callers of the admin API may change nothing here, nil if they may.
+func (n *Node) readOnly() error {
 	if n.standsBy() {
 		return admin.Unavailable{Err: errors.New(standbyReason + ": it takes what its source has")}
 	}
@@ -69,8 +69,8 @@ func (n *Node) admit(ctx context.Context) error {
 	if err := n.park(ctx); err != nil {
 		return err
 	}
-	if _, deaf := n.registered.missing([]uint64{systemGroup}); deaf {
-		return &session.Error{Code: core.CodeConnectionForced, Text: errDeaf.Error()}
+	if _, unregistered := n.registered.missing([]uint64{systemGroup}); unregistered {
+		return &session.Error{Code: core.CodeConnectionForced, Text: errUnregistered.Error()}
 	}
 	return nil
 }

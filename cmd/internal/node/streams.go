@@ -15,8 +15,8 @@ const (
 	streamAgain = time.Minute
 	// streamPart is about how much one node asks another for at once, in bytes.
 	streamPart = 4 << 20
-	// streamPatience is how long another node may take for it.
-	streamPatience = 10 * time.Second
+	// streamTimeout is how long another node may take for it.
+	streamTimeout = 10 * time.Second
 )
 
 // unreadable is the answer of a node that has messages and cannot read them. They are not lost by that.
@@ -54,10 +54,10 @@ func (n *Node) answerAboutStream(text []byte) (answer []byte, about bool) {
 	return answer, true
 }
 
-// streamsLack says that a reader waits for messages that this node has not.
-func (n *Node) streamsLack() {
+// streamGaps says that a reader waits for messages that this node has not.
+func (n *Node) streamGaps() {
 	select {
-	case n.lacking <- struct{}{}:
+	case n.gapsFound <- struct{}{}:
 	default:
 	}
 }
@@ -68,7 +68,7 @@ func (n *Node) fetchStreams(ctx context.Context) {
 	defer again.Stop()
 	for {
 		select {
-		case <-n.lacking:
+		case <-n.gapsFound:
 		case <-again.C:
 			for _, id := range n.groups {
 				n.states[id].Files().AskAgain()
@@ -85,7 +85,7 @@ func (n *Node) fetchStreams(ctx context.Context) {
 
 // fetchStream gets one part; false if there is none, or nobody to ask now.
 func (n *Node) fetchStream(ctx context.Context) bool {
-	group, l, some := n.lackedMost()
+	group, l, some := n.gapsMax()
 	if !some {
 		return false
 	}
@@ -123,13 +123,13 @@ func (n *Node) fetchStream(ctx context.Context) bool {
 }
 
 func (n *Node) askForStream(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
-	ctx, stop := context.WithTimeout(ctx, streamPatience)
+	ctx, stop := context.WithTimeout(ctx, streamTimeout)
 	defer stop()
 	return n.raft.Ask(ctx, peer, question)
 }
 
-// lackedMost is what is to be fetched next.
-func (n *Node) lackedMost() (group uint64, l streams.Lack, some bool) {
+// gapsMax is what is to be fetched next.
+func (n *Node) gapsMax() (group uint64, l streams.Lack, some bool) {
 	for _, id := range n.groups {
 		if list := n.states[id].Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
 			group, l, some = id, list[0], true // they are in order

@@ -19,7 +19,7 @@ const (
 	// drainSlack is how much longer than the drain that was asked for deliveries stay held: the fence comes before it
 	// ends.
 	drainSlack = 15 * time.Second
-	drainMost  = time.Hour
+	drainMax   = time.Hour
 	// switchoverStep bounds one request of the other side; it asks again.
 	switchoverStep = 5 * time.Second
 )
@@ -99,7 +99,7 @@ func (h *switchover) fits(d wire.Drain) error {
 }
 
 func (h *switchover) length(d wire.Drain) time.Duration {
-	return min(max(time.Duration(d.Millis)*time.Millisecond, 0), drainMost)
+	return min(max(time.Duration(d.Millis)*time.Millisecond, 0), drainMax)
 }
 
 // drained says whether nothing is in flight any more, or the time for that is over.

@@ -27,11 +27,11 @@ func (n *Node) openTracing() (err error) {
 	return err
 }
 
-// spansMost is how long a node that stops waits for its last spans to arrive.
-const spansMost = 2 * time.Second
+// spansMax is how long a node that stops waits for its last spans to arrive.
+const spansMax = 2 * time.Second
 
 func (n *Node) closeTracing() error {
-	ctx, cancel := context.WithTimeout(context.Background(), spansMost)
+	ctx, cancel := context.WithTimeout(context.Background(), spansMax)
 	defer cancel()
 	return n.tracer.Stop(ctx)
 }

@@ -73,7 +73,7 @@ func (x *traced) publish(exchange, key string, p amqp.Publishing) {
 	if err != nil {
 		x.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if ok, err := confirm.WaitContext(ctx); err != nil || !ok {
 		x.Fatalf("confirm %v, %v", ok, err)
@@ -92,7 +92,7 @@ func (x *traced) get(queue string) amqp.Delivery {
 // await waits until spans of these names have come, as often as they are there, and answers them.
 func (x *traced) await(names ...string) []*spans.Span {
 	x.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var found []*spans.Span
 	all, err := x.r.Await(ctx, func(all []spans.Span) bool {
@@ -431,7 +431,7 @@ func TestAMessageThatAnExchangeHoldsBackStaysInItsTrace(t *testing.T) {
 // A message of AMQP 1.0 has its context in its application properties, and what the broker adds in its annotations.
 func TestMessagesOfAMQP10TakePart(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace, c.TraceInject = "1", true })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	c, err := amqp10.Dial(ctx, "amqp://guest:guest@"+address(x.n, "amqp"), nil)
 	if err != nil {

@@ -3,7 +3,7 @@ package node
 import "github.com/understudy-mq/understudy/cmd/internal/nodetest"
 
 // The words of nodetest, short.
-const patience = nodetest.Patience
+const timeout = nodetest.Timeout
 
 type exchange = nodetest.Exchange
 

@@ -38,7 +38,7 @@ func Send(t *testing.T, c *amqp.Connection, queue, body string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	if ok, err := confirm.WaitContext(ctx); err != nil || !ok {
 		t.Fatalf("confirm %v, %v", ok, err)
@@ -106,7 +106,7 @@ func WantClosed(t *testing.T, closed <-chan *amqp.Error, reason string) {
 		if e == nil || e.Code != amqp.ConnectionForced || !strings.Contains(e.Reason, reason) {
 			t.Errorf("closed with %v, want 320 and %q", e, reason)
 		}
-	case <-time.After(Patience):
+	case <-time.After(Timeout):
 		t.Error("not closed")
 	}
 }

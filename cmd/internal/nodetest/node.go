@@ -23,8 +23,8 @@ type Node interface {
 	Stop(context.Context) error
 }
 
-// Patience bounds every wait.
-const Patience = 2 * time.Minute
+// Timeout bounds every wait.
+const Timeout = 2 * time.Minute
 
 // Settings are those of a node with ports of its own and two data groups.
 func Settings(t *testing.T, id uint64) config.Config {
@@ -58,7 +58,7 @@ func Ready[N Node](t *testing.T, nodes ...N) {
 	for i, n := range nodes {
 		select {
 		case <-n.Started():
-		case <-time.After(Patience):
+		case <-time.After(Timeout):
 			t.Fatalf("node %d of %d is not ready: %v", i+1, len(nodes), n.Ready())
 		}
 	}
@@ -67,7 +67,7 @@ func Ready[N Node](t *testing.T, nodes ...N) {
 // Stop stops a node.
 func Stop[N Node](t *testing.T, n N) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil {
 		t.Errorf("stop: %v", err)
@@ -87,9 +87,9 @@ func Address(n Node, protocol string) string {
 // Eventually waits until a condition holds.
 func Eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for end := time.Now().Add(Patience); !holds(); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(Timeout); !holds(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", Patience, what)
+			t.Fatalf("not within %v: %s", Timeout, what)
 		}
 	}
 }

@@ -200,7 +200,7 @@ func (c *client) read(e *session.Event) (uint64, error) {
 		return 0, err
 	}
 	body := append(bytes.Join(parts, nil), r.Body...)
-	if len(body) < bodyLeast || uint64(len(body)) != r.BodySize {
+	if len(body) < bodyMin || uint64(len(body)) != r.BodySize {
 		return 0, fmt.Errorf("a body of %d bytes, %d were published", len(body), r.BodySize)
 	}
 	id := binary.BigEndian.Uint64(body)
@@ -210,7 +210,7 @@ func (c *client) read(e *session.Event) (uint64, error) {
 	return id, nil
 }
 
-const bodyLeast = 8
+const bodyMin = 8
 
 // makeBody is the body of n bytes of a message: its id, and bytes that follow from it.
 func makeBody(id uint64, n int) []byte {

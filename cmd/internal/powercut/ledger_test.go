@@ -101,13 +101,13 @@ func (l *ledger) bounds(promised int) bounds {
 
 func (l *ledger) promise(asked int) { l.promised = max(l.promised, asked) }
 
-// judge compares what was found with every state that is allowed; "" if it is one of them.
-func (b bounds) judge(found contents) string {
+// validate compares what was found with every state that is allowed; "" if it is one of them.
+func (b bounds) validate(found contents) string {
 	state := contents{}
 	for _, x := range b.asked[:b.promised] {
 		state.apply(x)
 	}
-	least := state.clone()
+	minimum := state.clone()
 	for n := b.promised; ; n++ {
 		if state.equal(found) {
 			return ""
@@ -118,7 +118,7 @@ func (b bounds) judge(found contents) string {
 		state.apply(b.asked[n])
 	}
 	return fmt.Sprintf("%s: not as after any of its changes %d to %d; compared with the first:%s",
-		b.owner, b.promised, len(b.asked), least.difference(found))
+		b.owner, b.promised, len(b.asked), minimum.difference(found))
 }
 
 // difference tells what found lacks and has too many of.

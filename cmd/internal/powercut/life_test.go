@@ -23,8 +23,8 @@ import (
 var livesFlag = flag.Uint64("lives", 0, "how many whole lives of a cluster to run; 0 is for a few short ones, the usual test")
 
 const (
-	// roundsOfALife is how often all is held against what was promised, troublesOfARound what happens in between.
-	roundsOfALife, troublesOfARound = 3, 3
+	// roundsOfALife is how often all is held against what was promised, faultsPerRound what happens in between.
+	roundsOfALife, faultsPerRound = 3, 3
 	// shortLives are the usual test: of the first seeds' lives the first rounds.
 	shortLives, roundsOfAShortLife = 2, 2
 	// stepsOfACrew is how many steps clients take before others take their places.
@@ -39,7 +39,7 @@ const (
 // fill up, and followers fall so far behind that they get snapshots.
 func TestClusterLivesThroughEverythingAtOnce(t *testing.T) {
 	met := make(map[string]*atomic.Int64)
-	for _, name := range append(slices.Collect(maps.Keys(troubles)), "snapshots", "contents moved") {
+	for _, name := range append(slices.Collect(maps.Keys(faults)), "snapshots", "contents moved") {
 		met[name] = new(atomic.Int64)
 	}
 	t.Cleanup(func() {
@@ -86,7 +86,7 @@ type life struct {
 	last    uint64 // the newest member's id
 	cutter  *cutter
 	clients []bounds // of all clients of earlier rounds
-	judged  int      // of the cutter's ledgers
+	checked int      // of the cutter's ledgers
 	standby *standby
 	prints  *prints
 }
@@ -115,15 +115,15 @@ func (l *life) round(n int) error {
 	stop := l.load()
 	watched := l.prints.watch(l.cluster)
 	var err error
-	names := slices.Sorted(maps.Keys(troubles))
-	for range troublesOfARound {
+	names := slices.Sorted(maps.Keys(faults))
+	for range faultsPerRound {
 		if err != nil {
 			break
 		}
 		name := names[l.rng.IntN(len(names))]
 		l.story = append(l.story, name)
 		l.met[name].Add(1)
-		if err = troubles[name](l); err != nil {
+		if err = faults[name](l); err != nil {
 			err = fmt.Errorf("%s: %w", name, err)
 			l.cancel() // or clients may wait for what does not come
 		}
@@ -184,10 +184,10 @@ func (l *life) takeBounds() {
 	k := l.cutter
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, b := range k.ledgers[l.judged:] {
+	for _, b := range k.ledgers[l.checked:] {
 		l.clients = append(l.clients, b.bounds(b.promises()))
 	}
-	l.judged = len(k.ledgers)
+	l.checked = len(k.ledgers)
 }
 
 // someNode is a running node, but for the one given.
@@ -256,8 +256,8 @@ func (n *node) isRegistered(ids ...uint64) bool {
 	return !slices.ContainsFunc(ids, func(id uint64) bool { return !n.registered[id] })
 }
 
-// troubles are what a life may meet with.
-var troubles = map[string]func(*life) error{
+// faults are what a life may meet with.
+var faults = map[string]func(*life) error{
 	"a node loses power":                (*life).losePower,
 	"a node loses power and stays away": (*life).stayAway,
 	"all nodes lose power":              (*life).blackout,
@@ -346,8 +346,8 @@ func (l *life) blackout() error {
 	l.prints.forget()
 	// What clients are promised by nodes whose disks are gone counts for nothing, and who begins after the cut has asked for nothing.
 	l.cutter.mu.Lock()
-	l.clients = append(l.clients, img.clients[l.judged:]...)
-	l.judged = len(l.cutter.ledgers)
+	l.clients = append(l.clients, img.clients[l.checked:]...)
+	l.checked = len(l.cutter.ledgers)
 	l.cutter.mu.Unlock()
 	for id, left := range img.disks {
 		l.disks[id] = newDisk(l.power, left)
@@ -365,7 +365,7 @@ func (l *life) blackout() error {
 
 // transfer asks for a group's leadership to be moved; where that is not possible at the moment it is well.
 func (l *life) transfer() error {
-	ctx, cancel := context.WithTimeout(l.ctx, patience)
+	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	to := l.someNode(0).id
 	_ = l.someNode(0).raft.TransferLeader(ctx, groups[l.rng.IntN(len(groups))], to)
@@ -374,7 +374,7 @@ func (l *life) transfer() error {
 
 // changeMembers adds a node and makes it a voter, or takes it out again.
 func (l *life) changeMembers() error {
-	ctx, cancel := context.WithTimeout(l.ctx, patience)
+	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	if l.guest != 0 {
 		id := l.guest

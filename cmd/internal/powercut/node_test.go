@@ -30,8 +30,8 @@ const (
 	// followerLagBytes of log are kept for a follower that falls behind.
 	followerLagBytes = 192 << 10
 	segmentBytes     = 64 << 10
-	// patience bounds every wait; nothing is expected to take nearly as long.
-	patience = time.Minute
+	// timeout bounds every wait; nothing is expected to take nearly as long.
+	timeout = time.Minute
 )
 
 // groups are all groups; vhosts say which of them each vhost is in.
@@ -228,15 +228,15 @@ func (n *node) setRegistered(group uint64, is bool) {
 
 // awaitRegistered waits until the node may speak in the groups.
 func (n *node) awaitRegistered(ids ...uint64) error {
-	stop := time.AfterFunc(patience, func() { n.changed.Broadcast() })
+	stop := time.AfterFunc(timeout, func() { n.changed.Broadcast() })
 	defer stop.Stop()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(timeout)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, id := range ids {
 		for !n.registered[id] {
 			if time.Now().After(end) {
-				return fmt.Errorf("node %d is not registered in group %d after %v: %+v", n.id, id, patience, n.raft.Group(id).Status())
+				return fmt.Errorf("node %d is not registered in group %d after %v: %+v", n.id, id, timeout, n.raft.Group(id).Status())
 			}
 			n.changed.Wait()
 		}
@@ -311,9 +311,9 @@ func (n *node) awaitSilence() {
 
 // waitFor polls for what happens in its own time.
 func waitFor(what string, ok func() bool) error {
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(timeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			return fmt.Errorf("not within %v: %s", patience, what)
+			return fmt.Errorf("not within %v: %s", timeout, what)
 		}
 	}
 	return nil

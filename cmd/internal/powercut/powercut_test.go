@@ -21,7 +21,7 @@ func eachSeed(t *testing.T, n uint64, run func(t *testing.T, ctx context.Context
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+			ctx, cancel := context.WithTimeout(t.Context(), 4*timeout)
 			defer cancel()
 			if err := run(t, ctx, seed); err != nil {
 				t.Fatalf("%v\nreplay: go test ./cmd/internal/powercut -run %s -seed %d", err, t.Name()[:len(t.Name())-len(fmt.Sprintf("/seed=%d", seed))], seed)
@@ -132,7 +132,7 @@ func (c *cluster) whole(ctx context.Context, clients []bounds, k *cutter) error 
 		}
 	}
 	for _, n := range c.nodes {
-		if err := patiently(func() error { return c.judge(ctx, n, clients) }); err != nil {
+		if err := patiently(func() error { return c.validate(ctx, n, clients) }); err != nil {
 			return err
 		}
 	}

@@ -107,7 +107,7 @@ func (s *script) burst(q string) error {
 		}
 		s.sent++
 		id := s.number<<32 | s.sent
-		size := bodyLeast + s.rng.IntN(2000)
+		size := bodyMin + s.rng.IntN(2000)
 		fragments := 0
 		if s.rng.IntN(40) == 0 {
 			fragments, size = 1+s.rng.IntN(3), 20_000+s.rng.IntN(30_000)

@@ -23,9 +23,9 @@ type Process struct {
 func ReadProcess(data string) Process {
 	resident, _ := residentBytes()
 	open, _ := openFiles()
-	most, _ := maxFiles()
+	limit, _ := maxFiles()
 	free, _ := diskFree(data)
-	return Process{ResidentBytes: int64(resident), OpenFiles: int(open), MaxFiles: int(most), DiskFreeBytes: int64(free), Runnable: runnable()}
+	return Process{ResidentBytes: int64(resident), OpenFiles: int(open), MaxFiles: int(limit), DiskFreeBytes: int64(free), Runnable: runnable()}
 }
 
 func runnable() int {
@@ -59,8 +59,8 @@ func openFiles() (float64, bool) {
 }
 
 func maxFiles() (float64, bool) {
-	most := listener.FilesMax()
-	return float64(most), most > 0
+	limit := listener.FilesMax()
+	return float64(limit), limit > 0
 }
 
 func diskFree(data string) (float64, bool) {

@@ -15,9 +15,9 @@ import (
 // The headers in which a publisher says whose trace a message belongs to: W3C's, as OpenTelemetry's instrumentations write it, and MassTransit's, which
 // has the same form.
 const (
-	headerParent    = endpoint.HeaderTrace
-	headerActivity  = "MT-Activity-Id"
-	parentBytesMost = 128
+	headerParent   = endpoint.HeaderTrace
+	headerActivity = "MT-Activity-Id"
+	parentBytesMax = 128
 )
 
 // parent is what a publisher says of its span; the zero one is nothing.
@@ -39,7 +39,7 @@ func (p *parent) read(properties []byte) (found, malformed bool) {
 	if value == nil {
 		return false, false
 	}
-	found = len(value) <= parentBytesMost && (value[0] == 'S' || value[0] == 'x') && p.parse(value[5:])
+	found = len(value) <= parentBytesMax && (value[0] == 'S' || value[0] == 'x') && p.parse(value[5:])
 	return found, !found
 }
 

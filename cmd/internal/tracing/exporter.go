@@ -85,13 +85,13 @@ func destinationOf(setting string, log *slog.Logger) (*destination, error) {
 const timeout = 5 * time.Second
 
 func (d *destination) client() otlptrace.Client {
-	patience := os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT")+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") == ""
+	defaultTimeout := os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT")+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") == ""
 	if d.grpc {
-		options := []otlptracegrpc.Option{otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{Enabled: false}), otlptracegrpc.WithReconnectionPeriod(retryMost)}
+		options := []otlptracegrpc.Option{otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{Enabled: false}), otlptracegrpc.WithReconnectionPeriod(retryMax)}
 		if d.url != nil {
 			options = append(options, otlptracegrpc.WithEndpointURL(d.url.String()))
 		}
-		if patience {
+		if defaultTimeout {
 			options = append(options, otlptracegrpc.WithTimeout(timeout))
 		}
 		return otlptracegrpc.NewClient(options...)
@@ -100,7 +100,7 @@ func (d *destination) client() otlptrace.Client {
 	if d.url != nil {
 		options = append(options, otlptracehttp.WithEndpointURL(d.url.String()))
 	}
-	if patience {
+	if defaultTimeout {
 		options = append(options, otlptracehttp.WithTimeout(timeout))
 	}
 	return otlptracehttp.NewClient(options...)
@@ -108,15 +108,15 @@ func (d *destination) client() otlptrace.Client {
 
 // exporter sends spans, tries again, counts, and says in the log when trouble begins and ends. It belongs to one goroutine.
 type exporter struct {
-	client   otlptrace.Client
-	about    *tracepb.ResourceSpans // the node, without spans
-	patience time.Duration          // with the same spans
-	stop     context.Context        // ends with the patience of who stops the node
-	to       string
-	log      *slog.Logger
+	client         otlptrace.Client
+	about          *tracepb.ResourceSpans // the node, without spans
+	defaultTimeout time.Duration          // with the same spans
+	stop           context.Context        // ends with the patience of who stops the node
+	to             string
+	log            *slog.Logger
 
 	sent, failed atomic.Uint64
-	trouble      bool
+	failing      bool
 	json         bool      // the client may encode requests as JSON
 	resume       time.Time // no request is sent earlier
 }
@@ -127,7 +127,7 @@ func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, e
 	if err != nil {
 		o.Logger.Warn("part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
 	}
-	e := &exporter{client: to.client(), stop: ctx, to: to.name, log: o.Logger, patience: time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMost)) * time.Millisecond}
+	e := &exporter{client: to.client(), stop: ctx, to: to.name, log: o.Logger, defaultTimeout: time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMax)) * time.Millisecond}
 	e.json = strings.Contains(keyword("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL")+keyword("OTEL_EXPORTER_OTLP_PROTOCOL"), "json")
 	if err := e.client.Start(ctx); err != nil {
 		return nil, fmt.Errorf("spans cannot be sent: %w", err)
@@ -144,14 +144,14 @@ func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, e
 
 // What OpenTelemetry's variables may ask for at most: an hour, in milliseconds, and spans in memory.
 const (
-	delayMost = 3_600_000
-	spansMost = 1 << 16
+	delayMax = 3_600_000
+	spansMax = 1 << 16
 )
 
 // batching is what OpenTelemetry's variable of that name says of batches, OTEL_BSP_..., or usual.
-func batching(name string, usual, most int) int {
+func batching(name string, usual, limit int) int {
 	if n, err := strconv.Atoi(os.Getenv("OTEL_BSP_" + name)); err == nil && n > 0 {
-		return min(n, most)
+		return min(n, limit)
 	}
 	return usual
 }
@@ -159,15 +159,15 @@ func batching(name string, usual, most int) int {
 // The time between two tries, and how often a collector may refuse the same spans.
 const (
 	retryFirst = 250 * time.Millisecond
-	retryMost  = 4 * time.Second
+	retryMax   = 4 * time.Second
 )
 
 // export sends n spans, and repeats the request where OTLP allows that.
 func (e *exporter) export(spans wire, n int) {
-	ctx, cancel := context.WithTimeout(e.stop, e.patience)
+	ctx, cancel := context.WithTimeout(e.stop, e.defaultTimeout)
 	defer cancel()
 	err := e.load(spans)
-	for wait, again := retryFirst, err == nil; again; wait = min(2*wait, retryMost) {
+	for wait, again := retryFirst, err == nil; again; wait = min(2*wait, retryMax) {
 		select {
 		case <-time.After(time.Until(e.resume)):
 		case <-ctx.Done():
@@ -178,7 +178,7 @@ func (e *exporter) export(spans wire, n int) {
 		e.note(err)
 		var after time.Duration
 		if after, again = retryable(err); again {
-			e.resume = time.Now().Add(min(max(wait, after), delayMost*time.Millisecond))
+			e.resume = time.Now().Add(min(max(wait, after), delayMax*time.Millisecond))
 		}
 	}
 	lost, partial := rejected(err)
@@ -204,14 +204,14 @@ func (e *exporter) load(spans wire) error {
 
 func (e *exporter) note(err error) {
 	switch _, partial := rejected(err); {
-	case partial && !e.trouble:
+	case partial && !e.failing:
 		e.log.Warn("the collector accepts spans only in part or with a warning", "to", e.to, "error", withoutHeaders(err))
-	case err != nil && !e.trouble:
+	case err != nil && !e.failing:
 		e.log.Warn("spans cannot be sent", "to", e.to, "error", withoutHeaders(plain(err)))
-	case err == nil && e.trouble:
+	case err == nil && e.failing:
 		e.log.Info("spans are sent again", "to", e.to)
 	}
-	e.trouble = err != nil
+	e.failing = err != nil
 }
 
 // secretBytesMin keeps short header values, such as a tenant's number, from garbling an error.

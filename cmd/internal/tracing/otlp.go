@@ -77,8 +77,8 @@ func (a attributes) add(key string, value func()) {
 	})
 }
 
-// shortMost is how long a key and its value may be together, for all lengths in an attribute to take one octet.
-const shortMost = 120
+// shortMax is how long a key and its value may be together, for all lengths in an attribute to take one octet.
+const shortMax = 120
 
 // short is add for an attribute of that size, up to its value. Nearly all are, and they are most of a span.
 func (a attributes) short(key string, valueBytes int) []byte {
@@ -88,7 +88,7 @@ func (a attributes) short(key string, valueBytes int) []byte {
 }
 
 func (a attributes) text(key, v string) {
-	if len(key)+len(v) > shortMost || !utf8.ValidString(v) {
+	if len(key)+len(v) > shortMax || !utf8.ValidString(v) {
 		a.add(key, func() { a.wire.text(valueOfText, v) })
 		return
 	}

@@ -52,7 +52,7 @@ func keyword(name string) string { return strings.ToLower(strings.TrimSpace(os.G
 // limit lets through so many a second, and what it let nobody have for up to a second.
 type limit struct {
 	mu     sync.Mutex
-	most   float64
+	limit  float64
 	left   float64
 	filled time.Time
 }
@@ -61,7 +61,7 @@ func (l *limit) take(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.After(l.filled) {
-		l.left = min(l.most, l.left+l.most*now.Sub(l.filled).Seconds())
+		l.left = min(l.limit, l.left+l.limit*now.Sub(l.filled).Seconds())
 		l.filled = now
 	}
 	if l.left < 1 {

@@ -49,10 +49,10 @@ type Tracer struct {
 	exporter           *exporter
 }
 
-// toldMost is how many steps may wait for their spans to be made, and batchMost how many spans go at once, unless OpenTelemetry's variables say it.
+// toldMax is how many steps may wait for their spans to be made, and batchMax how many spans go at once, unless OpenTelemetry's variables say it.
 const (
-	toldMost  = 4096
-	batchMost = 512
+	toldMax  = 4096
+	batchMax = 512
 )
 
 // New makes a Tracer, which is nil if no collector is configured. Only wrong Options are errors.
@@ -82,8 +82,8 @@ func begin(o Options) (*Tracer, error) {
 	}
 	ctx, giveUp := context.WithCancel(context.Background())
 	t := &Tracer{
-		node: o.Node, sampling: sampling, step: o.Step, begun: limit{most: float64(o.PerSecondMax)},
-		told: make(chan told, batching("MAX_QUEUE_SIZE", toldMost, spansMost)), hurry: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}), giveUp: giveUp,
+		node: o.Node, sampling: sampling, step: o.Step, begun: limit{limit: float64(o.PerSecondMax)},
+		told: make(chan told, batching("MAX_QUEUE_SIZE", toldMax, spansMax)), hurry: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}), giveUp: giveUp,
 	}
 	if t.exporter, err = newExporter(ctx, to, &o); err != nil {
 		giveUp()
@@ -191,9 +191,9 @@ func (t *Tracer) tell(x told) {
 // work makes spans of what was told, and sends them. They gather for a second, for one by one each takes the processor several times as long.
 func (t *Tracer) work() {
 	defer close(t.done)
-	tick := time.NewTicker(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMost)) * time.Millisecond)
+	tick := time.NewTicker(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMax)) * time.Millisecond)
 	defer tick.Stop()
-	most := batching("MAX_EXPORT_BATCH_SIZE", batchMost, spansMost)
+	limit := batching("MAX_EXPORT_BATCH_SIZE", batchMax, spansMax)
 	var spans wire
 	for stop := false; !stop; {
 		select {
@@ -203,16 +203,16 @@ func (t *Tracer) work() {
 			stop = true
 		}
 		for len(t.told) > 0 { // nobody else takes them
-			t.sendBatch(&spans, most)
+			t.sendBatch(&spans, limit)
 		}
 	}
 }
 
 // sendBatch exports up to most spans. A panic costs that batch alone.
-func (t *Tracer) sendBatch(spans *wire, most int) {
+func (t *Tracer) sendBatch(spans *wire, limit int) {
 	defer panics.Recover(t.exporter.log, panics.Exporter, nil)
 	n := 0
-	for *spans = (*spans)[:0]; n < most && len(t.told) > 0; {
+	for *spans = (*spans)[:0]; n < limit && len(t.told) > 0; {
 		x := <-t.told
 		if t.span(spans, &x) {
 			n++

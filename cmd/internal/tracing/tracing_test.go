@@ -129,8 +129,8 @@ func TestNoMoreMessagesAreTracedInASecondThanSet(t *testing.T) {
 			n++
 		}
 	}
-	if most := 11 + int(10*time.Since(began).Seconds()); n < 10 || n > most {
-		t.Errorf("%d messages are traced, want 10 to %d", n, most)
+	if limit := 11 + int(10*time.Since(began).Seconds()); n < 10 || n > limit {
+		t.Errorf("%d messages are traced, want 10 to %d", n, limit)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
 			x := tracer(t, r, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(said, nil)) })
 			r.Fail(fault)
 			way := steps(x)[4:]
-			for range 2 * toldMost { // at once, whatever the collector does
+			for range 2 * toldMax { // at once, whatever the collector does
 				x.Applied(way, 0)
 			}
 			if x.Counts().Dropped == 0 {
@@ -393,7 +393,7 @@ func TestVariablesThatAskForTooMuchGetWhatThereIs(t *testing.T) {
 	if err := x.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(r.Spans()); n != 1 || cap(x.told) != spansMost {
+	if n := len(r.Spans()); n != 1 || cap(x.told) != spansMax {
 		t.Errorf("%d spans came, of %d at most", n, cap(x.told))
 	}
 }

@@ -11,7 +11,7 @@ const ChunkRecords = 256
 
 var classes = [...]int{8, 64, ChunkRecords}
 
-const pooledMost = 128
+const pooledMax = 128
 
 // Record is one delivery in flight. Number 0 marks a settled slot.
 type Record struct {
@@ -47,7 +47,7 @@ func (p *Pool) get(want int) *chunk {
 
 func (p *Pool) put(c *chunk) {
 	for k, n := range classes {
-		if cap(c.records) == n && len(p.free[k]) < pooledMost {
+		if cap(c.records) == n && len(p.free[k]) < pooledMax {
 			*c = chunk{records: c.records[:0]}
 			p.free[k] = append(p.free[k], c)
 			return

@@ -242,7 +242,7 @@ func (l *List) Each(visit func(Ref)) {
 }
 
 // Part copies up to so many messages, from a place on.
-func (l *List) Part(from, most int) (refs []Ref) {
+func (l *List) Part(from, limit int) (refs []Ref) {
 	if from >= l.n {
 		return nil
 	}
@@ -252,8 +252,8 @@ func (l *List) Part(from, most int) (refs []Ref) {
 			from -= len(live)
 			continue
 		}
-		refs = append(refs, live[from:min(len(live), from+most-len(refs))]...)
-		if from = 0; len(refs) >= most {
+		refs = append(refs, live[from:min(len(live), from+limit-len(refs))]...)
+		if from = 0; len(refs) >= limit {
 			break
 		}
 	}

@@ -118,9 +118,9 @@ func TestListBehavesAsASortedSlice(t *testing.T) {
 		if got := contents(l); !slices.Equal(got, m.refs) {
 			t.Fatalf("holds %v, want %v", got, m.refs)
 		}
-		from, most := rapid.IntRange(0, len(m.refs)+1).Draw(t, "from"), rapid.IntRange(1, 700).Draw(t, "most")
-		if got, want := l.Part(from, most), m.refs[min(from, len(m.refs)):min(from+most, len(m.refs))]; !slices.Equal(got, want) {
-			t.Fatalf("%d from %d on are %v, want %v", most, from, got, want)
+		from, limit := rapid.IntRange(0, len(m.refs)+1).Draw(t, "from"), rapid.IntRange(1, 700).Draw(t, "most")
+		if got, want := l.Part(from, limit), m.refs[min(from, len(m.refs)):min(from+limit, len(m.refs))]; !slices.Equal(got, want) {
+			t.Fatalf("%d from %d on are %v, want %v", limit, from, got, want)
 		}
 	})
 }

@@ -149,7 +149,7 @@ func (l *Notes) free(p *Pool, at int) {
 	copy(l.chunks[at:], l.chunks[at+1:])
 	l.chunks[len(l.chunks)-1] = nil
 	l.chunks = l.chunks[:len(l.chunks)-1]
-	if len(p.notes) < pooledMost {
+	if len(p.notes) < pooledMax {
 		p.notes = append(p.notes, c)
 	}
 }

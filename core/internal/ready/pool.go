@@ -6,8 +6,8 @@ const ChunkRefs = 512
 // classes are the capacities that chunks come in: a queue of three messages must not cost what one of millions does.
 var classes = [...]int{16, 128, ChunkRefs}
 
-// pooledMost bounds the idle chunks that a Pool keeps per class.
-const pooledMost = 256
+// pooledMax bounds the idle chunks that a Pool keeps per class.
+const pooledMax = 256
 
 // Ref refers to one ready message. It has no pointers, so that the garbage collector never looks at millions of them.
 type Ref struct {
@@ -49,7 +49,7 @@ func (p *Pool) get(want int) *chunk {
 
 func (p *Pool) put(c *chunk) {
 	for k, n := range classes {
-		if cap(c.refs) == n && len(p.free[k]) < pooledMost {
+		if cap(c.refs) == n && len(p.free[k]) < pooledMax {
 			*c = chunk{refs: c.refs[:0]}
 			p.free[k] = append(p.free[k], c)
 			return

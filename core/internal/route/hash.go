@@ -51,12 +51,12 @@ func (w *walk) choose(x *exchange, hash uint64) *binding {
 // adding or removing a binding moves no key between the others (rendezvous hashing).
 func (u *bucket) heaviest(hash uint64) *binding {
 	var best *binding
-	most := uint64(0)
+	highest := uint64(0)
 	for _, b := range u.list {
 		for i := range b.weight {
 			score := mix(mix(hash, b.point), uint64(i))
-			if best == nil || score > most || score == most && b.point < best.point {
-				best, most = b, score
+			if best == nil || score > highest || score == highest && b.point < best.point {
+				best, highest = b, score
 			}
 		}
 	}

@@ -16,7 +16,7 @@ const (
 	headBytes  = 32
 	version    = 1
 	blockBytes = 128 << 10 // a block that has as much gets no more
-	lengthMost = 192 << 20 // of a block with the largest message that there is
+	lengthMax  = 192 << 20 // of a block with the largest message that there is
 )
 
 // ErrDamaged says that a file does not have what was written.

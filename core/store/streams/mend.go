@@ -82,7 +82,7 @@ func headAt(f vfs.File, at, end int64) (h head, ok bool) {
 		return h, false
 	}
 	h, ok = readHead(b[:])
-	return h, ok && h.length <= lengthMost && at+headBytes+int64(h.length) <= end
+	return h, ok && h.length <= lengthMax && at+headBytes+int64(h.length) <= end
 }
 
 // on copies what the file has by now.
@@ -114,7 +114,7 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 	if i < 0 || f.next <= first {
 		return true // it has gone, or was cut before
 	}
-	l := lack{from: max(first, f.first), to: f.next}
+	l := gap{from: max(first, f.first), to: f.next}
 	if rest != nil {
 		if copied != f.bytes {
 			return false
@@ -123,8 +123,8 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 		l.to = rest.first
 		x.files = slices.Insert(x.files, i+1, rest)
 	}
-	x.lacks = append(x.lacks, l)
-	slices.SortFunc(x.lacks, func(a, b lack) int { return cmp.Compare(a.from, b.from) })
+	x.gaps = append(x.gaps, l)
+	slices.SortFunc(x.gaps, func(a, b gap) int { return cmp.Compare(a.from, b.from) })
 	if at == 0 {
 		x.files = slices.Delete(x.files, i, i+1)
 		x.rowless = append(x.rowless, f.first)
@@ -136,6 +136,6 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 		x.files[i] = &left
 	}
 	f.next = f.first // who is in it searches anew
-	x.set.changedBeside(x)
+	x.set.markSideChanged(x)
 	return true
 }

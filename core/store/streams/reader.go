@@ -53,7 +53,7 @@ func (r *Reader) Await(wake func()) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	more := len(r.block) > 0 || len(x.files) > 0 && x.files[len(x.files)-1].next > r.next
-	if l := x.lackOf(r.next); l != nil {
+	if l := x.gapOf(r.next); l != nil {
 		more = l.lost
 	}
 	if x.over || more {
@@ -67,9 +67,9 @@ func (r *Reader) Await(wake func()) bool {
 }
 
 // Next answers up to so many messages, with records that are valid until it is called again; none where the reader is at the end. It may answer fewer than there are.
-func (r *Reader) Next(most int) ([]message.Numbered, error) {
+func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 	r.list = r.list[:0]
-	for len(r.list) < most {
+	for len(r.list) < limit {
 		if len(r.block) == 0 {
 			more, err := r.nextBlock(len(r.list) > 0)
 			switch {
@@ -118,7 +118,7 @@ func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 	r.blockAt, r.blockFirst = r.at-int64(len(r.rest)), r.due
 	if len(r.rest) >= headBytes {
 		h, whole = readHead(r.rest)
-		if !whole || h.length > lengthMost {
+		if !whole || h.length > lengthMax {
 			return false, r.damaged()
 		}
 		whole = len(r.rest) >= headBytes+int(h.length)
@@ -145,7 +145,7 @@ func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 }
 
 // fill reads on, at least so much from where the next block begins.
-func (r *Reader) fill(least int) (more bool, err error) {
+func (r *Reader) fill(minimum int) (more bool, err error) {
 	end, err := r.position()
 	if err != nil || r.of == nil {
 		return false, err
@@ -156,11 +156,11 @@ func (r *Reader) fill(least int) (more bool, err error) {
 	if left == 0 {
 		return false, nil
 	}
-	if int64(least) > left {
+	if int64(minimum) > left {
 		return false, r.damaged()
 	}
-	n := int(min(left, int64(max(readBytes, least))))
-	if cap(r.buf) < n || cap(r.buf) > 2*max(readBytes, least) {
+	n := int(min(left, int64(max(readBytes, minimum))))
+	if cap(r.buf) < n || cap(r.buf) > 2*max(readBytes, minimum) {
 		r.buf = make([]byte, n)
 	}
 	r.buf = r.buf[:n]
@@ -217,7 +217,7 @@ func (r *Reader) search() (f *file, end int64, err error) {
 		if f.next <= r.next {
 			continue
 		}
-		if l := x.lackBefore(r.next, f.first); l != nil {
+		if l := x.gapBefore(r.next, f.first); l != nil {
 			return nil, end, r.want(l)
 		}
 		if f.until >= r.since {
@@ -225,14 +225,14 @@ func (r *Reader) search() (f *file, end int64, err error) {
 		}
 		r.next = f.next // all of it is too old
 	}
-	if l := x.lackBefore(r.next, math.MaxUint64); l != nil {
+	if l := x.gapBefore(r.next, math.MaxUint64); l != nil {
 		err = r.want(l)
 	}
 	return nil, end, err
 }
 
 // want has the reader go on with a message that is lacking. The stream is locked.
-func (r *Reader) want(l *lack) error {
+func (r *Reader) want(l *gap) error {
 	if r.silent {
 		return nil
 	}

@@ -31,8 +31,8 @@ type Set struct {
 	ended     []*Stream // likewise
 	gone      []string  // what a Collect before has left to be removed
 
-	besideMu sync.Mutex // guards beside
-	beside   []*Stream  // that others than the writer have changed since the last Collect
+	sideMu      sync.Mutex // guards beside
+	sideChanged []*Stream  // that others than the writer have changed since the last Collect
 }
 
 // fetchedBytes is how large a file of what was fetched becomes: retention removes it whole.
@@ -189,12 +189,12 @@ type Unsaved struct {
 // Collect tells, in rows to put and delete, which files there are since the last call, and answers what has to be on disk before
 // the rows are; nil for nothing.
 func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsaved, error) {
-	s.besideMu.Lock()
-	for _, x := range s.beside {
+	s.sideMu.Lock()
+	for _, x := range s.sideChanged {
 		x.change()
 	}
-	s.beside = nil
-	s.besideMu.Unlock()
+	s.sideChanged = nil
+	s.sideMu.Unlock()
 	if len(s.changed)+len(s.ended)+len(s.unwritten) == 0 {
 		return nil, nil
 	}

@@ -38,7 +38,7 @@ type Stream struct {
 
 	mu      sync.Mutex // guards what follows
 	files   []*file    // by offset
-	lacks   []lack     // by offset
+	gaps    []gap      // by offset
 	dropped []uint64   // files that are to go, and are told
 	rowless []uint64   // files that are gone, and are told; another may have the name by now
 	over    bool
@@ -135,8 +135,8 @@ func (x *Stream) roll(offset uint64, stamp int64) {
 	x.fresh = true
 }
 
-// fullMost bounds the files of all streams that wait for the next Collect: as many are open.
-const fullMost = 64
+// fullMax bounds the files of all streams that wait for the next Collect: as many are open.
+const fullMax = 64
 
 // leaveTail has what was written to a file synced and closed by the next Collect, or at once where many wait for that.
 func (x *Stream) leaveTail() error {
@@ -145,7 +145,7 @@ func (x *Stream) leaveTail() error {
 		return nil
 	}
 	x.tail, x.tailOf = nil, nil
-	if x.set.full >= fullMost {
+	if x.set.full >= fullMax {
 		return errors.Join(f.SyncData(), f.Close())
 	}
 	x.set.full++
@@ -268,7 +268,7 @@ func (x *Stream) KeepFrom(offset uint64) error {
 		x.drop(x.files[n])
 		n++
 	}
-	if len(x.lacks) > 0 {
+	if len(x.gaps) > 0 {
 		x.filledUp(0, offset)
 	}
 	if n == 0 {

@@ -69,12 +69,12 @@ func (r *rig) crash() {
 }
 
 // read reads all that there is, and checks that the offsets follow each other.
-func (r *rig) read(id, from uint64, since int64, most int) (first, next uint64) {
+func (r *rig) read(id, from uint64, since int64, limit int) (first, next uint64) {
 	r.t.Helper()
 	x := r.set.Stream(id).Read(from, since)
 	defer x.Close()
 	for {
-		list, err := x.Next(most)
+		list, err := x.Next(limit)
 		r.must(err)
 		if len(list) == 0 {
 			return first, next
@@ -221,12 +221,12 @@ func TestFilesGoWithTheirMessages(t *testing.T) {
 
 func TestFilesThatAreFullDoNotStayOpen(t *testing.T) {
 	r := newRig(t)
-	const n = 10 * fullMost
+	const n = 10 * fullMax
 	for i := range uint64(n) {
 		r.add(1, i, 1, true)
 	}
 	x := r.set.Stream(1)
-	if len(x.full) > fullMost {
+	if len(x.full) > fullMax {
 		t.Errorf("%d files are open", len(x.full))
 	}
 	r.save()

@@ -28,9 +28,9 @@ func (s *Set) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) 
 			files = append(files, [2]uint64{max(f.first, from), min(f.next, to)})
 		}
 	}
-	lacking := slices.ContainsFunc(x.lacks, func(l lack) bool { return l.from < to && from < l.to && !l.lost })
+	missing := slices.ContainsFunc(x.gaps, func(l gap) bool { return l.from < to && from < l.to && !l.lost })
 	x.mu.Unlock()
-	if lacking {
+	if missing {
 		return fmt.Errorf("%w: %s", ErrLacking, x.dir)
 	}
 	next := from
@@ -75,7 +75,7 @@ func (s *Set) Bytes() (sum uint64) {
 // left out.
 func (x *Stream) leaveOut(offset, end uint64, err error) (next uint64, _ error) {
 	x.mu.Lock()
-	l := x.lackOf(offset)
+	l := x.gapOf(offset)
 	lost := l != nil && l.lost
 	if lost {
 		end = min(end, l.to)
@@ -132,13 +132,13 @@ func (s *Set) Take(id uint64, blocks []byte, begins bool) error {
 func (s *Set) Clear() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.besideMu.Lock()
-	defer s.besideMu.Unlock()
+	s.sideMu.Lock()
+	defer s.sideMu.Unlock()
 	var err error
 	for id, x := range s.streams {
 		err = errors.Join(err, s.removeAll(x.dir))
 		delete(s.streams, id)
 	}
-	s.beside = nil
+	s.sideChanged = nil
 	return err
 }

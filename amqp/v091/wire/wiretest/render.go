@@ -10,15 +10,15 @@ import (
 
 // Bounds of a line, in bytes.
 const (
-	bodyShown  = 40
-	fieldsMost = 4000
+	bodyShown = 40
+	fieldsMax = 4000
 )
 
 // Show renders the fields of a method or command (a pointer to a struct) that are not zero.
 func Show(x any) string {
 	v := reflect.ValueOf(x).Elem()
 	parts := append([]string{v.Type().Name()}, fields(v)...)
-	return fmt.Sprintf("%.*s", fieldsMost, strings.Join(parts, " "))
+	return fmt.Sprintf("%.*s", fieldsMax, strings.Join(parts, " "))
 }
 
 func fields(v reflect.Value) (parts []string) {

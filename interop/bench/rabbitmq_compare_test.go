@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// besideLoads are compared unless -only names others. RabbitMQ takes minutes to declare the queues of those that have thousands.
-var besideLoads = []string{"64KiB", "64KiB-3", "1MiB", "1MiB-3", "half", "half-3"}
+// comparedLoads are compared unless -only names others. RabbitMQ takes minutes to declare the queues of those that have thousands.
+var comparedLoads = []string{"64KiB", "64KiB-3", "1MiB", "1MiB-3", "half", "half-3"}
 
 // crowd is how many queues keep RabbitMQ busy even while nothing is published: it must not run while another broker is measured.
 const crowd = 1000
@@ -31,13 +31,13 @@ func TestBesideOthers(t *testing.T) {
 		return
 	}
 	for _, l := range loads {
-		if wanted(l.name) && !l.v10 && (*only != "" || slices.Contains(besideLoads, l.name)) {
-			t.Run(l.name, func(t *testing.T) { beside(t, l) })
+		if wanted(l.name) && !l.v10 && (*only != "" || slices.Contains(comparedLoads, l.name)) {
+			t.Run(l.name, func(t *testing.T) { compareWithRabbitMQ(t, l) })
 		}
 	}
 }
 
-func beside(t *testing.T, l load) {
+func compareWithRabbitMQ(t *testing.T, l load) {
 	// The warm-up has to outlast what the broker before still writes.
 	c := contest{rounds: *rounds, warmup: 3 * time.Second, duration: *duration}
 	names := []string{"RabbitMQ", "ours", "null"}

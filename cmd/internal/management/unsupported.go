@@ -7,19 +7,19 @@ import (
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
-// lacked is a run of a stream's messages that a node has not.
-type lacked struct {
+// unsupportedUse is a run of a stream's messages that a node has not.
+type unsupportedUse struct {
 	Group  uint64 `json:"group"`
 	Stream uint64 `json:"stream"`
 	From   uint64 `json:"from"`
 	To     uint64 `json:"to"`
 }
 
-func (c *Cluster) ownLacking() []lacked {
-	list := []lacked{}
+func (c *Cluster) ownUnsupported() []unsupportedUse {
+	list := []unsupportedUse{}
 	for _, g := range c.groups {
 		for _, l := range c.o.States[g].Files().Missing() {
-			list = append(list, lackedOf(g, l))
+			list = append(list, unsupportedUseOf(g, l))
 		}
 	}
 	return list
@@ -40,7 +40,9 @@ func (c *Cluster) lost() map[string]uint64 {
 	return counts
 }
 
-func lackedOf(group uint64, l streams.Lack) lacked { return lacked{group, l.Stream, l.From, l.To} }
+func unsupportedUseOf(group uint64, l streams.Lack) unsupportedUse {
+	return unsupportedUse{group, l.Stream, l.From, l.To}
+}
 
 // alone says whether all others that answer lack the same messages of a stream, so that a node may be the only one that has them. So it may where
 // nobody else answers.
@@ -48,9 +50,9 @@ func (c *Cluster) alone(ctx context.Context, id uint64) bool {
 	if !c.hasStreams() {
 		return false
 	}
-	answers := askAll[[]lacked](ctx, c, question{Want: "lacking"})
+	answers := askAll[[]unsupportedUse](ctx, c, question{Want: "lacking"})
 	delete(answers, id)
-	var all [][]lacked
+	var all [][]unsupportedUse
 	for _, list := range answers {
 		all = append(all, list)
 	}
@@ -65,16 +67,16 @@ func (c *Cluster) hasStreams() (some bool) {
 }
 
 // common is what all of the lists have.
-func common(all [][]lacked) (left []lacked) {
+func common(all [][]unsupportedUse) (left []unsupportedUse) {
 	for i, list := range all {
 		if i == 0 {
 			left = list
 			continue
 		}
-		var both []lacked
+		var both []unsupportedUse
 		for _, a := range left {
 			for _, b := range list {
-				x := lacked{a.Group, a.Stream, max(a.From, b.From), min(a.To, b.To)}
+				x := unsupportedUse{a.Group, a.Stream, max(a.From, b.From), min(a.To, b.To)}
 				if a.Group == b.Group && a.Stream == b.Stream && x.From < x.To {
 					both = append(both, x)
 				}

@@ -10,15 +10,15 @@ import (
 // heartbeats do not wait for the disk, so the others go on taking a leader with such a disk for a good one, though it can apply
 // nothing, and nor can its clients get anything. So the node watches for how long the log has not answered.
 
-// pulse tells for how long the same append has been waiting for the log's disk. The log answers in order.
-type pulse struct {
+// diskWatchdog tells for how long the same append has been waiting for the log's disk. The log answers in order.
+type diskWatchdog struct {
 	asked, answered atomic.Uint64 // appends of all groups
 	awaited         uint64        // the append whose answer the node's tick waits for
 	ticks           atomic.Uint64 // for so many ticks
 }
 
 // beat lets a tick pass. With pardon nothing is held against the disk: it has said what it waits for.
-func (p *pulse) beat(pardon bool) (ticks uint64) {
+func (p *diskWatchdog) beat(pardon bool) (ticks uint64) {
 	if pardon || p.answered.Load() >= p.awaited {
 		p.awaited = p.asked.Load()
 		p.ticks.Store(0)
@@ -29,8 +29,8 @@ func (p *pulse) beat(pardon bool) (ticks uint64) {
 
 // beat looks after the log's disk once a tick. A process that was stopped has had no ticks, and does not blame the disk.
 func (n *Node) beat() {
-	t, before := uint64(n.opts.ElectionTicks), n.pulse.ticks.Load()
-	now := n.pulse.beat(n.full.Load() != nil)
+	t, before := uint64(n.opts.ElectionTicks), n.diskWatchdog.ticks.Load()
+	now := n.diskWatchdog.beat(n.full.Load() != nil)
 	lasted := time.Duration(max(now, before)) * n.opts.TickInterval
 	switch {
 	case now == 2*t:
@@ -47,7 +47,7 @@ func (n *Node) beat() {
 // done for them can be applied here. To ask for a new registration ends the old one with the others, and is answered once the
 // disk is back.
 func (g *Group) tickDisk() {
-	silent, t := g.env.pulse.ticks.Load(), uint64(g.env.opts.ElectionTicks)
+	silent, t := g.env.diskWatchdog.ticks.Load(), uint64(g.env.opts.ElectionTicks)
 	if silent < t || g.commit <= g.last.index {
 		return
 	}

@@ -126,8 +126,8 @@ func (p *Pair) converse(b both, r *Result, next func(v view, done int) (move, bo
 	return nil
 }
 
-// roundsLeast is how often both are asked at least, however slow they are.
-const roundsLeast = 10
+// roundsMin is how often both are asked at least, however slow they are.
+const roundsMin = 10
 
 // agree asks until both have said the same. A broker that does not answer differs as well.
 func (p *Pair) agree(b both, r *Result) {
@@ -141,7 +141,7 @@ func (p *Pair) agree(b both, r *Result) {
 			r.Unclear = !maps.EqualFunc(b[0].turns, b[1].turns, slices.Equal)
 			return
 		}
-		if round >= roundsLeast && time.Now().After(end) {
+		if round >= roundsMin && time.Now().After(end) {
 			r.differ(b)
 			return
 		}

@@ -146,12 +146,12 @@ func (c *Cluster) peek(group uint64, x *core.MessageInfo, truncate int) (row api
 }
 
 // Unacked lists a queue's deliveries that await their settlement, up to so many, the oldest first.
-func (c *Cluster) Unacked(vhost, queue string, most int) []api.Delivery {
-	return c.held(vhost, core.Held{Queue: queue}, most)
+func (c *Cluster) Unacked(vhost, queue string, limit int) []api.Delivery {
+	return c.held(vhost, core.Held{Queue: queue}, limit)
 }
 
 // SessionDeliveries lists what a session's client has not settled, as Unacked does.
-func (c *Cluster) SessionDeliveries(s api.Session, most int) []api.Delivery {
+func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
 	of := core.Held{}
 	if home, ok := c.o.VhostHome(s.Vhost); ok {
 		c.states[home.Group].View(func(m *core.Machine) {
@@ -162,11 +162,11 @@ func (c *Cluster) SessionDeliveries(s api.Session, most int) []api.Delivery {
 	if of.Session == 0 {
 		return []api.Delivery{}
 	}
-	return c.held(s.Vhost, of, most)
+	return c.held(s.Vhost, of, limit)
 }
 
-func (c *Cluster) held(vhost string, of core.Held, most int) []api.Delivery {
-	oldest := best[core.DeliveryInfo]{most: most, compare: func(a, b core.DeliveryInfo) int {
+func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {
+	oldest := best[core.DeliveryInfo]{limit: limit, compare: func(a, b core.DeliveryInfo) int {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Number, b.Number))
 	}}
 	c.deliveries(newPace(), vhost, of, oldest.add)

@@ -13,12 +13,12 @@ import (
 
 // What the sessions of the admin API are called, and their one channel.
 const (
-	errandName    = "admin API"
-	errandChannel = 1
+	adminSessionName = "admin API"
+	adminChannel     = 1
 )
 
-// errand is a session on behalf of a caller of the admin API, by the rules for an AMQP client's.
-type errand struct {
+// adminSession is a session on behalf of a caller of the admin API, by the rules for an AMQP client's.
+type adminSession struct {
 	*session.Session
 
 	wake   chan struct{} // holds one: there is something
@@ -27,10 +27,10 @@ type errand struct {
 	closed *session.Error
 }
 
-var _ session.Endpoint = (*errand)(nil)
+var _ session.Endpoint = (*adminSession)(nil)
 
 // Events implements session.Endpoint. It keeps little: a caller asks one thing after the other.
-func (t *errand) Events(events []session.Event) {
+func (t *adminSession) Events(events []session.Event) {
 	t.mu.Lock()
 	t.heard = append(t.heard, events...)
 	t.mu.Unlock()
@@ -38,7 +38,7 @@ func (t *errand) Events(events []session.Event) {
 }
 
 // Closed implements session.Endpoint.
-func (t *errand) Closed(err *session.Error) {
+func (t *adminSession) Closed(err *session.Error) {
 	t.mu.Lock()
 	t.closed = err
 	t.mu.Unlock()
@@ -46,33 +46,33 @@ func (t *errand) Closed(err *session.Error) {
 }
 
 // Ending implements session.Endpoint.
-func (t *errand) Ending() bool {
+func (t *adminSession) Ending() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.closed != nil
 }
 
-func (t *errand) signal() {
+func (t *adminSession) signal() {
 	select {
 	case t.wake <- struct{}{}:
 	default:
 	}
 }
 
-// errand opens a session for a user, and its channel. The caller Ends it. Errors are those of refusal.
-func (c *Cluster) errand(ctx context.Context, user, vhost string) (*errand, error) {
-	t := &errand{wake: make(chan struct{}, 1)}
-	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: errandName})
+// adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of refusal.
+func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
+	t := &adminSession{wake: make(chan struct{}, 1)}
+	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: adminSessionName})
 }
 
 // trusted is errand for what an administrator may have done in any vhost.
-func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*errand, error) {
-	t := &errand{wake: make(chan struct{}, 1)}
-	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: errandName, Own: true})
+func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSession, error) {
+	t := &adminSession{wake: make(chan struct{}, 1)}
+	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true})
 }
 
-func (c *Cluster) begin(ctx context.Context, t *errand, a session.Attach) (*errand, error) {
-	if err := c.o.Frozen(); err != nil {
+func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) (*adminSession, error) {
+	if err := c.o.ReadOnly(); err != nil {
 		return nil, err
 	}
 	s, err := c.broker.Attach(ctx, a, t)
@@ -80,24 +80,24 @@ func (c *Cluster) begin(ctx context.Context, t *errand, a session.Attach) (*erra
 		return nil, refusal(err)
 	}
 	t.Session = s
-	if _, err := t.do(ctx, &entry.ChannelOpen{Ref: onErrand()}); err != nil {
+	if _, err := t.do(ctx, &entry.ChannelOpen{Ref: withAdminSession()}); err != nil {
 		s.End()
 		return nil, err
 	}
 	return t, nil
 }
 
-// onErrand is the address of a command of an errand, but for its session.
-func onErrand() entry.Ref { return entry.Ref{Channel: errandChannel} }
+// withAdminSession is the address of a command of an errand, but for its session.
+func withAdminSession() entry.Ref { return entry.Ref{Channel: adminChannel} }
 
 // do has a command carried out that is answered with one event.
-func (t *errand) do(ctx context.Context, cmd entry.Addressed) (session.Event, error) {
+func (t *adminSession) do(ctx context.Context, cmd entry.Addressed) (session.Event, error) {
 	t.Do(cmd)
 	return t.answer(ctx)
 }
 
 // answer hands on what was encoded, and waits for the next event.
-func (t *errand) answer(ctx context.Context) (session.Event, error) {
+func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
 	if err := t.Flush(); err != nil {
 		return session.Event{}, admin.Unavailable{Err: err}
 	}
@@ -114,7 +114,7 @@ func (t *errand) answer(ctx context.Context) (session.Event, error) {
 }
 
 // next takes an event; a refusal is an error.
-func (t *errand) next() (e session.Event, err error, ok bool) {
+func (t *adminSession) next() (e session.Event, err error, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -136,7 +136,7 @@ func (t *errand) next() (e session.Event, err error, ok bool) {
 func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (entry.Addressed, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	t, err := c.errand(ctx, user, vhost)
+	t, err := c.adminSession(ctx, user, vhost)
 	if err != nil {
 		return err
 	}

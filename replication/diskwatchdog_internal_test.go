@@ -18,7 +18,7 @@ func TestADiskThatSaysWhatItWaitsForIsGivenTime(t *testing.T) {
 			n.beat()
 		}
 	}
-	n.pulse.asked.Add(1)
+	n.diskWatchdog.asked.Add(1)
 	n.diskFull(errors.New("full"))
 	beats(2 * o.DiskSilence)
 	n.diskFull(nil)

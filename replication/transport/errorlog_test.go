@@ -11,7 +11,7 @@ import (
 )
 
 func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
-	var x trouble
+	var x errorLog
 	start := time.Unix(1000, 0)
 	refused, reset := errors.New("refused"), &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4711}, Err: errors.New("reset")}
 	for _, c := range []struct {
@@ -56,7 +56,7 @@ func TestPeerThatIsNotUpYetIsNoTroubleForAMoment(t *testing.T) {
 		{upWithin - 1, errors.New("another cluster"), true}, // it is up
 		{upWithin, refused, true},
 	} {
-		x := trouble{begun: start}
+		x := errorLog{begun: start}
 		if _, say := x.tell(c.err, start.Add(c.at)); say != c.say {
 			t.Errorf("after %v of %v: told %v", c.at, c.err, say)
 		}
@@ -64,7 +64,7 @@ func TestPeerThatIsNotUpYetIsNoTroubleForAMoment(t *testing.T) {
 }
 
 func TestConnectionIsToldOfOnceAfterATroubleThatWas(t *testing.T) {
-	var x trouble
+	var x errorLog
 	if x.connected() {
 		t.Error("a first connection is told of")
 	}
@@ -89,14 +89,14 @@ func TestPeerThatComesBackIsToldOf(t *testing.T) {
 }
 
 func TestCausesThatAlwaysDifferAreToldAFewTimesOnly(t *testing.T) {
-	var x trouble
+	var x errorLog
 	told := 0
 	for i := range 1000 {
 		if _, say := x.tell(fmt.Errorf("failure %d", i), time.Unix(0, int64(i))); say {
 			told++
 		}
 	}
-	if told != causesMost || len(x.told) != causesMost {
+	if told != causesMax || len(x.told) != causesMax {
 		t.Errorf("%d of 1000 causes are told, %d remembered", told, len(x.told))
 	}
 }
@@ -124,7 +124,7 @@ func TestPeerThatHangsUpAtEachAttemptIsToldOfOnce(t *testing.T) {
 	a.SetPeer(2, l.Addr().String())
 	eventually(t, "some attempts", func() bool { return attempts.Load() > 8 })
 	// The reset comes while the hello is written or while the welcome is awaited.
-	if n := strings.Count(a.logged(), "no connection to a peer"); n == 0 || n > causesMost {
+	if n := strings.Count(a.logged(), "no connection to a peer"); n == 0 || n > causesMax {
 		t.Errorf("told %d times of %d attempts:\n%s", n, attempts.Load(), a.logged())
 	}
 }
@@ -146,10 +146,10 @@ func TestRefusedPeerIsToldOfOnceWhereItKnocks(t *testing.T) {
 func TestPeersWhoseTroublesAreToldApartAreBounded(t *testing.T) {
 	a := newEnd(1)
 	a.start(t)
-	for id := range uint64(10 * troublesMost) {
+	for id := range uint64(10 * errorLogsMax) {
 		a.knocking(id + 1)
 	}
-	if n := len(a.troubles); n > troublesMost+1 {
+	if n := len(a.errorLogs); n > errorLogsMax+1 {
 		t.Errorf("%d peers are remembered", n)
 	}
 }

@@ -45,12 +45,12 @@ func TestTheLostTailSaysWhatBecameOfEachMessageAndReplaysOnlyTheMissing(t *testi
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			judgeLostTail(t, stop)
+			checkLostTail(t, stop)
 		})
 	}
 }
 
-func judgeLostTail(t *testing.T, stop func(*testing.T, *harness.Node)) {
+func checkLostTail(t *testing.T, stop func(*testing.T, *harness.Node)) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
 	publisher, consumer := namedChannel(t, old), openChannel(t, old, "/")

@@ -34,7 +34,7 @@ type rowsOf[K, T any] func(keys []K) iter.Seq2[int, T]
 
 // picker answers the first so many keys, in the order that the query asks for, of those whose names match; and how many match, and how many
 // there are.
-type picker[K any] func(match func(name string) bool, most int) (keys []K, matching, all int)
+type picker[K any] func(match func(name string) bool, limit int) (keys []K, matching, all int)
 
 // list answers rows as the query asks: filtered by name and cut into pages (page, page_size, name, use_regex), sorted
 // (sort, sort_reverse) and with chosen fields (columns). Without page the answer is the bare list. People who look for a row

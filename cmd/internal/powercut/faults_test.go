@@ -21,7 +21,7 @@ import (
 // running is a cluster that is formed.
 func running(t *testing.T, size int) (*cluster, context.Context) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
 	t.Cleanup(cancel)
 	c := newCluster(t, size, nil)
 	t.Cleanup(c.crash)
@@ -83,7 +83,7 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	c.disks[leader.id].breakWith(noRoom)
 	full := func() bool { is, _ := leader.raft.ReadOnly(); return is }
 	var over atomic.Bool
-	wait := crewBeside(ctx, c, k, 2, 100, over.Load) // the full node's own clients are stuck until there is room
+	wait := secondCrew(ctx, c, k, 2, 100, over.Load) // the full node's own clients are stuck until there is room
 	eventually(t, "the node is read-only", full)
 	for _, group := range groups {
 		eventually(t, fmt.Sprintf("another node leads group %d", group), func() bool {
@@ -128,8 +128,8 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	}
 }
 
-// crewBeside begins a crew and answers what waits for its end.
-func crewBeside(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough func() bool) (wait func() error) {
+// secondCrew begins a crew and answers what waits for its end.
+func secondCrew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough func() bool) (wait func() error) {
 	done := make(chan error, 1)
 	go func() { done <- crew(ctx, c, k, seed, first, enough) }()
 	return func() error { return <-done }
@@ -156,7 +156,7 @@ func (c *cluster) files(t *testing.T, id uint64) []string {
 }
 
 func TestEntryOfAnUnknownVersionStopsItsGroupAndNoOther(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	var poisoned atomic.Bool
 	d := newDisk(&power{}, vfs.NewCrashableMem())
@@ -263,7 +263,7 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 }
 
 func TestTornTailOfTheLogIsCut(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	for seed, torn := uint64(5), 0; torn < 3; seed++ { // which syncs a load has is the schedule's choice
 		if ctx.Err() != nil {

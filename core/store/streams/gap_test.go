@@ -9,14 +9,14 @@ import (
 )
 
 // fetch gets the first of what r lacks from another node, as a node does; false if it lacks nothing.
-func (r *rig) fetch(from *rig, most int) bool {
+func (r *rig) fetch(from *rig, limit int) bool {
 	r.t.Helper()
 	list := r.set.Lacking()
 	if len(list) == 0 {
 		return false
 	}
 	l := list[0]
-	blocks, err := from.set.Copy(l.Stream, l.From, l.To, !l.Wanted, most)
+	blocks, err := from.set.Copy(l.Stream, l.From, l.To, !l.Wanted, limit)
 	r.must(err)
 	if len(blocks) == 0 {
 		r.set.Lost(l)
@@ -192,12 +192,12 @@ func TestOneDamagedBlockIsLackingAndNothingElse(t *testing.T) {
 		list, err = x.Next(100)
 		r.must(err)
 	}
-	lacks := r.set.Lacking()
-	if len(lacks) != 1 || lacks[0].To-lacks[0].From > 7 {
-		t.Fatalf("it lacks %v", lacks)
+	gaps := r.set.Lacking()
+	if len(gaps) != 1 || gaps[0].To-gaps[0].From > 7 {
+		t.Fatalf("it lacks %v", gaps)
 	}
-	r.set.Lost(lacks[0])
-	if first, next := r.read(1, lacks[0].To, 0, 100); first != lacks[0].To || next != 10_000 {
+	r.set.Lost(gaps[0])
+	if first, next := r.read(1, gaps[0].To, 0, 100); first != gaps[0].To || next != 10_000 {
 		t.Errorf("behind the damage there is %d to %d", first, next)
 	}
 	r.readAll(from, 0, 10_000)
@@ -253,8 +253,8 @@ func TestAFileThatWasFetchedAnewStays(t *testing.T) {
 	r.save()
 	r.save()
 	r.reopen(1000)
-	if lacks := r.set.Lacking(); len(lacks) > 0 {
-		t.Errorf("it lacks %v again", lacks)
+	if gaps := r.set.Lacking(); len(gaps) > 0 {
+		t.Errorf("it lacks %v again", gaps)
 	}
 }
 
@@ -325,11 +325,11 @@ func TestAReaderIsToldWhatNobodyHas(t *testing.T) {
 			t.Fatalf("woken %v, %v", woken, err)
 		}
 	}
-	if lacks := r.set.Missing(); len(lacks) != 2 {
-		t.Errorf("it has not %v", lacks)
+	if gaps := r.set.Missing(); len(gaps) != 2 {
+		t.Errorf("it has not %v", gaps)
 	}
 	r.set.AskAgain()
-	if lacks := r.set.Lacking(); len(lacks) != 2 {
-		t.Errorf("%v is to be fetched once the others are asked again", lacks)
+	if gaps := r.set.Lacking(); len(gaps) != 2 {
+		t.Errorf("%v is to be fetched once the others are asked again", gaps)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// judge looks at what a cluster holds, through node n: each client's queues must be in a state that they may be in.
-func (c *cluster) judge(ctx context.Context, n *node, clients []bounds) error {
+// validate looks at what a cluster holds, through node n: each client's queues must be in a state that they may be in.
+func (c *cluster) validate(ctx context.Context, n *node, clients []bounds) error {
 	var errs []error
 	for vhost := range vhosts {
 		found, err := n.inventory(ctx, vhost)
@@ -32,7 +32,7 @@ func (c *cluster) judge(ctx context.Context, n *node, clients []bounds) error {
 					delete(found, name)
 				}
 			}
-			if text := b.judge(own); text != "" {
+			if text := b.validate(own); text != "" {
 				errs = append(errs, fmt.Errorf("as node %d has it: %s", n.id, text))
 			}
 		}

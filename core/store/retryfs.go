@@ -17,8 +17,8 @@ import (
 // shortagePause is the time between two tries.
 const shortagePause = 100 * time.Millisecond
 
-// patient is a file system whose calls wait out shortages. A sync is not made again: what it did not write is lost to the file.
-type patient struct {
+// retryFS is a file system whose calls wait out shortages. A sync is not made again: what it did not write is lost to the file.
+type retryFS struct {
 	vfs.FS
 	d *DB
 }
@@ -49,7 +49,7 @@ func shortage(err error) error {
 	return durable.OutOfFiles(err)
 }
 
-func (p patient) file(get func() (vfs.File, error)) (f vfs.File, err error) {
+func (p retryFS) file(get func() (vfs.File, error)) (f vfs.File, err error) {
 	err = p.d.patiently(func() error {
 		f, err = get()
 		return err
@@ -57,26 +57,26 @@ func (p patient) file(get func() (vfs.File, error)) (f vfs.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return patientFile{f, p.d}, nil
+	return retryFile{f, p.d}, nil
 }
 
 // Create implements vfs.FS, as do the following.
-func (p patient) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return p.file(func() (vfs.File, error) { return p.FS.Create(name, c) })
 }
 
 // Open implements vfs.FS.
-func (p patient) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+func (p retryFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return p.file(func() (vfs.File, error) { return p.FS.Open(name, o...) })
 }
 
 // OpenReadWrite implements vfs.FS.
-func (p patient) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (p retryFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	return p.file(func() (vfs.File, error) { return p.FS.OpenReadWrite(name, c, o...) })
 }
 
 // OpenDir implements vfs.FS.
-func (p patient) OpenDir(name string) (vfs.File, error) {
+func (p retryFS) OpenDir(name string) (vfs.File, error) {
 	f, err := p.file(func() (vfs.File, error) { return p.FS.OpenDir(name) })
 	if err != nil {
 		return nil, err
@@ -85,32 +85,32 @@ func (p patient) OpenDir(name string) (vfs.File, error) {
 }
 
 // ReuseForWrite implements vfs.FS.
-func (p patient) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (p retryFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return p.file(func() (vfs.File, error) { return p.FS.ReuseForWrite(from, to, c) })
 }
 
 // Link implements vfs.FS.
-func (p patient) Link(from, to string) error {
+func (p retryFS) Link(from, to string) error {
 	return p.d.patiently(func() error { return p.FS.Link(from, to) })
 }
 
 // Rename implements vfs.FS.
-func (p patient) Rename(from, to string) error {
+func (p retryFS) Rename(from, to string) error {
 	return p.d.patiently(func() error { return p.FS.Rename(from, to) })
 }
 
 // Remove implements vfs.FS: some file systems need room to make room.
-func (p patient) Remove(name string) error {
+func (p retryFS) Remove(name string) error {
 	return p.d.patiently(func() error { return p.FS.Remove(name) })
 }
 
 // MkdirAll implements vfs.FS.
-func (p patient) MkdirAll(dir string, perm os.FileMode) error {
+func (p retryFS) MkdirAll(dir string, perm os.FileMode) error {
 	return p.d.patiently(func() error { return p.FS.MkdirAll(dir, perm) })
 }
 
 // List implements vfs.FS.
-func (p patient) List(dir string) (names []string, err error) {
+func (p retryFS) List(dir string) (names []string, err error) {
 	err = p.d.patiently(func() error {
 		names, err = p.FS.List(dir)
 		return err
@@ -119,7 +119,7 @@ func (p patient) List(dir string) (names []string, err error) {
 }
 
 // GetDiskUsage implements vfs.FS. Pebble only paces itself by the answer, and would call a failure its own.
-func (p patient) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+func (p retryFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	u, err := p.FS.GetDiskUsage(path)
 	if err != nil {
 		return u, vfs.ErrUnsupported
@@ -128,7 +128,7 @@ func (p patient) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 }
 
 // Unwrap implements vfs.FS.
-func (p patient) Unwrap() vfs.FS { return p.FS }
+func (p retryFS) Unwrap() vfs.FS { return p.FS }
 
 // folder is an open folder. Where its names cannot be synced Pebble would panic.
 type folder struct {
@@ -152,13 +152,13 @@ func (f folder) Sync() error {
 	return nil
 }
 
-type patientFile struct {
+type retryFile struct {
 	vfs.File
 	d *DB
 }
 
 // Write implements vfs.File. What a try has written is not written again.
-func (f patientFile) Write(b []byte) (n int, err error) {
+func (f retryFile) Write(b []byte) (n int, err error) {
 	err = f.d.patiently(func() error {
 		m, err := f.File.Write(b[n:])
 		n += m
@@ -168,7 +168,7 @@ func (f patientFile) Write(b []byte) (n int, err error) {
 }
 
 // WriteAt implements vfs.File.
-func (f patientFile) WriteAt(b []byte, offset int64) (n int, err error) {
+func (f retryFile) WriteAt(b []byte, offset int64) (n int, err error) {
 	err = f.d.patiently(func() error {
 		n, err = f.File.WriteAt(b, offset)
 		return err
@@ -177,16 +177,16 @@ func (f patientFile) WriteAt(b []byte, offset int64) (n int, err error) {
 }
 
 // Preallocate implements vfs.File.
-func (f patientFile) Preallocate(offset, length int64) error {
+func (f retryFile) Preallocate(offset, length int64) error {
 	return f.d.patiently(func() error { return f.File.Preallocate(offset, length) })
 }
 
-// silenceMost is how long one call may take before the disk is given up.
-const silenceMost = time.Minute
+// silenceMax is how long one call may take before the disk is given up.
+const silenceMax = time.Minute
 
 // watched has a file system's calls that change something watched: one that neither succeeds nor fails ends the process.
 func (d *DB) watched(fs vfs.FS) (vfs.FS, io.Closer) {
-	return vfs.WithDiskHealthChecks(fs, silenceMost, nil, func(slow vfs.DiskSlowInfo) {
+	return vfs.WithDiskHealthChecks(fs, silenceMax, nil, func(slow vfs.DiskSlowInfo) {
 		d.fail(fmt.Errorf("the disk has not answered for %v: %v of %s", slow.Duration.Round(time.Second), slow.OpType, slow.Path))
 	})
 }

@@ -221,7 +221,7 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 		s := newScene(c.kind)
 		c.make(s)
 		s.trial.h = &s.history
-		v := judge(s.trial)
+		v := evaluate(s.trial)
 		if c.fault == "" && len(v.Faults) > 0 || c.fault != "" && (len(v.Faults) != 1 || v.Faults[c.fault] == 0) {
 			t.Errorf("%s: faults %v, want %q", c.name, v.Faults, c.fault)
 		}

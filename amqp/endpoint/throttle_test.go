@@ -26,7 +26,7 @@ func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
 		{"the client is slow itself", []session.Event{confirmed(buffered)}, 4 << 10, 0},
 		{"it consumes too", []session.Event{{Kind: core.EffectDelivered}, confirmed(buffered)}, 64 << 10, 0},
 	} {
-		var p tempo
+		var p throttle
 		begin := time.Unix(1, 0)
 		for range 100 {
 			begin = begin.Add(4 * time.Millisecond)
@@ -42,9 +42,9 @@ func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
 }
 
 func TestNobodyIsLeftUnreadForLong(t *testing.T) {
-	p := tempo{since: time.Unix(1, 0), due: time.Unix(1, 0)}
+	p := throttle{since: time.Unix(1, 0), due: time.Unix(1, 0)}
 	p.waiting.Store(buffered)
-	if got := p.pause(1<<30, time.Unix(2, 0)); got != pauseMost {
+	if got := p.pause(1<<30, time.Unix(2, 0)); got != pauseMax {
 		t.Errorf("not read for %v", got)
 	}
 }
@@ -52,7 +52,7 @@ func TestNobodyIsLeftUnreadForLong(t *testing.T) {
 func TestAClientThatWritesOnWhileItIsNotReadKeepsAQuarterOfItsSpeed(t *testing.T) {
 	const speed, read = 32 << 20, 64 << 10
 	begin := time.Unix(1, 0)
-	p := tempo{speed: speed, since: begin, due: begin}
+	p := throttle{speed: speed, since: begin, due: begin}
 	p.waiting.Store(buffered)
 	now := begin
 	for range speed / read { // its socket is always full
@@ -64,14 +64,14 @@ func TestAClientThatWritesOnWhileItIsNotReadKeepsAQuarterOfItsSpeed(t *testing.T
 }
 
 func TestShortPausesArePutOffUntilEnoughWasPublished(t *testing.T) {
-	var p tempo
+	var p throttle
 	for _, c := range []struct {
 		pause     time.Duration
 		published uint64
 		want      bool
 	}{
-		{pauseMost - 1, 1, false}, {pauseMost, 2, true},
-		{pauseLeast, 9, false}, {pauseLeast - 1, 10, false}, {pauseLeast, 10, true},
+		{pauseMax - 1, 1, false}, {pauseMax, 2, true},
+		{pauseMin, 9, false}, {pauseMin - 1, 10, false}, {pauseMin, 10, true},
 		{1, pauseEvery + 9, false}, {0, pauseEvery + 10, false}, {1, pauseEvery + 10, true},
 	} {
 		if p.takes(c.pause, c.published) != c.want {

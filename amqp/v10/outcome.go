@@ -11,15 +11,15 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// fate is what becomes of a delivery.
-type fate struct {
+// outcome is what becomes of a delivery.
+type outcome struct {
 	entry.Outcome
 	until   int64  // when the message is there again, in Unix milliseconds
 	remarks string // what its client says of it, a table of AMQP 0-9-1
 }
 
-// releasedFate is that of deliveries whose source has no default-outcome.
-var releasedFate = fate{Outcome: entry.Released}
+// releasedOutcome is that of deliveries whose source has no default-outcome.
+var releasedOutcome = outcome{Outcome: entry.Released}
 
 // keyDeliveryTime is the annotation that says when a message is to come again.
 const keyDeliveryTime = "x-opt-delivery-time"
@@ -28,7 +28,7 @@ const keyDeliveryTime = "x-opt-delivery-time"
 const remarksMax = 16 << 10
 
 // command gives a delivery its fate.
-func (x fate) command(d delivery) entry.Modify {
+func (x outcome) command(d delivery) entry.Modify {
 	cmd := entry.Modify{Settle: entry.Settle{Ref: entry.Ref{Channel: d.channel}, Outcome: x.Outcome, First: d.tag, Last: d.tag}, Until: x.until}
 	if x.remarks != "" {
 		cmd.Remarks = []byte(x.remarks)
@@ -37,7 +37,7 @@ func (x fate) command(d delivery) entry.Modify {
 }
 
 // settle gives a delivery its fate.
-func (r *receiver) settle(d delivery, how fate) {
+func (r *receiver) settle(d delivery, how outcome) {
 	if d.tag == browsedTag {
 		return
 	}
@@ -53,33 +53,33 @@ func (r *receiver) settle(d delivery, how fate) {
 	r.session.Do(&cmd)
 }
 
-// fateOf is what a client's state means for the message; false where it is no outcome yet.
-func fateOf(state []byte) (how fate, terminal bool, f *fault) {
+// outcomeOf is what a client's state means for the message; false where it is no outcome yet.
+func outcomeOf(state []byte) (how outcome, terminal bool, f *fault) {
 	if state == nil {
-		return fate{}, false, nil
+		return outcome{}, false, nil
 	}
 	code, list, _, err := wire.Split(state)
 	if err != nil {
-		return fate{}, false, malformed(err)
+		return outcome{}, false, malformed(err)
 	}
 	switch code {
 	case wire.CodeAccepted:
-		return fate{Outcome: entry.Accepted}, true, nil
+		return outcome{Outcome: entry.Accepted}, true, nil
 	case wire.CodeRejected:
-		return fate{Outcome: entry.Rejected}, true, nil
+		return outcome{Outcome: entry.Rejected}, true, nil
 	case wire.CodeReleased:
-		return fate{Outcome: entry.Released}, true, nil
+		return outcome{Outcome: entry.Released}, true, nil
 	case wire.CodeReceived:
-		return fate{}, false, nil
+		return outcome{}, false, nil
 	case wire.CodeModified:
 		how, f := modified(list)
 		return how, f == nil, f
 	}
-	return fate{}, false, refuse(notImplemented, "the state %v of a delivery", code)
+	return outcome{}, false, refuse(notImplemented, "the state %v of a delivery", code)
 }
 
 // modified reads an outcome by which a client says more.
-func modified(list []byte) (how fate, f *fault) {
+func modified(list []byte) (how outcome, f *fault) {
 	var m wire.Modified
 	if err := wire.DecodeList(list, &m); err != nil {
 		return how, malformed(err)

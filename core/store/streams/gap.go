@@ -20,8 +20,8 @@ type Lack struct {
 	Wanted   bool   // a reader waits for the first
 }
 
-// lack is one as its stream knows it.
-type lack struct {
+// gap is one as its stream knows it.
+type gap struct {
 	from, to uint64
 	wanted   bool
 	lost     bool // nobody had it when it was asked for last
@@ -36,7 +36,7 @@ func (s *Set) Expect(id uint64, runs [][2]uint64) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.lacks = nil
+	x.gaps = nil
 	for _, run := range runs {
 		at, end := run[0], run[1]
 		for _, f := range x.files {
@@ -44,12 +44,12 @@ func (s *Set) Expect(id uint64, runs [][2]uint64) error {
 				continue
 			}
 			if at < f.first {
-				x.lacks = append(x.lacks, lack{from: at, to: f.first})
+				x.gaps = append(x.gaps, gap{from: at, to: f.first})
 			}
 			at = f.next
 		}
 		if at < end {
-			x.lacks = append(x.lacks, lack{from: at, to: end})
+			x.gaps = append(x.gaps, gap{from: at, to: end})
 		}
 	}
 	return nil
@@ -72,15 +72,15 @@ func (s *Set) Retain(has func(id uint64) bool) {
 }
 
 // Lacking lists what there is to fetch, what readers wait for first, and then the newest of each stream first.
-func (s *Set) Lacking() []Lack { return s.lacks(func(l lack) bool { return l.wanted || !l.lost }) }
+func (s *Set) Lacking() []Lack { return s.gaps(func(l gap) bool { return l.wanted || !l.lost }) }
 
 // Nowhere lists what nobody had when it was asked for last.
-func (s *Set) Nowhere() []Lack { return s.lacks(func(l lack) bool { return l.lost }) }
+func (s *Set) Nowhere() []Lack { return s.gaps(func(l gap) bool { return l.lost }) }
 
 // Missing is Lacking with what nobody had when it was asked for last.
-func (s *Set) Missing() []Lack { return s.lacks(func(lack) bool { return true }) }
+func (s *Set) Missing() []Lack { return s.gaps(func(gap) bool { return true }) }
 
-func (s *Set) lacks(counts func(lack) bool) (list []Lack) {
+func (s *Set) gaps(counts func(gap) bool) (list []Lack) {
 	s.mu.Lock()
 	streams := make([]*Stream, 0, len(s.streams))
 	for _, x := range s.streams {
@@ -89,7 +89,7 @@ func (s *Set) lacks(counts func(lack) bool) (list []Lack) {
 	s.mu.Unlock()
 	for _, x := range streams {
 		x.mu.Lock()
-		for _, l := range slices.Backward(x.lacks) {
+		for _, l := range slices.Backward(x.gaps) {
 			if counts(l) {
 				list = append(list, Lack{x.id, l.from, l.to, l.wanted})
 			}
@@ -108,20 +108,20 @@ func (s *Set) lacks(counts func(lack) bool) (list []Lack) {
 	return list
 }
 
-// lackBefore answers the first run of lacking messages behind an offset that begins before another one. The stream is locked.
-func (x *Stream) lackBefore(offset, end uint64) *lack {
-	for i := range x.lacks {
-		if l := &x.lacks[i]; offset < l.to && l.from < end {
+// gapBefore answers the first run of lacking messages behind an offset that begins before another one. The stream is locked.
+func (x *Stream) gapBefore(offset, end uint64) *gap {
+	for i := range x.gaps {
+		if l := &x.gaps[i]; offset < l.to && l.from < end {
 			return l
 		}
 	}
 	return nil
 }
 
-// lackOf answers the run of messages around one that are lacking. The stream is locked.
-func (x *Stream) lackOf(offset uint64) *lack {
-	for i := range x.lacks {
-		if l := &x.lacks[i]; l.from <= offset && offset < l.to {
+// gapOf answers the run of messages around one that are lacking. The stream is locked.
+func (x *Stream) gapOf(offset uint64) *gap {
+	for i := range x.gaps {
+		if l := &x.gaps[i]; l.from <= offset && offset < l.to {
 			return l
 		}
 	}
@@ -129,15 +129,15 @@ func (x *Stream) lackOf(offset uint64) *lack {
 }
 
 // want takes note that a reader waits for a message that is lacking. It is an error once nobody has it.
-func (x *Stream) want(r *Reader, l *lack) error {
+func (x *Stream) want(r *Reader, l *gap) error {
 	if x.set.wanted == nil || l.lost && r.asked {
 		return fmt.Errorf("%w: %d to %d, in %s", ErrLost, l.from, l.to-1, x.dir)
 	}
 	if l.from < r.next {
-		rest := lack{from: r.next, to: l.to}
+		rest := gap{from: r.next, to: l.to}
 		l.to = r.next
-		x.lacks = slices.Insert(x.lacks, slices.IndexFunc(x.lacks, func(o lack) bool { return o.from == l.from })+1, rest)
-		l = x.lackOf(r.next)
+		x.gaps = slices.Insert(x.gaps, slices.IndexFunc(x.gaps, func(o gap) bool { return o.from == l.from })+1, rest)
+		l = x.gapOf(r.next)
 	}
 	r.asked, l.wanted, l.lost = true, true, false
 	x.set.wanted()
@@ -148,7 +148,7 @@ func (x *Stream) want(r *Reader, l *lack) error {
 func (s *Set) Lost(l Lack) {
 	x := s.Stream(l.Stream)
 	x.mu.Lock()
-	if at := x.lackOf(l.From); at != nil {
+	if at := x.gapOf(l.From); at != nil {
 		at.lost, at.wanted = true, false
 	}
 	x.mu.Unlock()
@@ -161,8 +161,8 @@ func (s *Set) AskAgain() {
 	defer s.mu.Unlock()
 	for _, x := range s.streams {
 		x.mu.Lock()
-		for i := range x.lacks {
-			x.lacks[i].lost = false
+		for i := range x.gaps {
+			x.gaps[i].lost = false
 		}
 		x.mu.Unlock()
 	}
@@ -176,7 +176,7 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 		return err
 	}
 	x.mu.Lock()
-	l := x.lackOf(b.first)
+	l := x.gapOf(b.first)
 	if l == nil || b.next > l.to {
 		x.mu.Unlock()
 		return nil // it has gone meanwhile
@@ -212,7 +212,7 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	f.bytes, f.next, f.until, f.changed = from+int64(len(blocks)), b.next, b.until, true
 	x.filledUp(b.first, b.next)
 	x.mu.Unlock()
-	x.set.changedBeside(x)
+	x.set.markSideChanged(x)
 	x.wake()
 	return nil
 }
@@ -239,16 +239,16 @@ func (x *Stream) write(f *file, blocks []byte, at int64) error {
 
 // filledUp takes messages out of what is lacking.
 func (x *Stream) filledUp(from, to uint64) {
-	var left []lack
-	for _, l := range x.lacks {
+	var left []gap
+	for _, l := range x.gaps {
 		if from > l.from {
-			left = append(left, lack{from: l.from, to: min(l.to, from), lost: l.lost})
+			left = append(left, gap{from: l.from, to: min(l.to, from), lost: l.lost})
 		}
 		if l.to > to {
-			left = append(left, lack{from: max(l.from, to), to: l.to, wanted: l.wanted && l.from >= from, lost: l.lost})
+			left = append(left, gap{from: max(l.from, to), to: l.to, wanted: l.wanted && l.from >= from, lost: l.lost})
 		}
 	}
-	x.lacks = left
+	x.gaps = left
 }
 
 // brought is what a run of blocks has that has come from another node.
@@ -281,16 +281,16 @@ func span(blocks []byte) (b brought, err error) {
 	return b, nil
 }
 
-// changedBeside has the next Collect look at a stream that another goroutine than the writer's has changed.
-func (s *Set) changedBeside(x *Stream) {
-	s.besideMu.Lock()
-	s.beside = append(s.beside, x)
-	s.besideMu.Unlock()
+// markSideChanged has the next Collect look at a stream that another goroutine than the writer's has changed.
+func (s *Set) markSideChanged(x *Stream) {
+	s.sideMu.Lock()
+	s.sideChanged = append(s.sideChanged, x)
+	s.sideMu.Unlock()
 }
 
 // Copy answers messages of a stream for another node: from an offset on and up to another one, about so many bytes. newest asks for those that
 // lie in one file with the last instead. There are none where this node lacks them too.
-func (s *Set) Copy(id, from, to uint64, newest bool, most int) ([]byte, error) {
+func (s *Set) Copy(id, from, to uint64, newest bool, limit int) ([]byte, error) {
 	x := s.find(id)
 	if x == nil || from >= to {
 		return nil, nil
@@ -308,7 +308,7 @@ func (s *Set) Copy(id, from, to uint64, newest bool, most int) ([]byte, error) {
 	r.silent = true
 	defer r.Close() //nolint:errcheck // it was only read
 	var out []byte
-	for next := from; next < to && len(out) < most; next = r.next {
+	for next := from; next < to && len(out) < limit; next = r.next {
 		more, err := r.nextBlock(false)
 		if err != nil || !more {
 			return out, err

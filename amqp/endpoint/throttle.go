@@ -21,19 +21,19 @@ const (
 	hastyBytes = 8 << 20
 	// speedMeasure is how long a client is watched to know its speed.
 	speedMeasure = 50 * time.Millisecond
-	// pauseMost is how long a client is not read at a time.
-	pauseMost = 24 * time.Millisecond
-	// A pause shorter than that is put off until pauseFew publishes have come, and one shorter than pauseLeast until pauseEvery have:
+	// pauseMax is how long a client is not read at a time.
+	pauseMax = 24 * time.Millisecond
+	// A pause shorter than that is put off until pauseFew publishes have come, and one shorter than pauseMin until pauseEvery have:
 	// what is read between two pauses shares its syncs.
 	pauseFew   = 8
-	pauseLeast = 8 * time.Millisecond
+	pauseMin   = 8 * time.Millisecond
 	pauseEvery = 2 * promptMessages
 )
 
-// tempo has a client that publishes faster than others can consume read a little later, so that messages do not wait in their queue for
+// throttle has a client that publishes faster than others can consume read a little later, so that messages do not wait in their queue for
 // longer than they took to get there. It keeps a quarter of its speed, and all if its queue has no consumers or is long already, or
 // if it consumes itself: what it says of its deliveries must not wait.
-type tempo struct {
+type throttle struct {
 	waiting  atomic.Uint32 // messages, as the newest confirm told
 	consumes atomic.Bool
 
@@ -47,7 +47,7 @@ type tempo struct {
 }
 
 // heed takes note of what the machine told, and counts the publishes that it answers.
-func (p *tempo) heed(events []session.Event) (answered uint64) {
+func (p *throttle) heed(events []session.Event) (answered uint64) {
 	for i := range events {
 		switch e := &events[i]; e.Kind {
 		case core.EffectDelivered:
@@ -65,7 +65,7 @@ func (p *tempo) heed(events []session.Event) (answered uint64) {
 }
 
 // pause is how long the client is not to be read, of which so many octets have come.
-func (p *tempo) pause(octets int, now time.Time) time.Duration {
+func (p *throttle) pause(octets int, now time.Time) time.Duration {
 	p.measure(octets, now)
 	n := p.waiting.Load()
 	if n <= promptMessages || n > buffered || p.consumes.Load() || p.speed < hastyBytes {
@@ -75,21 +75,21 @@ func (p *tempo) pause(octets int, now time.Time) time.Duration {
 	// By octets, and not by the time between reads: a client that is not read goes on writing, and the next read has that much more.
 	allowed := p.speed / min(1+float64(n-promptMessages)/slowMessages, slowest)
 	ahead := p.due.Sub(now) + time.Duration(float64(octets)/allowed*float64(time.Second))
-	ahead = min(max(ahead, -pauseLeast), pauseMost)
+	ahead = min(max(ahead, -pauseMin), pauseMax)
 	p.due, p.slowed = now.Add(ahead), p.slowed || ahead > 0
 	return max(ahead, 0)
 }
 
 // takes says whether a pause is taken now, by a client that has published so many. If not, the next one is that much longer.
-func (p *tempo) takes(pause time.Duration, published uint64) bool {
-	if n := published - p.paused; pause == 0 || pause < pauseLeast && n < pauseEvery || pause < pauseMost && n < pauseFew {
+func (p *throttle) takes(pause time.Duration, published uint64) bool {
+	if n := published - p.paused; pause == 0 || pause < pauseMin && n < pauseEvery || pause < pauseMax && n < pauseFew {
 		return false
 	}
 	p.paused = published
 	return true
 }
 
-func (p *tempo) measure(octets int, now time.Time) {
+func (p *throttle) measure(octets int, now time.Time) {
 	p.octets += octets
 	took := now.Sub(p.since)
 	if took < speedMeasure {

@@ -80,8 +80,8 @@ type life struct {
 	picked   bool // in the hands of the consumer that rejects
 }
 
-// judge applies the rules of a kind to a history.
-func judge(t trial) verdict {
+// evaluate applies the rules of a kind to a history.
+func evaluate(t trial) verdict {
 	t.lives, t.batches = map[string]*life{}, map[int][]*message{}
 	t.verdict = verdict{Confirmed: t.h.confirmed, Faults: tally{}, Over: tally{}}
 	if !t.cutOff.IsZero() && t.contact.After(t.cutOff) {

@@ -31,11 +31,11 @@ func TestAcknowledgementsWaitOnlyWhileTheClientHasCreditEnough(t *testing.T) {
 		{"nor does a rejection", nil, 9, ack{entry.Rejected, 1}, true},
 		{"nor a failed delivery", nil, 9, ack{entry.Modified, 1}, true},
 	} {
-		var p patience
+		var p ackDelay
 		for _, n := range c.prefetch {
 			p.asked(n)
 		}
-		p.judge(c.ack.o, c.ack.settled, c.delivered)
+		p.decide(c.ack.o, c.ack.settled, c.delivered)
 		if got := p.take(); got != c.urgent || p.take() {
 			t.Errorf("%s: urgent %v", c.name, got)
 		}
@@ -43,10 +43,10 @@ func TestAcknowledgementsWaitOnlyWhileTheClientHasCreditEnough(t *testing.T) {
 }
 
 func TestOneAcknowledgementInSomeHandsTheOthersOn(t *testing.T) {
-	p := patience{prefetch: 100}
+	p := ackDelay{prefetch: 100}
 	urgent := 0
 	for tag := uint64(1); tag <= 1000; tag++ { // a client that settles each delivery as it comes
-		p.judge(entry.Accepted, 1, tag)
+		p.decide(entry.Accepted, 1, tag)
 		if p.take() {
 			urgent++
 		}
@@ -57,8 +57,8 @@ func TestOneAcknowledgementInSomeHandsTheOthersOn(t *testing.T) {
 }
 
 func TestTagsThatWereNeverSentCannotMakeTheClientWaitLonger(t *testing.T) {
-	p := patience{prefetch: 4}
-	p.judge(entry.Accepted, 1<<63, 1)
+	p := ackDelay{prefetch: 4}
+	p.decide(entry.Accepted, 1<<63, 1)
 	if p.take(); p.settled > 1 {
 		t.Fatalf("%d settled of 1 delivered", p.settled)
 	}

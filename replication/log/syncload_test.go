@@ -12,7 +12,7 @@ import (
 
 func TestASoleProcessorIsHandedOverWhereSyncsTakeMuchOfItsTime(t *testing.T) {
 	const us = time.Microsecond
-	var d duty
+	var d syncLoad
 	now := time.Unix(1e9, 0)
 	for _, c := range []struct {
 		what       string

@@ -14,11 +14,11 @@ import (
 // Messages of a link mostly have the same octets ahead of their bodies. What was made of those of the last one is kept, and taken for the next one that
 // has them too.
 
-// likenessMax is how many octets are kept for that.
-const likenessMax = 1 << 10
+// sectionCacheMax is how many octets are kept for that.
+const sectionCacheMax = 1 << 10
 
-// inLikeness is of what a publisher sends.
-type inLikeness struct {
+// inSectionCache is of what a publisher sends.
+type inSectionCache struct {
 	known      bool
 	toTopic    bool   // as in assembly
 	sections   []byte // up to the body
@@ -27,7 +27,7 @@ type inLikeness struct {
 }
 
 // body answers where that of a message begins which has all of the last one's sections ahead of one of data, and nothing behind that.
-func (k *inLikeness) body(b []byte) (at int, ok bool) {
+func (k *inSectionCache) body(b []byte) (at int, ok bool) {
 	if !k.known || !bytes.HasPrefix(b, k.sections) {
 		return 0, false
 	}
@@ -69,9 +69,9 @@ func (l *inLink) allows(settled bool) bool {
 }
 
 // learn keeps what was made of a message with data alone.
-func (k *inLikeness) learn(a *assembly, list []byte) {
+func (k *inSectionCache) learn(a *assembly, list []byte) {
 	at := a.head.Body
-	if k.known = at <= likenessMax; !k.known {
+	if k.known = at <= sectionCacheMax; !k.known {
 		return
 	}
 	k.toTopic = a.toTopic
@@ -81,14 +81,14 @@ func (k *inLikeness) learn(a *assembly, list []byte) {
 	}
 }
 
-// outLikeness is of what a consumer gets.
-type outLikeness struct {
+// outSectionCache is of what a consumer gets.
+type outSectionCache struct {
 	record []byte // up to the body
 	head   []byte // what the client was sent ahead of it
 }
 
 // body answers that of a record which has all of the last one's octets ahead of it. Only deliveries with nothing of their own are alike.
-func (k *outLikeness) body(e *session.Event, record []byte) (body []byte, ok bool) {
+func (k *outSectionCache) body(e *session.Event, record []byte) (body []byte, ok bool) {
 	if len(k.record) == 0 || e.Extra != nil || e.Redelivered || e.Resent || !bytes.HasPrefix(record, k.record) {
 		return nil, false
 	}
@@ -119,10 +119,10 @@ func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
 }
 
 // learn keeps what a delivery looks like, unless that depends on its body or on more than its record.
-func (k *outLikeness) learn(e *session.Event, record []byte, r *message.Record) {
+func (k *outSectionCache) learn(e *session.Event, record []byte, r *message.Record) {
 	k.record = k.record[:0]
 	at := len(record) - len(r.Body)
-	if e.Extra == nil && !e.Redelivered && !e.Resent && len(e.Parts) == 0 && at <= likenessMax && !bytes.Contains(record[:at], []byte(convert.TypeSections)) {
+	if e.Extra == nil && !e.Redelivered && !e.Resent && len(e.Parts) == 0 && at <= sectionCacheMax && !bytes.Contains(record[:at], []byte(convert.TypeSections)) {
 		k.record = append(k.record, record[:at]...)
 	}
 }

@@ -16,8 +16,8 @@ type tailKey struct {
 	number       int
 }
 
-// fate is what became of a publish of the tail. Answers are api.Yes, api.No or api.Unknown.
-type fate struct {
+// tailOutcome is what became of a publish of the tail. Answers are api.Yes, api.No or api.Unknown.
+type tailOutcome struct {
 	vhost     string
 	loc       message.Loc
 	copies    []queued
@@ -33,12 +33,12 @@ type queued struct {
 }
 
 // missing reports whether nothing shows that a copy was consumed or exists elsewhere.
-func (f *fate) missing(c queued) bool {
+func (f *tailOutcome) missing(c queued) bool {
 	return c.Consumed != api.Yes && f.surviving != api.Yes && !f.repeats
 }
 
 // consumed returns the answer for all copies together: yes only if every copy was consumed.
-func (f *fate) consumed() string {
+func (f *tailOutcome) consumed() string {
 	for _, answer := range []string{api.No, api.Unknown} {
 		if slices.ContainsFunc(f.copies, func(c queued) bool { return c.Consumed == answer }) {
 			return answer
@@ -48,9 +48,9 @@ func (f *fate) consumed() string {
 }
 
 // askSurvivor asks the promoted cluster which of the publishes it has taken too.
-func (c *client) askSurvivor(fates map[tailKey]*fate) error {
-	var open []*fate
-	for _, f := range fates {
+func (c *client) askSurvivor(outcomes map[tailKey]*tailOutcome) error {
+	var open []*tailOutcome
+	for _, f := range outcomes {
 		if f.identity != nil {
 			open = append(open, f)
 		}

@@ -53,9 +53,9 @@ func readSkips(path string) (ids []core.CommandID, err error) {
 	return ids, err
 }
 
-// troubled returns an error if a group has stopped or is stalled. Anyone may read it at
+// unhealthy returns an error if a group has stopped or is stalled. Anyone may read it at
 // /health/ready, so it names neither vhost nor user.
-func (n *Node) troubled() error {
+func (n *Node) unhealthy() error {
 	for _, id := range n.groups {
 		g := n.raft.Group(id)
 		if g.Status().Error != "" {
@@ -82,5 +82,5 @@ func (n *Node) servesInPart(since *time.Time) bool {
 		*since = time.Now()
 	}
 	prepared := n.pending.Load() == nil && n.levelOf(systemGroup) > 0
-	return n.troubled() != nil || prepared && time.Since(*since) > lateGroupWait
+	return n.unhealthy() != nil || prepared && time.Since(*since) > lateGroupWait
 }

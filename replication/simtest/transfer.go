@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// errand is what a node does beside its groups: on a goroutine of its own, of which only one moves at a time, a step each.
-type errand struct {
+// transfer is what a node does beside its groups: on a goroutine of its own, of which only one moves at a time, a step each.
+type transfer struct {
 	node  *simNode
 	at    *replication.Manual // the process whose errand it is
 	next  func() (struct{}, bool)
@@ -17,19 +17,19 @@ type errand struct {
 	freed bool                // whoever waits for it waits no more: it moves even if its process is stopped
 }
 
-// errand takes up something that n does from the next step on.
-func (n *simNode) errand(do func()) {
-	e := &errand{node: n, at: n.node}
+// transfer takes up something that n does from the next step on.
+func (n *simNode) transfer(do func()) {
+	e := &transfer{node: n, at: n.node}
 	e.next, e.stop = iter.Pull(func(yield func(struct{}) bool) {
 		e.yield = yield
 		do()
 	})
-	n.sim.net.errands = append(n.sim.net.errands, e)
+	n.sim.net.transfers = append(n.sim.net.transfers, e)
 }
 
-// runErrands lets every errand take a step.
-func (n *network) runErrands() {
-	for _, e := range slices.Clone(n.errands) {
+// runTransfers lets every errand take a step.
+func (n *network) runTransfers() {
+	for _, e := range slices.Clone(n.transfers) {
 		more := e.node.node == e.at
 		if !more {
 			e.stop()
@@ -38,7 +38,7 @@ func (n *network) runErrands() {
 			_, more = e.next()
 		}
 		if !more {
-			n.errands = slices.DeleteFunc(n.errands, func(x *errand) bool { return x == e })
+			n.transfers = slices.DeleteFunc(n.transfers, func(x *transfer) bool { return x == e })
 		}
 	}
 }
