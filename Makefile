@@ -77,7 +77,7 @@ test: ## everything that CI runs; a skipped test fails it
 
 .PHONY: beside
 beside:
-	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/node ./core ./cmd/internal/powercut $$($(PACKAGES) | grep -v /interop)
+	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v /interop)
 	@if unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag >/dev/null; then \
 	  $(MAKE) --no-print-directory device; \
 	else echo "left out: make device (it needs root, loop devices and e2fsprogs)"; fi
@@ -92,7 +92,7 @@ device: ## the log on a file system whose device fails; as root
 blackbox: build
 	$(GO) build -tags powercut -o bin/understudy-powercut ./cmd/understudy
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy UNDERSTUDY_POWERCUT_BINARY=$(CURDIR)/bin/understudy-powercut \
-	  $(RUNTESTS) -count=1 -timeout 40m -p 4 ./interop/standby ./interop/upgrade ./interop/sessions ./interop/amqp091go ./interop/...
+	  $(RUNTESTS) -count=1 -timeout 40m -p 4 ./interop/faults/standby ./interop/upgrade ./interop/faults/sessions ./interop/clients/amqp091go ./interop/...
 
 .PHONY: leisurely
 leisurely:
@@ -133,51 +133,54 @@ fuzz: ## every fuzz target for T (default 30s) each
 QUICK := amqp091go goamqp pika amqplib rhea page
 MORE := java aiopika kombu php bunny librabbitmq lapin proton javav10 tools differential release compose tracing bridges streams s3
 
+# SUITE returns the directory of the test suite with the given name.
+SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
+
 .PHONY: interop
 interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n
 	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE))"
-	$(GO) test -tags interop -count=1 -p 1 -timeout 20m -skip FaultMatrix -v $(patsubst %,./interop/%,$(or $(CLIENT),$(QUICK) $(MORE))) \
+	$(GO) test -tags interop -count=1 -p 1 -timeout 20m -skip FaultMatrix -v $(foreach name,$(or $(CLIENT),$(QUICK) $(MORE)),./$(dir $(call SUITE,$(name)))) \
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
 failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
 ifeq ($(filter $(ONLY),bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
-	$(GO) test ./interop/failover -count=1 -timeout 40m -v -args -long \
+	$(GO) test ./interop/faults/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),transactions),transactions),)
-	$(GO) test ./interop/transactions -count=1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/transactions -count=1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),bridges),bridges),)
-	$(GO) test -tags interop ./interop/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))
+	$(GO) test -tags interop ./interop/rabbitmq/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),cuts),cuts),)
-	$(GO) test ./interop/sessions -run TestACutConversation -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/sessions -run TestACutConversation -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),helper),helper),)
-	$(GO) test ./interop/sessions -run TestHelperPublishes -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/sessions -run TestHelperPublishes -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),helper-standby),helper-standby),)
-	$(GO) test ./interop/sessions -run TestHelperLoses -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/sessions -run TestHelperLoses -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),return),return),)
-	$(GO) test ./interop/sessions -run TestHelperGoes -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/sessions -run TestHelperGoes -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),nodes),nodes),)
-	$(GO) test ./interop/sessions -run WhatBecomesOfItsNode -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/sessions -run WhatBecomesOfItsNode -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),sync-consumers),sync-consumers),)
-	$(GO) test ./interop/standby -run WithSyncACrash -count=1 -parallel 3 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
+	$(GO) test ./interop/faults/standby -run WithSyncACrash -count=1 -parallel 3 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter planned crash crash-cut sync upgrade,$(or $(ONLY),planned)),)
-	$(GO) test ./interop/standby -run TakesOver -count=1 -timeout 40m -v -args -long \
+	$(GO) test ./interop/faults/standby -run TakesOver -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 
 .PHONY: long
 long: ## backlog, reclamation, catching up and member replacement at full size
-	$(GO) test ./interop/long -count=1 -timeout 40m -v -args -long
-	$(GO) test ./interop/streams -run Case5 -count=1 -timeout 40m -v -args -long
+	$(GO) test ./interop/faults/long -count=1 -timeout 40m -v -args -long
+	$(GO) test ./interop/faults/streams -run Case5 -count=1 -timeout 40m -v -args -long
 
 .PHONY: bench
 bench: ## what the broker spends per message; ONLY=loads with commas between them, RUNS=n rounds

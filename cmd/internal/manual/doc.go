@@ -3,7 +3,7 @@
 //
 // Guarantees: a page whose part is not what its test makes fails that test; all else on the page stays as people wrote it.
 //
-// Not guaranteed: that what people wrote beside it is true; interop/manual runs the commands.
+// Not guaranteed: that what people wrote beside it is true; interop/product/manual runs the commands.
 //
 // Concurrency: one test at a time writes; tests of several packages run in turn (-p 1).
 package manual

@@ -100,7 +100,7 @@ var provokedIn = map[string][]string{
 	"mistakes_test.go":                    {api.ProblemNodeExcluded},
 	"bridge_holding_test.go":              {api.ProblemBridgeWaits, api.ProblemSetAside},
 	"../management/watch_test.go":         {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
-	"../../../interop/cases/disk_test.go": {api.ProblemReadOnly},
+	"../../../interop/rabbitmq/cases/disk_test.go": {api.ProblemReadOnly},
 }
 
 func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {

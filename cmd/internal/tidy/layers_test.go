@@ -37,11 +37,11 @@ var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powe
 
 // exceptions are imports beyond a row, each with its reason.
 var exceptions = map[[2]string]string{
-	{"interop/sessions", "session/resume"}:      "it is a client library, made for applications",
-	{"interop/sessions", "amqp/v10/wire"}:       "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
-	{"interop/sessions", "core/message/amqp10"}: "it is the values of that codec",
-	{"core/store", "internal/panics"}:           "it runs the machine, and reports a panic of it",
-	{"core/store", "replication/durable"}:       "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
+	{"interop/faults/sessions", "session/resume"}:      "it is a client library, made for applications",
+	{"interop/faults/sessions", "amqp/v10/wire"}:       "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
+	{"interop/faults/sessions", "core/message/amqp10"}: "it is the values of that codec",
+	{"core/store", "internal/panics"}:                  "it runs the machine, and reports a panic of it",
+	{"core/store", "replication/durable"}:              "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
 }
 
 func TestImportsPointDownwards(t *testing.T) {
@@ -121,8 +121,8 @@ func TestLayersRefuseWhatPointsUpwards(t *testing.T) {
 		{"amqp/v091", "replication", false},
 		{"session", "amqp/v091", false},
 		{"link", "core", false},
-		{"interop/failover", "interop/harness", true},
-		{"interop/failover", "core/entry", false},
+		{"interop/faults/failover", "interop/harness", true},
+		{"interop/faults/failover", "core/entry", false},
 	} {
 		l, ok := layerOf(c.dir)
 		if !ok {

@@ -1,0 +1,179 @@
+//go:build interop
+
+package compose
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/programs"
+)
+
+const chart = "../../../deploy/chart"
+
+// helm runs Helm on the chart, with values changed: the one that is installed, or one that is built from its module.
+func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
+	t.Helper()
+	program, err := exec.LookPath("helm")
+	if err != nil {
+		const version = "v4.3.2"
+		program = filepath.Join(programs.Install(t, "helm-"+version, func(dir string) error {
+			return programs.Run(dir, "env", "GOBIN="+dir, "go", "install", "helm.sh/helm/v4/cmd/helm@"+version)
+		}), "helm")
+	}
+	values, err := json.Marshal(change)
+	must(t, err)
+	cmd := exec.CommandContext(t.Context(), program, append(args, chart, "--values=-", "--namespace=apps", "--kube-version=1.28.0")...)
+	cmd.Stdin, cmd.Env = bytes.NewReader(values), []string{"HOME=" + t.TempDir()} // it knows of no cluster
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%w: %s", err, out)
+	}
+	return string(out), nil
+}
+
+func render(t *testing.T, change map[string]any) (string, error) {
+	return helm(t, change, "template", "mq")
+}
+
+// everything are values that turn on all that the chart has.
+var everything = map[string]any{
+	"nodes": 1, "moreNodes": 2, "settings": map[string]any{"log-level": "error"}, "volume": map[string]any{"size": "1Gi", "storageClass": "fast"},
+	"tls":    map[string]any{"clientSecret": "clients", "nodeSecret": "nodes"},
+	"backup": map[string]any{"to": "/backup", "tokenSecret": "token", "envSecret": "aws", "claim": "backups"},
+}
+
+// needed are the values without which there is no chart.
+func needed(more map[string]any) map[string]any {
+	all := map[string]any{"image": "registry.example/understudy:0.0.0", "passwordSecret": "first"}
+	for key, value := range more {
+		all[key] = value
+	}
+	return all
+}
+
+func TestAChartWithoutAnImageOrAPasswordSaysWhatIsMissing(t *testing.T) {
+	for _, name := range []string{"image", "passwordSecret"} {
+		if _, err := render(t, needed(map[string]any{name: ""})); err == nil || !strings.Contains(err.Error(), name+": ") {
+			t.Errorf("without %s: %v", name, err)
+		}
+	}
+}
+
+func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
+	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
+	for besides, more := range map[string]map[string]any{"": nil, "Deployment\n": everything} {
+		_, err := helm(t, needed(more), "lint", "--strict")
+		must(t, err)
+		text, err := render(t, needed(more))
+		if err != nil {
+			t.Fatal(err)
+		}
+		cmd := validator("validate", "1.28")
+		cmd.Stdin = strings.NewReader(text)
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
+			t.Errorf("%v: %s\n%s", err, out, text)
+		}
+	}
+}
+
+var reference = regexp.MustCompile(`\$\((\w+)\)`)
+
+// workload is a StatefulSet or a Deployment.
+type workload struct {
+	Metadata struct{ Name string }
+	Spec     struct {
+		Replicas int
+		Ordinals struct{ Start int }
+		Template struct {
+			Spec struct{ Containers []container }
+		}
+	}
+}
+
+type container struct {
+	Args   []string
+	Mounts []struct {
+		Path string `yaml:"mountPath"`
+	} `yaml:"volumeMounts"`
+	Env []struct {
+		Name, Value string
+		ValueFrom   struct {
+			FieldRef struct {
+				FieldPath string `yaml:"fieldPath"`
+			} `yaml:"fieldRef"`
+		} `yaml:"valueFrom"`
+	}
+}
+
+// play is the container of a pod. Whatever it mounts is one folder.
+func (c *container) play(name, index, folder string) *service {
+	fields := map[string]string{"metadata.name": name, "metadata.labels['apps.kubernetes.io/pod-index']": index}
+	s := &service{Environment: map[string]string{}}
+	for _, e := range c.Env {
+		s.Environment[e.Name] = e.Value + fields[e.ValueFrom.FieldRef.FieldPath]
+	}
+	for _, arg := range c.Args {
+		s.Command = append(s.Command, reference.ReplaceAllStringFunc(arg, func(r string) string { return s.Environment[reference.FindStringSubmatch(r)[1]] }))
+	}
+	var paths []string
+	for _, m := range c.Mounts {
+		paths = append(paths, "="+m.Path, "="+folder)
+	}
+	s.replace(paths...)
+	return s
+}
+
+// pods are the containers that Kubernetes starts for the chart, with a folder for their volumes.
+func pods(t *testing.T, values map[string]any, folder string) map[string]*service {
+	t.Helper()
+	text, err := render(t, needed(values))
+	must(t, err)
+	all := map[string]*service{}
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		var w workload
+		must(t, yaml.Unmarshal([]byte(document), &w))
+		for i := range w.Spec.Replicas {
+			index := fmt.Sprint(w.Spec.Ordinals.Start + i)
+			name := w.Metadata.Name + "-" + index
+			all[name] = w.Spec.Template.Spec.Containers[0].play(name, index, folder)
+		}
+	}
+	place(t, all, func(name string) string { return name + ".mq-nodes.apps.svc.cluster.local" })
+	for _, s := range all {
+		s.replace("mq.apps.svc.cluster.local:15672", all["mq-1"].admin)
+	}
+	return all
+}
+
+func TestAllPodsKilledAtOnceServeAgainInWhateverOrderTheyStart(t *testing.T) {
+	killAll(t, pods(t, map[string]any{"settings": map[string]any{"log-format": "json", "log-level": "warn"}}, secrets(t)))
+}
+
+func TestFurtherPodsVoteOverTLSAndTheBackupHasTheirCluster(t *testing.T) {
+	folder := secrets(t)
+	all := pods(t, everything, folder)
+	first := all["mq-1"]
+	first.start(t)
+	first.ready(t)
+	for _, name := range []string{"mq-2", "mq-3", "mq-backup-0"} {
+		all[name].start(t)
+	}
+	must(t, harness.Await(harness.Patience, func(context.Context) error {
+		if said, err := first.ask(t, "members", "list"); err != nil || strings.Count(said, "voter") != 3 {
+			return fmt.Errorf("the members are %s (%v)", said, err)
+		}
+		_, err := first.ask(t, "backup", "verify", "--from", folder)
+		return err
+	}))
+}

@@ -1,0 +1,67 @@
+package manual
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/understudy-mq/understudy/interop/programs"
+)
+
+// sample is what a part of a program in Go needs around it.
+type sample struct {
+	imports []string
+	given   string
+	runs    bool // against a node of this machine
+}
+
+// python answers the command that runs a program with pika.
+func (s *shell) python(text string) string {
+	s.t.Helper()
+	interpreter := programs.Python(s.t, "pika-"+pikaVersion, "pika=="+pikaVersion)("").Path
+	_, port, _ := strings.Cut(s.own.Replace("127.0.0.1:5672"), ":")
+	return interpreter + " " + s.file("sample.py", strings.Replace(text, `"localhost"`, `"127.0.0.1", `+port, 1)) + "\n"
+}
+
+// pikaVersion is the one that interop/clients/pika has installed.
+const pikaVersion = "1.4.4"
+
+// program builds a part of a program in Go and answers the command that runs it, if it can be run.
+func (s *shell) program(x sample, text string) string {
+	s.t.Helper()
+	var all strings.Builder
+	all.WriteString("package main\n\nimport (\n")
+	for _, line := range x.imports {
+		all.WriteString("\t" + line + "\n")
+	}
+	text = strings.Replace(text, "@localhost", "@"+s.own.Replace("127.0.0.1:5672"), 1)
+	fmt.Fprintf(&all, ")\n\nfunc main() {\n%s\n%s\nif err != nil {\npanic(err)\n}\n}\n", x.given, text)
+	here, err := os.Getwd()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(here, "sample", "main.go"): s.file("main.go", all.String())}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	built := filepath.Join(s.dir, "sample")
+	if out, err := exec.Command("go", "build", "-overlay", s.file("overlay.json", string(overlay)), "-o", built, "./sample").CombinedOutput(); err != nil {
+		s.t.Fatalf("%s\n%v: %s", &all, err, out)
+	}
+	if !x.runs {
+		return "true\n"
+	}
+	return built + "\n"
+}
+
+func (s *shell) file(name, text string) string {
+	s.t.Helper()
+	path := filepath.Join(s.dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	return path
+}
