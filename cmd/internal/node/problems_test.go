@@ -97,9 +97,9 @@ var provocations = map[string]func(t *testing.T) *Node{
 
 // provokedIn are the files whose tests bring the other problems about.
 var provokedIn = map[string][]string{
-	"mistakes_test.go":                    {api.ProblemNodeExcluded},
-	"bridge_holding_test.go":              {api.ProblemBridgeWaits, api.ProblemSetAside},
-	"../management/watch_test.go":         {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
+	"mistakes_test.go":                             {api.ProblemNodeExcluded},
+	"bridge_holding_test.go":                       {api.ProblemBridgeWaits, api.ProblemSetAside},
+	"../management/watch_test.go":                  {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
 	"../../../interop/rabbitmq/cases/disk_test.go": {api.ProblemReadOnly},
 }
 
