@@ -95,11 +95,13 @@ type Options struct {
 	Login       Login
 	Logins      Logins
 	// Nobody says who callers are that show nothing, where they are let in.
-	Nobody  func(peer net.Addr) (api.Whoami, bool)
-	Ready   func() error // nil: clients are served
-	Metrics http.Handler // by path, below /metrics too
-	Version string
-	Logger  *slog.Logger
+	Nobody func(peer net.Addr) (api.Whoami, bool)
+	Ready  func() error // nil: clients are served
+	// Readable returns an error if this node cannot read a vhost. May be nil.
+	Readable func(vhost string) error
+	Metrics  http.Handler // by path, below /metrics too
+	Version  string
+	Logger   *slog.Logger
 }
 
 // Handler answers the requests of an admin port.

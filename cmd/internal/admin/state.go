@@ -12,17 +12,23 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered 404.
+// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered 404 or 503.
 func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool) {
 	name := r.PathValue("vhost")
 	if name == "" {
 		return "", true
 	}
-	if h.state(r).HasVhost(name) {
-		return name, true
+	if !h.state(r).HasVhost(name) {
+		notFound(w, r)
+		return "", false
 	}
-	notFound(w, r)
-	return "", false
+	if h.o.Readable != nil {
+		if err := h.o.Readable(name); err != nil {
+			unavailable(w, err)
+			return "", false
+		}
+	}
+	return name, true
 }
 
 // inList answers rows of the path's vhost, or of all.

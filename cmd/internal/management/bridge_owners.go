@@ -35,7 +35,7 @@ func findParameter(m *core.Machine, vhost, component, name string) (bridge.Bridg
 // either as stored or as listed.
 func (c *Cluster) storedParameter(group uint64, cmd *entry.VhostParameter, value string) (stored bridge.Bridge, same bool) {
 	var there bool
-	c.states[group].View(func(m *core.Machine) { stored, there = findParameter(m, cmd.Vhost, cmd.Component, cmd.Name) })
+	c.groups.View(group, func(m *core.Machine) { stored, there = findParameter(m, cmd.Vhost, cmd.Component, cmd.Name) })
 	return stored, there && (value == stored.Value || value == stored.CurrentValue())
 }
 
@@ -106,7 +106,7 @@ func authorRecorded(m *core.Machine, commands []entry.Command) bool {
 // forgetPolicyAuthor returns the commands that remove the author's record of a deleted policy.
 func (c *Cluster) forgetPolicyAuthor(cmd *entry.PolicyDelete) (commands []entry.Command) {
 	if home, ok := c.o.VhostHome(cmd.Vhost); ok {
-		c.states[home.Group].View(func(m *core.Machine) {
+		c.groups.View(home.Group, func(m *core.Machine) {
 			commands = c.policyAuthor(m, "", &entry.PolicySet{Vhost: cmd.Vhost, Name: cmd.Name, Operator: cmd.Operator})
 		})
 	}

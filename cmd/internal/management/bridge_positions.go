@@ -13,7 +13,7 @@ import (
 func (c *Cluster) BridgePosition(b bridge.Bridge) string {
 	var stored bridge.Bridge
 	if home, ok := c.o.VhostHome(b.Vhost); ok {
-		c.states[home.Group].View(func(m *core.Machine) { stored, _ = findParameter(m, b.Vhost, bridge.ComponentPosition, b.Name) })
+		c.groups.View(home.Group, func(m *core.Machine) { stored, _ = findParameter(m, b.Vhost, bridge.ComponentPosition, b.Name) })
 	}
 	return stored.Value
 }

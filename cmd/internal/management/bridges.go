@@ -54,7 +54,7 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 			return fmt.Errorf("Validation failed\n\n%w\n", err)
 		}
 		var err error
-		c.states[home.Group].View(func(m *core.Machine) { err = readable(parameterLevel, m) })
+		c.groups.View(home.Group, func(m *core.Machine) { err = readable(parameterLevel, m) })
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -28,9 +29,9 @@ type clockView struct {
 }
 
 func (c *Cluster) clockView() clockView {
-	v := clockView{nodes: c.raft.Clocks(), voters: c.raft.Group(SystemGroup).Status().Voters}
-	for _, g := range c.groups {
-		if ahead := time.Until(c.raft.Group(g).Now()); ahead.Abs() > v.cluster.Abs() {
+	v := clockView{nodes: c.raft.Clocks(), voters: c.groups.Status(groups.System).Voters}
+	for _, g := range c.groups.All() {
+		if ahead := time.Until(c.groups.Now(g)); ahead.Abs() > v.cluster.Abs() {
 			v.cluster = ahead
 		}
 	}
@@ -107,7 +108,7 @@ func (c *Cluster) estimateClocks(ctx context.Context) {
 	estimated := map[uint64]time.Time{}
 	for {
 		clocks, pause := c.raft.Clocks(), time.Second
-		s := c.raft.Group(SystemGroup).Status()
+		s := c.groups.Status(groups.System)
 		for _, id := range slices.Concat(s.Voters, s.Learners) {
 			if clock, known := clocks[id]; known && (!clock.Estimated || time.Since(estimated[id]) < estimateEvery) {
 				continue

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -18,14 +19,14 @@ const memberTimeout = 20 * time.Second
 
 // Cluster is the cluster as the system group has it.
 func (c *Cluster) Cluster() api.Cluster {
-	all := c.raft.Statuses()
+	all := c.groups.Statuses()
 	up, short := map[uint64]bool{}, map[uint64]alarm.Alarms{}
-	c.states[SystemGroup].View(func(m *core.Machine) {
+	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, x := range m.Nodes() {
 			up[x.Node], short[x.Node] = x.Up, alarm.Alarms(x.Alarms)
 		}
 	})
-	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups) - 1, Ready: true, Version: c.o.Version, Removed: all[0].Removed}
+	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups.Data()), Ready: true, Version: c.o.Version, Removed: all[0].Removed}
 	if c.o.BackupAge != nil {
 		about.BackupAge = c.o.BackupAge()
 	}
@@ -58,7 +59,7 @@ func (c *Cluster) Cluster() api.Cluster {
 
 // Groups are the raft groups as this node sees them.
 func (c *Cluster) Groups() []api.Group {
-	all := c.raft.Statuses()
+	all := c.groups.Statuses()
 	rows := make([]api.Group, len(all))
 	for i, s := range all {
 		rows[i] = api.Group{

@@ -35,12 +35,15 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	g := c.raft.Group(group)
+	g, err := c.groups.Raft(group)
+	if err != nil {
+		return admin.Unavailable{Err: err}
+	}
 	batch := entry.Append(nil, cmd)
 	for _, other := range with {
 		batch = entry.Append(batch, other)
 	}
-	err := g.Insist(ctx, g.Control, batch, func() bool { return c.shown(group, shows) })
+	err = g.Insist(ctx, g.Control, batch, func() bool { return c.shown(group, shows) })
 	switch {
 	case err == nil:
 		return nil
@@ -51,13 +54,13 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 }
 
 func (c *Cluster) shown(group uint64, shows func(m *core.Machine) bool) (yes bool) {
-	c.states[group].View(func(m *core.Machine) { yes = shows(m) })
+	c.groups.View(group, func(m *core.Machine) { yes = shows(m) })
 	return yes
 }
 
 // notApplied says why a command has not been seen applied in time.
 func (c *Cluster) notApplied(group uint64) error {
-	if c.raft.Group(group).Status().Leader == 0 {
+	if c.groups.Status(group).Leader == 0 {
 		return admin.Unavailable{Err: fmt.Errorf("group %d has no leader: a majority of the nodes must be up", group)}
 	}
 	return admin.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still come, look before trying again",

@@ -138,8 +138,8 @@ func (c *Cluster) definitionState() definitions.State {
 	for _, u := range c.accounts.Users() {
 		state.Users = append(state.Users, u.Name)
 	}
-	for _, g := range c.groups {
-		c.states[g].View(func(m *core.Machine) { state.Level = min(state.Level, m.Level()) })
+	for _, g := range c.groups.All() {
+		c.groups.View(g, func(m *core.Machine) { state.Level = min(state.Level, m.Level()) })
 	}
 	return state
 }

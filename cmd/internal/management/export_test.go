@@ -31,20 +31,11 @@ func (c *Cluster) RunsAdminSessions(vhost string) bool {
 func (c *Cluster) Watched(before func()) *Cluster {
 	w := New(c.o)
 	w.Begin(c.raft)
-	for id, s := range w.states {
-		w.states[id] = watched{s, before}
+	w.lookInto = func(group uint64, read func(*core.Machine)) bool {
+		before()
+		return c.lookInto(group, read)
 	}
 	return w
-}
-
-type watched struct {
-	state
-	before func()
-}
-
-func (w watched) View(read func(m *core.Machine)) {
-	w.before()
-	w.state.View(read)
 }
 
 // QueueRefs are the queues of one vhost, or with "" of all, by name in each.

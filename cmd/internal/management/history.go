@@ -123,7 +123,7 @@ func (c *Cluster) keepHistory(ctx context.Context) {
 func (c *Cluster) gauges() [historyGauges]float64 {
 	t, p := c.leading(), telemetry.ReadProcess(c.cfg.Data)
 	var slowest time.Duration
-	for _, s := range c.raft.Statuses() {
+	for _, s := range c.groups.Statuses() {
 		slowest = max(slowest, s.CommitLatency)
 	}
 	return [...]float64{

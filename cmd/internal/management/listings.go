@@ -139,7 +139,7 @@ func (c *Cluster) memberNames() (members, online []string) {
 
 // leaderName is the node that leads a group, "" for none.
 func (c *Cluster) leaderName(group uint64) string {
-	if leader := c.raft.Group(group).Status().Leader; leader != 0 {
+	if leader := c.groups.Status(group).Leader; leader != 0 {
 		return admin.NodeName(leader)
 	}
 	return ""

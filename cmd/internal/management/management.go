@@ -3,8 +3,6 @@ package management
 import (
 	"context"
 	"log/slog"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,18 +13,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 )
-
-// SystemGroup is the group of what belongs to the whole cluster; data groups are 1 to N.
-const SystemGroup = 0
 
 // Options are what a Cluster is made of, and what only its node knows.
 type Options struct {
@@ -36,7 +30,7 @@ type Options struct {
 	Limits   *limits.Tally // of Logger; may be nil
 	Audit    *audit.Log
 	Accounts *Accounts
-	States   map[uint64]*store.Group // of all groups
+	Groups   *groups.Set
 	Broker   *session.Broker
 	Clients  *amqp.Server
 
@@ -74,8 +68,8 @@ type Cluster struct {
 	log      *slog.Logger
 	audit    *audit.Log
 	accounts *Accounts
-	groups   []uint64 // all, the system group first
-	states   map[uint64]state
+	groups   *groups.Set
+	lookInto func(group uint64, read func(*core.Machine)) bool // groups.View; tests count the calls
 	broker   *session.Broker
 	clients  *amqp.Server
 	raft     *replication.Node
@@ -92,21 +86,11 @@ type Cluster struct {
 
 // New makes a Cluster, to be used after Begin.
 func New(o Options) *Cluster {
-	states := map[uint64]state{}
-	for id, s := range o.States {
-		states[id] = s
-	}
 	return &Cluster{
-		o: o, cfg: o.Config, log: o.Logger, audit: o.Audit, accounts: o.Accounts, states: states, broker: o.Broker, clients: o.Clients,
-		groups: slices.Sorted(maps.Keys(o.States)), started: time.Now(), begun: make(chan struct{}), rates: meter{series: map[subject]*series{}},
+		o: o, cfg: o.Config, log: o.Logger, audit: o.Audit, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
+		groups: o.Groups, lookInto: o.Groups.View, started: time.Now(), begun: make(chan struct{}), rates: meter{series: map[subject]*series{}},
 		logins: logins{log: o.Logger, asking: make(chan struct{}, 1)},
 	}
-}
-
-// state is a group's, as one looks into it.
-type state interface {
-	View(read func(m *core.Machine))
-	Content(loc message.Loc, size uint32) ([]byte, error)
 }
 
 // Begin hands it the groups. They ask it for answers to other nodes already while they start: those wait until now.

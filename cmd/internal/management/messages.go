@@ -216,7 +216,7 @@ func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessag
 	}
 	rec.BodySize = 0
 	var way core.WayInfo
-	c.states[home.Group].View(func(m *core.Machine) { way, err = m.Explain(vhost, message.AppendRecord(nil, &rec)) })
+	c.groups.View(home.Group, func(m *core.Machine) { way, err = m.Explain(vhost, message.AppendRecord(nil, &rec)) })
 	out := api.Route{Queues: orEmpty(way.Queues), Exchanges: orEmpty(way.Exchanges), Bindings: []api.Binding{}, Alternates: way.Alternates,
 		Delayed: orEmpty(way.Delayed), ByChance: way.ByChance}
 	for _, b := range way.Bindings {

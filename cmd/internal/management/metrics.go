@@ -21,8 +21,8 @@ func (c *Cluster) messages() telemetry.Messages {
 	c.tally.Lock()
 	defer c.tally.Unlock()
 	seen := map[source]counted{}
-	for _, s := range c.raft.Statuses()[1:] {
-		read := c.tryView(s.Group, func(m *core.Machine) {
+	for _, s := range c.groups.Statuses()[1:] {
+		read := c.groups.TryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				counters, deadLettered := m.Counters(v.Name)
 				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.cfg.NodeID, counters, deadLettered)
@@ -44,8 +44,8 @@ func (c *Cluster) messages() telemetry.Messages {
 func (c *Cluster) sessionCounts() telemetry.Sessions {
 	c.tally.Lock()
 	defer c.tally.Unlock()
-	for _, id := range c.groups {
-		c.tryView(id, func(m *core.Machine) { c.tally.group(id, m.SessionCounts()) })
+	for _, id := range c.groups.All() {
+		c.groups.TryView(id, func(m *core.Machine) { c.tally.group(id, m.SessionCounts()) })
 	}
 	return c.tally.sessions
 }
@@ -59,11 +59,11 @@ func (c *Cluster) totals() telemetry.Totals {
 
 // leading are totals without what clients would have to be looked at for.
 func (c *Cluster) leading() (t telemetry.Totals) {
-	for _, s := range c.raft.Statuses() {
+	for _, s := range c.groups.Statuses() {
 		if s.Leader != c.cfg.NodeID {
 			continue
 		}
-		c.tryView(s.Group, func(m *core.Machine) {
+		c.groups.TryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				t.Queues += uint64(v.Queues)
 				t.Ready += v.Ready
@@ -82,10 +82,10 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 // ownClients count what this node's clients have.
 func (c *Cluster) ownClients() (sum core.Clients) {
 	p := newPace()
-	for _, id := range c.groups[1:] {
+	for _, id := range c.groups.Data() {
 		for at := (core.Place{}); !at.Ended(); {
 			p.breathe()
-			if !c.tryView(id, func(m *core.Machine) { m.CountClients(c.cfg.NodeID, &sum, &at, rowsAtOnce) }) {
+			if !c.groups.TryView(id, func(m *core.Machine) { m.CountClients(c.cfg.NodeID, &sum, &at, rowsAtOnce) }) {
 				break
 			}
 		}
@@ -94,7 +94,7 @@ func (c *Cluster) ownClients() (sum core.Clients) {
 }
 
 func (c *Cluster) groupMetrics() []telemetry.Group {
-	all := c.raft.Statuses()
+	all := c.groups.Statuses()
 	rows := make([]telemetry.Group, len(all))
 	for i, s := range all {
 		rows[i] = telemetry.Group{
@@ -142,7 +142,7 @@ func (o objects) Connections() []telemetry.Connection {
 
 // led lists something of a vhost if this node leads its group.
 func led[T any](c *Cluster, vhost string, list func(*pace, string) []T) []T {
-	if home, ok := c.o.VhostHome(vhost); !ok || c.raft.Group(home.Group).Status().Leader != c.cfg.NodeID || c.stuck(vhost) {
+	if home, ok := c.o.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || c.stuck(vhost) {
 		return nil
 	}
 	return list(newPace(), vhost)

@@ -86,7 +86,7 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 
 // begin looks whether the queues are there, and which message is the last that moves.
 func (v *moves) begin() (err error) {
-	v.states[v.group].View(func(m *core.Machine) {
+	v.groups.View(v.group, func(m *core.Machine) {
 		if err = readable(moveLevel, m); err != nil {
 			return
 		}
@@ -200,7 +200,7 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 func (v *moves) add(b *batch, x *core.MessageInfo) error {
 	var head []byte
 	if x.GoesAsPublished(b.to) {
-		record, err := v.states[v.group].Content(x.Loc, x.Size)
+		record, err := v.groups.Content(v.group, x.Loc, x.Size)
 		if err != nil {
 			return nil //nolint:nilerr // a consumer has taken it meanwhile
 		}
@@ -260,7 +260,7 @@ func (v *moves) refusal(to string) string {
 	}
 	var q core.QueueInfo
 	var there bool
-	v.states[v.group].View(func(m *core.Machine) { q, there = m.Queue(v.vhost, to) })
+	v.groups.View(v.group, func(m *core.Machine) { q, there = m.Queue(v.vhost, to) })
 	switch {
 	case to == "":
 		text = "they are no dead letters"
@@ -287,7 +287,7 @@ func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paus
 			return nil, noVhost(vhost)
 		}
 		var old error
-		c.states[home.Group].View(func(m *core.Machine) { old = readable(moveLevel, m) })
+		c.groups.View(home.Group, func(m *core.Machine) { old = readable(moveLevel, m) })
 		return &entry.QueuePause{Ref: withAdminSession(), Name: name, Paused: paused}, old
 	})
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -44,7 +45,7 @@ func (c *Cluster) reads(members []api.Member) map[uint64]uint64 {
 	for _, m := range members {
 		told[m.ID] = 0
 	}
-	c.states[SystemGroup].View(func(m *core.Machine) {
+	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, a := range m.Addresses() {
 			if _, member := told[a.Node]; member {
 				told[a.Node] = a.Level

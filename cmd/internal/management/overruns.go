@@ -15,8 +15,8 @@ const overrunLasts = 65 * time.Minute
 // work returns the work counters of this node's groups.
 func (c *Cluster) work() map[uint64]core.Work {
 	all := map[uint64]core.Work{}
-	for _, g := range c.groups {
-		c.tryView(g, func(m *core.Machine) { all[g] = m.Work() })
+	for _, g := range c.groups.All() {
+		c.groups.TryView(g, func(m *core.Machine) { all[g] = m.Work() })
 	}
 	return all
 }

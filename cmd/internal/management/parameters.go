@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -25,7 +26,7 @@ const parameterLevel = 2
 // GlobalParameters lists the cluster's parameters.
 func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 	rows := []api.GlobalParameter{}
-	c.states[SystemGroup].View(func(m *core.Machine) {
+	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, p := range m.Parameters() {
 			rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})
 		}

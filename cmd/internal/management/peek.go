@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store/streams"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -77,12 +78,15 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 
 // peekQueue reads the messages for PeekMessages.
 func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.Peeked, error) {
-	var ok bool
+	local, ok := c.groups.Local(group)
+	if !ok {
+		return api.Peeked{}, admin.Unavailable{Err: groups.ErrNoReplica}
+	}
 	var list []core.MessageInfo
 	out := api.Peeked{Messages: []api.PeekedMessage{}}
 	var about core.QueueInfo
 	var stream, offset uint64
-	c.states[group].View(func(m *core.Machine) {
+	c.groups.View(group, func(m *core.Machine) {
 		about, _ = m.Queue(vhost, queue)
 		stream, offset = m.StreamPlace(vhost, queue, p.From)
 		list, out.Total, ok = m.Messages(vhost, queue, p.From, p.Count)
@@ -91,7 +95,7 @@ func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.
 	case !ok:
 		return api.Peeked{}, admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case about.Stream != nil:
-		return peekStream(c.o.States[group].Read(stream, offset, 0), p, about.Ready)
+		return peekStream(local.State.Read(stream, offset, 0), p, about.Ready)
 	}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]
@@ -128,13 +132,13 @@ func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
 
 // peek reads as much of a message as is wanted, and says how much that was.
 func (c *Cluster) peek(group uint64, x *core.MessageInfo, truncate int) (row api.Message, read int, err error) {
-	record, err := c.states[group].Content(x.Loc, x.Size)
+	record, err := c.groups.Content(group, x.Loc, x.Size)
 	if err != nil {
 		return row, 0, err
 	}
 	var parts [][]byte
 	for i := 0; i < len(x.Parts) && read < truncate; i++ {
-		part, err := c.states[group].Content(x.Parts[i].Loc, x.Parts[i].Size)
+		part, err := c.groups.Content(group, x.Parts[i].Loc, x.Parts[i].Size)
 		if err != nil {
 			return row, 0, err
 		}
@@ -154,7 +158,7 @@ func (c *Cluster) Unacked(vhost, queue string, limit int) []api.Delivery {
 func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
 	of := core.Held{}
 	if home, ok := c.o.VhostHome(s.Vhost); ok {
-		c.states[home.Group].View(func(m *core.Machine) {
+		c.groups.View(home.Group, func(m *core.Machine) {
 			x, _ := m.NamedSession(s.Vhost, s.User, s.ID)
 			of.Session = x.ID
 		})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -134,11 +135,11 @@ func askAll[T any](ctx context.Context, c *Cluster, q question) map[uint64]T {
 // running are the nodes that the system group takes for up, and this one. On a standby that group tells of the source's nodes: all members
 // are asked there.
 func (c *Cluster) running() []uint64 {
-	if s := c.raft.Group(SystemGroup).Status(); s.Standby {
+	if s := c.groups.Status(groups.System); s.Standby {
 		return slices.Concat(s.Voters, s.Learners)
 	}
 	ids := []uint64{c.cfg.NodeID}
-	c.states[SystemGroup].View(func(m *core.Machine) {
+	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, x := range m.Nodes() {
 			if x.Up && x.Node != c.cfg.NodeID {
 				ids = append(ids, x.Node)

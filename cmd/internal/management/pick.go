@@ -121,7 +121,9 @@ func (c *Cluster) numbers(pace *pace, vhost string, p api.QueuePick, visit func(
 	}
 	for at := (core.Place{}); !at.Ended(); {
 		var part []core.QueueInfo
-		c.look(pace, home.Group, func(m *core.Machine) { part = m.Queues(vhost, &at, rowsAtOnce) })
+		if !c.look(pace, home.Group, func(m *core.Machine) { part = m.Queues(vhost, &at, rowsAtOnce) }) {
+			break
+		}
 		for i := range part {
 			q.QueueInfo = part[i]
 			visit(&q)

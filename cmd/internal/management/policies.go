@@ -70,7 +70,7 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 		return noVhost(cmd.Vhost)
 	}
 	var author []entry.Command
-	c.states[home.Group].View(func(m *core.Machine) { err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, by, cmd) })
+	c.groups.View(home.Group, func(m *core.Machine) { err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, by, cmd) })
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (c *Cluster) limitsOf(vhost string) (cmd *entry.VhostLimit, ok bool) {
 	if !ok {
 		return nil, false
 	}
-	c.states[home.Group].View(func(m *core.Machine) { cmd, ok = vhostLimit(m, vhost) })
+	c.groups.View(home.Group, func(m *core.Machine) { cmd, ok = vhostLimit(m, vhost) })
 	return cmd, ok
 }
 

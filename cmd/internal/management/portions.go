@@ -25,10 +25,10 @@ type pace struct{ since time.Time }
 
 func newPace() *pace { return &pace{time.Now()} }
 
-// look reads a group's state.
-func (c *Cluster) look(p *pace, group uint64, read func(m *core.Machine)) {
+// look reads a group's state, and reports whether this node has a replica of it.
+func (c *Cluster) look(p *pace, group uint64, read func(m *core.Machine)) bool {
 	p.breathe()
-	c.states[group].View(read)
+	return c.lookInto(group, read)
 }
 
 // breathe pauses if the listing has worked for a stretch.
@@ -48,7 +48,9 @@ func all[T any](c *Cluster, p *pace, vhost string, list portion[T]) []T {
 	var parts [][]T
 	for at := (core.Place{}); !at.Ended(); {
 		var part []T
-		c.look(p, home.Group, func(m *core.Machine) { part = list(m, vhost, &at, rowsAtOnce) })
+		if !c.look(p, home.Group, func(m *core.Machine) { part = list(m, vhost, &at, rowsAtOnce) }) {
+			break
+		}
 		parts = append(parts, part)
 	}
 	return slices.Concat(parts...)
@@ -104,7 +106,9 @@ func (c *Cluster) deliveries(p *pace, vhost string, of core.Held, visit func(cor
 	home, ok := c.accounts.Vhost(vhost)
 	for at := (core.Place{}); ok && !at.Ended(); {
 		var part []core.DeliveryInfo
-		c.look(p, home.Group, func(m *core.Machine) { part = m.Deliveries(vhost, of, &at, deliveriesAtOnce) })
+		if !c.look(p, home.Group, func(m *core.Machine) { part = m.Deliveries(vhost, of, &at, deliveriesAtOnce) }) {
+			break
+		}
 		for _, x := range part {
 			visit(x)
 		}

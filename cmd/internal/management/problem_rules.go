@@ -7,7 +7,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -32,9 +31,9 @@ func recentPanics(v *view) (list []api.Problem) {
 // stalls returns the entry at which each stalled group is.
 func (c *Cluster) stalls() map[uint64]uint64 {
 	entries := map[uint64]uint64{}
-	for _, id := range c.groups {
-		if entry, stalled := c.raft.Group(id).Stalled(); stalled {
-			entries[id] = entry
+	for _, r := range c.groups.Locals() {
+		if entry, stalled := r.Raft().Stalled(); stalled {
+			entries[r.ID] = entry
 		}
 	}
 	return entries
@@ -61,17 +60,8 @@ func stoppedRemedy(reason string) string {
 	return "Restart the node. If that does not help, remove it from the cluster and let it join again with an empty data folder."
 }
 
-// tryView reads a group's state for monitoring. It returns false while the group is stuck in an entry.
-func (c *Cluster) tryView(group uint64, read func(*core.Machine)) bool {
-	if s, ok := c.states[group].(*store.Group); ok {
-		return s.TryView(read)
-	}
-	c.states[group].View(read)
-	return true
-}
-
-// stuck reports whether the group of a vhost is stuck in an entry.
+// stuck reports whether the group of a vhost is stuck in an entry, or has no replica here.
 func (c *Cluster) stuck(vhost string) bool {
 	home, ok := c.accounts.Vhost(vhost)
-	return ok && c.o.States[home.Group] != nil && !c.o.States[home.Group].TryView(func(*core.Machine) {})
+	return ok && !c.groups.TryView(home.Group, func(*core.Machine) {})
 }

@@ -234,7 +234,9 @@ func (c *Cluster) sample(now time.Time) {
 		c.rates.note(stamp, subject{"vhost", vhost, ""}, slices.Concat(totalCounts(ready, unacknowledged), vhostCounts(&all), churnCounts(&all)))
 		for at := (core.Place{}); !at.Ended(); {
 			var part []core.QueueInfo
-			c.look(p, home.Group, func(m *core.Machine) { part = m.Queues(vhost, &at, rowsAtOnce) })
+			if !c.look(p, home.Group, func(m *core.Machine) { part = m.Queues(vhost, &at, rowsAtOnce) }) {
+				break
+			}
 			for _, q := range part {
 				counts := queueCounts(&q.Counters)
 				c.rates.note(stamp, subject{"queue", vhost, q.Name}, append(totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
@@ -315,7 +317,7 @@ func (c *Cluster) infos(vhosts []string) iter.Seq[core.VhostInfo] {
 				continue
 			}
 			var v core.VhostInfo
-			c.tryView(home.Group, func(m *core.Machine) { v, _ = m.Vhost(vhost) })
+			c.groups.TryView(home.Group, func(m *core.Machine) { v, _ = m.Vhost(vhost) })
 			if !yield(v) {
 				return
 			}
@@ -358,7 +360,7 @@ func (c *Cluster) countersOf(vhosts []string) (all core.Counters) {
 	for _, vhost := range vhosts {
 		if home, ok := c.o.VhostHome(vhost); ok {
 			var list []core.Counters
-			c.tryView(home.Group, func(m *core.Machine) { list, _ = m.Counters(vhost) })
+			c.groups.TryView(home.Group, func(m *core.Machine) { list, _ = m.Counters(vhost) })
 			for i := range list {
 				all.Add(&list[i])
 			}

@@ -37,7 +37,7 @@ func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) er
 		return noVhost(s.Vhost)
 	}
 	var found core.SessionInfo
-	c.states[home.Group].View(func(m *core.Machine) { found, ok = find(m) })
+	c.groups.View(home.Group, func(m *core.Machine) { found, ok = find(m) })
 	if !ok {
 		return admin.NotFound{Err: fmt.Errorf("session '%s' of user '%s' not found", s.ID, s.User)}
 	}

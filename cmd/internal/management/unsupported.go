@@ -17,9 +17,9 @@ type unsupportedUse struct {
 
 func (c *Cluster) ownUnsupported() []unsupportedUse {
 	list := []unsupportedUse{}
-	for _, g := range c.groups {
-		for _, l := range c.o.States[g].Files().Missing() {
-			list = append(list, unsupportedUseOf(g, l))
+	for _, g := range c.groups.Locals() {
+		for _, l := range g.State.Files().Missing() {
+			list = append(list, unsupportedUseOf(g.ID, l))
 		}
 	}
 	return list
@@ -28,9 +28,9 @@ func (c *Cluster) ownUnsupported() []unsupportedUse {
 // lost counts the messages that no node had when this one asked for them, by stream.
 func (c *Cluster) lost() map[string]uint64 {
 	counts := map[string]uint64{}
-	for _, g := range c.groups {
-		for _, l := range c.o.States[g].Files().Nowhere() {
-			c.tryView(g, func(m *core.Machine) {
+	for _, g := range c.groups.Locals() {
+		for _, l := range g.State.Files().Nowhere() {
+			g.State.TryView(func(m *core.Machine) {
 				if name := m.StreamName(l.Stream); name != "" {
 					counts[name] += l.To - l.From
 				}
@@ -60,8 +60,8 @@ func (c *Cluster) alone(ctx context.Context, id uint64) bool {
 }
 
 func (c *Cluster) hasStreams() (some bool) {
-	for _, g := range c.groups {
-		c.states[g].View(func(m *core.Machine) { m.Streams(func(uint64, [][2]uint64) { some = true }) })
+	for _, g := range c.groups.All() {
+		c.groups.View(g, func(m *core.Machine) { m.Streams(func(uint64, [][2]uint64) { some = true }) })
 	}
 	return some
 }

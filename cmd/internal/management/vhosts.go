@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -68,11 +69,20 @@ func (c *Cluster) HasVhost(name string) bool {
 	return ok
 }
 
+// Readable returns an error if this node has no replica of a vhost's group.
+func (c *Cluster) Readable(vhost string) error {
+	home, known := c.accounts.Vhost(vhost)
+	if _, ok := c.groups.Local(home.Group); known && !ok {
+		return fmt.Errorf("vhost '%s' is %w; query another node", vhost, groups.ErrNoReplica)
+	}
+	return nil
+}
+
 // Vhosts lists the vhosts.
 func (c *Cluster) Vhosts() []api.Vhost {
 	inside := map[string]core.VhostInfo{} // by ID
-	for _, id := range c.groups[1:] {
-		c.tryView(id, func(m *core.Machine) {
+	for _, id := range c.groups.Data() {
+		c.groups.TryView(id, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				inside[v.ID] = v
 			}
@@ -111,7 +121,7 @@ func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost)
 
 // putVhost is PutVhost with the user who may do everything in a new vhost; "" for nobody.
 func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.NewVhost) (created bool, err error) {
-	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups) - 1), Owner: owner}
+	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups.Data())), Owner: owner}
 	now, _ := c.accounts.Vhost(name)
 	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
 		return false, err

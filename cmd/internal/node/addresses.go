@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -25,8 +26,7 @@ func (n *Node) tellAddress(ctx context.Context) {
 		return
 	}
 	cmd := &entry.NodeAddress{Cluster: n.ClusterID(), Node: own.Node, Address: own.Address, Level: own.Level}
-	g := n.raft.Group(systemGroup)
-	if err := g.Insist(ctx, g.ControlLocal, entry.Append(nil, cmd), known); err != nil {
+	if err := n.groups.CommitLocal(ctx, groups.System, cmd, known); err != nil {
 		n.log.Debug("the cluster was not told what this node is", "error", err)
 	}
 }
@@ -44,7 +44,7 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	if host, port := management.HostPort(want); host == "" || port == 0 || net.ParseIP(host).IsUnspecified() {
 		return // no other node could dial it
 	}
-	for _, s := range n.raft.Statuses() {
+	for _, s := range n.groups.Statuses() {
 		if was := s.Addresses[n.cfg.NodeID]; was != want && slices.Equal(s.Voters, []uint64{n.cfg.NodeID}) {
 			if err := n.raft.Readdress(ctx, want); err == nil {
 				n.log.Info("this node's recorded peer address is corrected", "from", was, "to", want)
@@ -85,7 +85,7 @@ func (n *Node) addresses() map[uint64]string {
 
 // told is what the nodes have told of themselves.
 func (n *Node) told() (list []core.NodeAddress) {
-	n.states[systemGroup].View(func(m *core.Machine) { list = m.Addresses() })
+	n.groups.View(groups.System, func(m *core.Machine) { list = m.Addresses() })
 	return list
 }
 
@@ -99,16 +99,10 @@ func (n *Node) hosts() []string {
 		}
 	}
 	add(n.cfg.NodeID)
-	for _, id := range n.members() {
+	for _, id := range n.groups.Members() {
 		if id != n.cfg.NodeID {
 			add(id)
 		}
 	}
 	return hosts
-}
-
-// members are the nodes of the cluster.
-func (n *Node) members() []uint64 {
-	s := n.raft.Group(systemGroup).Status()
-	return slices.Concat(s.Voters, s.Learners)
 }

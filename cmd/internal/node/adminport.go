@@ -34,7 +34,7 @@ func (n *Node) serveAdmin() error {
 	page := admin.New(admin.Options{
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
 		Sessions: m, Link: n, Upgrades: n, Login: n.login, Logins: m, Nobody: n.nobody, Ready: n.Ready,
-		Metrics: metrics, Version: n.o.Version, Logger: n.log,
+		Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())
 	return nil
@@ -43,7 +43,7 @@ func (n *Node) serveAdmin() error {
 // manage makes what the admin API shows and changes.
 func (n *Node) manage() {
 	n.management = management.New(management.Options{
-		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, States: n.states, Broker: n.broker,
+		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, Groups: n.groups, Broker: n.broker,
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.readOnly, Listeners: n.Listeners,
 		Attempts: n.ownAttempts, Alarms: n.alarms.own, Gauges: n.alarmMetrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.Link,
 		AwaitStandby: n.gate.Await, BackupAge: n.lastBackupAge, Limits: n.limits,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -61,9 +62,9 @@ func (n *Node) evaluateAlarms() {
 			"memory_limit", a.limits.MemoryBytes(r), "disk_free", r.DiskFree, "disk_free_limit", a.limits.DiskBytes(r))
 	}
 	var nodes []core.NodeInfo
-	n.states[systemGroup].View(func(m *core.Machine) { nodes = m.Nodes() })
+	n.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
 	n.tellAlarm(own, nodes)
-	reason := blockReason(n.cfg.NodeID, own, n.raft.Group(systemGroup).Status().Voters, nodes)
+	reason := blockReason(n.cfg.NodeID, own, n.groups.Status(groups.System).Voters, nodes)
 	switch was := n.broker.Flow().All(); {
 	case was == reason:
 	case reason != "":
@@ -81,7 +82,7 @@ func (n *Node) tellAlarm(own alarm.Alarms, nodes []core.NodeInfo) {
 		return
 	}
 	cmd := entry.NodeAlarm{Node: n.cfg.NodeID, Incarnation: nodes[at].Incarnation, Alarms: uint8(own)}
-	if err := n.control(systemGroup, entry.Append(nil, &cmd)); err != nil {
+	if err := n.groups.Propose(groups.System, entry.Append(nil, &cmd)); err != nil {
 		n.log.Debug("alarms not told", "error", err)
 		return
 	}

@@ -70,9 +70,9 @@ type standing struct {
 // does not know what its clients were told, and tells them.
 func (n *Node) tellChanges(ctx context.Context, told map[uint64]standing) {
 	hosts := n.hosts()
-	for _, id := range n.groups[1:] {
-		now, speaks := standing{hosts: hosts}, n.raft.Group(id).Status().Leader == n.cfg.NodeID
-		n.states[id].View(func(m *core.Machine) {
+	for _, id := range n.groups.Data() {
+		now, speaks := standing{hosts: hosts}, n.groups.Leads(id)
+		n.groups.View(id, func(m *core.Machine) {
 			link := m.Link()
 			now.generation = link.Generation.Number
 			speaks = speaks && link.Role != core.RoleStandby // its clients are the source's
@@ -95,7 +95,7 @@ func (n *Node) tellChanges(ctx context.Context, told map[uint64]standing) {
 
 // listening are the vhosts of a group in which something is bound to an exchange of the broker's own.
 func (n *Node) listening(group uint64) (names []string) {
-	n.states[group].View(func(m *core.Machine) {
+	n.groups.View(group, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
 			if slices.ContainsFunc(hostExchanges, func(exchange string) bool { return m.HasBindings(v.Name, exchange) }) {
 				names = append(names, v.Name)

@@ -40,7 +40,7 @@ func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
 		next(exchange[4:], func(amqp.Delivery) bool { return true }) // how things stand
 	}
 	moved := &entry.NodeAddress{Cluster: n.ClusterID(), Node: 1, Address: "elsewhere:1"}
-	if err := n.raft.Group(systemGroup).Control(entry.Append(nil, moved)); err != nil {
+	if err := n.groups.System().Raft().Control(entry.Append(nil, moved)); err != nil {
 		t.Fatal(err)
 	}
 	next("session", func(d amqp.Delivery) bool {

@@ -3,6 +3,7 @@ package node
 import (
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/source"
 )
@@ -15,19 +16,19 @@ func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
 	ready(t, original)
 	send(t, dial(t, original), "work", "kept")
 	logs := map[uint64]source.Log{}
-	for _, g := range original.groups {
-		logs[g] = original.raft.Group(g)
+	for _, g := range original.groups.All() {
+		logs[g] = local(original, g).Raft()
 	}
-	logs[systemGroup] = canned{applied: 1} // nothing of it has come yet
+	logs[groups.System] = canned{applied: 1} // nothing of it has come yet
 	to.LinkSource = serveLogs(t, logs, original.linkIdentity)
 	standby := start(t, to)
 	eventually(t, "the standby has the data groups", func() bool {
-		for _, g := range original.groups[1:] {
-			if applied, _ := original.states[g].Applied(); standby.linkState(g).Position.Index != applied {
+		for _, g := range original.groups.Data() {
+			if applied, _ := local(original, g).State.Applied(); standby.groups.Link(g).Position.Index != applied {
 				return false
 			}
 		}
-		return standby.linkState(systemGroup).Position == entry.Origin()
+		return standby.groups.Link(groups.System).Position == entry.Origin()
 	})
 	if _, err := standby.Promote(t.Context()); err != nil {
 		t.Fatal(err)

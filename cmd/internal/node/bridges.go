@@ -54,13 +54,13 @@ func (n *Node) openBridges() error {
 
 // knownBridges are those of all vhosts, and which of them this node runs.
 func (n *Node) knownBridges() map[bridge.Bridge]bool {
-	if n.Ready() != nil || n.standsBy() || n.readOnly() != nil {
+	if n.Ready() != nil || n.groups.IsStandby() || n.readOnly() != nil {
 		return nil
 	}
 	known := map[bridge.Bridge]bool{}
-	for _, group := range n.groups[1:] {
+	for _, group := range n.groups.Data() {
 		var list []bridge.Bridge
-		n.states[group].View(func(m *core.Machine) {
+		n.groups.View(group, func(m *core.Machine) {
 			for _, p := range m.AllVhostParameters() {
 				list = append(list, management.BridgeOf(m, p))
 			}
@@ -68,7 +68,7 @@ func (n *Node) knownBridges() map[bridge.Bridge]bool {
 		if len(list) == 0 {
 			continue
 		}
-		leads := n.raft.Group(group).Status().Leader == n.cfg.NodeID
+		leads := n.groups.Leads(group)
 		federates := map[string][]bridge.Bridge{}
 		for _, b := range list {
 			home, ok := n.vhostHome(b.Vhost)
@@ -102,8 +102,12 @@ func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
 	if known := n.federates[vhost]; time.Now().Before(known.until) {
 		return known.list
 	}
-	state, list, policies := n.states[group], []bridge.Federated{}, map[string]bridge.Federated{}
-	state.View(func(m *core.Machine) {
+	replica, ok := n.groups.Local(group)
+	if !ok {
+		return nil
+	}
+	list, policies := []bridge.Federated{}, map[string]bridge.Federated{}
+	replica.State.View(func(m *core.Machine) {
 		for _, p := range m.Policies(vhost) {
 			if keys := management.FederationKeys(p); len(keys) > 0 {
 				policies[p.Name] = bridge.Federated{Keys: keys, Author: management.PolicyAuthor(m, p)}
@@ -117,7 +121,7 @@ func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
 		}
 	}
 	for at := (core.Place{}); len(policies) > 0 && !at.Ended(); {
-		state.View(func(m *core.Machine) {
+		replica.State.View(func(m *core.Machine) {
 			for _, x := range m.Exchanges(vhost, &at, sessionsAtOnce) {
 				if !x.Internal {
 					add(x.Name, x.Policy, false)
@@ -126,7 +130,7 @@ func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
 		})
 	}
 	for at := (core.Place{}); len(policies) > 0 && !at.Ended(); {
-		state.View(func(m *core.Machine) {
+		replica.State.View(func(m *core.Machine) {
 			for _, q := range m.Queues(vhost, &at, sessionsAtOnce/4) {
 				if !q.Exclusive {
 					add(q.Name, q.Policy, true)

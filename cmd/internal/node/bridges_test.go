@@ -114,7 +114,7 @@ func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *tes
 			t.Fatalf("message %d is %s", i, d.Body)
 		}
 		if i%(messages/4) == messages/8 {
-			leader := nodes[0].raft.Group(home.Group).Status().Leader
+			leader := nodes[0].groups.Status(home.Group).Leader
 			next := leader%3 + 1
 			nodetest.Call(t, nodes[0], "POST", "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":%d,"id":%d}`, home.Group, next), 204)
 			runs[fmt.Sprint(next)] = true

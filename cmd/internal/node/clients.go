@@ -84,9 +84,9 @@ const sessionsAtOnce = 1024
 
 // heldElsewhere counts what a user holds on the other nodes.
 func (n *Node) heldElsewhere(user string) (connections, channels int) {
-	for _, id := range n.groups[1:] {
+	for _, r := range n.groups.Locals()[1:] {
 		for at := (core.Place{}); !at.Ended(); {
-			n.states[id].View(func(m *core.Machine) {
+			r.State.View(func(m *core.Machine) {
 				s, c := m.HeldBy(user, n.cfg.NodeID, &at, sessionsAtOnce)
 				connections, channels = connections+s, channels+c
 			})
@@ -98,7 +98,7 @@ func (n *Node) heldElsewhere(user string) (connections, channels int) {
 // vhostHome answers where a vhost is.
 func (n *Node) vhostHome(name string) (session.Home, bool) {
 	v, ok := n.accounts.Vhost(name)
-	return session.Home{ID: v.ID, Group: v.Group}, ok && (n.formed.Load() || n.standsBy())
+	return session.Home{ID: v.ID, Group: v.Group}, ok && (n.formed.Load() || n.groups.IsStandby())
 }
 
 // sessionPolicy answers what a vhost's policies say of the session of a connection.

@@ -37,11 +37,11 @@ const handingOver = "this cluster is handing over to another one"
 // they publish would be dropped.
 func (n *Node) slowPublishers(before map[string]string) (now map[string]string) {
 	now = n.gate.Slow()
-	for _, g := range n.groups[1:] {
-		if l := n.linkState(g); !l.Fence.Holds() { // without waiting for a group that is stuck
+	for _, g := range n.groups.Data() {
+		if l := n.groups.Link(g); !l.Fence.Holds() { // without waiting for a group that is stuck
 			continue
 		}
-		n.states[g].View(func(m *core.Machine) {
+		n.groups.View(g, func(m *core.Machine) {
 			if l := m.Link(); l.Fence.Holds() {
 				for _, v := range m.Vhosts() {
 					now[v.Name] = handingOver

@@ -70,7 +70,7 @@ func mustConfirm(t *testing.T, c *amqp.DeferredConfirmation) {
 	}
 }
 
-func (n *Node) gateState() entry.GateState { return n.linkState(home(n)).Confirms }
+func (n *Node) gateState() entry.GateState { return n.groups.Link(home(n)).Confirms }
 
 func TestASyncConfirmIsAPromiseOfTheStandbyToo(t *testing.T) {
 	t.Parallel() // it waits for the most part

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
@@ -18,7 +19,7 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 	if len(fx.Steps) > 0 {
 		n.stepsOver(group, fx)
 	}
-	if group == systemGroup {
+	if group == groups.System {
 		n.accounts.Applied(n.cfg.NodeID, fx)
 		return
 	}
@@ -44,18 +45,13 @@ func codec() replication.Codec {
 
 // openGate puts the gate between the machines and the broker: confirms that wait for a standby wait there.
 func (n *Node) openGate() {
-	groups := map[uint64]gate.Group{}
-	for id, g := range n.states {
-		if id != systemGroup {
-			groups[id] = g
-		}
+	data := map[uint64]gate.Group{}
+	for _, r := range n.groups.Locals()[1:] {
+		data[r.ID] = r.State
 	}
 	n.gate = gate.New(gate.Options{
-		Groups: groups, System: n.states[systemGroup], Dispatch: n.broker.Dispatch,
-		Leads: func(group uint64) bool { return n.raft.Group(group).Status().Leader == n.cfg.NodeID },
-		Propose: func(group uint64, cmd entry.Command) error {
-			return n.raft.Group(group).ControlLocal(entry.Append(nil, cmd))
-		},
+		Groups: data, System: n.groups.System().State, Dispatch: n.broker.Dispatch,
+		Leads: n.groups.Leads, Propose: n.groups.ProposeLocal,
 		Cluster: n.ClusterID, Changed: n.gateChanged, Connected: n.broker.Connected, Disconnect: n.broker.Disconnect,
 	})
 }

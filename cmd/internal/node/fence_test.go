@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -16,10 +17,10 @@ import (
 func fenceAt(t *testing.T, n *Node) wire.Fence {
 	t.Helper()
 	f := wire.Fence{Cluster: n.ClusterID(), Generation: entry.Generation{Number: 1, Cluster: "another"}}
-	for _, g := range n.groups {
-		at, term := n.states[g].Applied()
+	for _, g := range n.groups.All() {
+		at, term := local(n, g).State.Applied()
 		p := entry.Position{Index: at, Term: term}
-		r, err := n.raft.Group(g).ReadLink(p.Index, p.Term, 0, 1) // answers the hash there
+		r, err := local(n, g).Raft().ReadLink(p.Index, p.Term, 0, 1) // answers the hash there
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +93,7 @@ func TestADrainThatIsNotForThisClusterIsRefusedAndNothingWaits(t *testing.T) {
 		if _, err := h.Drain(context.Background(), c.d); !errors.Is(err, source.ErrConflict) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if c.node.linkState(systemGroup).Fence.Drain != 0 {
+		if c.node.groups.Link(groups.System).Fence.Drain != 0 {
 			t.Errorf("%s: it drains", name)
 		}
 	}
@@ -106,22 +107,22 @@ func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testin
 	ready(t, n)
 	h := n.linkage.switchover
 	first := &entry.LinkFence{Cluster: n.ClusterID(), Switch: "first"}
-	if err := n.raft.Group(systemGroup).ControlLocal(entry.Append(nil, first)); err != nil {
+	if err := n.groups.System().Raft().ControlLocal(entry.Append(nil, first)); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the system group is fenced", func() bool { return n.linkState(systemGroup).Fence.Fenced })
+	eventually(t, "the system group is fenced", func() bool { return n.groups.Link(groups.System).Fence.Fenced })
 	if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "second"}); !errors.Is(err, source.ErrConflict) {
 		t.Errorf("the second switch: %+v, %v", a, err)
 	}
-	for _, g := range n.groups[1:] {
-		if fence := n.linkState(g).Fence; fence.Fenced {
+	for _, g := range n.groups.Data() {
+		if fence := n.groups.Link(g).Fence; fence.Fenced {
 			t.Errorf("group %d is fenced for the switch %s", g, fence.Switch)
 		}
 	}
-	if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil || len(a.Fences) != len(n.groups) {
+	if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil || len(a.Fences) != len(n.groups.All()) {
 		t.Errorf("the first switch: %+v, %v", a, err)
 	}
-	if err := h.fencedFor("first", n.groups); err != nil {
+	if err := h.fencedFor("first", n.groups.All()); err != nil {
 		t.Error(err)
 	}
 	if s := n.Link().Switch; s == nil || *s != (api.LinkSwitch{ID: "first", Step: "fenced"}) {

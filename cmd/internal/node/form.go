@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -27,17 +28,17 @@ func (n *Node) form(ctx context.Context) {
 	defer tick.Stop()
 	var proposed proposal
 	var since, waiting time.Time
-	n.bootstrapping.Store(!n.standsBy() && n.levelOf(systemGroup) == 0 && n.unraised())
+	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.unraised())
 	for {
 		var changed <-chan struct{} // what was proposed may have come; asked for before anybody looks
-		if !proposed.at.IsZero() {
-			changed = n.raft.Group(proposed.group).Changed()
+		if g, err := n.groups.Raft(proposed.group); err == nil && !proposed.at.IsZero() {
+			changed = g.Changed()
 		}
 		if err := n.learn(); err != nil {
 			n.o.Fatal(err)
 			return
 		}
-		if _, unregistered := n.registered.missing(n.groups); n.formed.Load() && !unregistered {
+		if _, unregistered := n.groups.Unregistered(); n.formed.Load() && !unregistered {
 			n.meetOnce.Do(func() { since = time.Now(); close(n.met) })
 			if n.bootstrapping.Store(n.unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
 				n.loadDefinitions(ctx)
@@ -53,7 +54,7 @@ func (n *Node) form(ctx context.Context) {
 			n.admitClients()
 		}
 		switch {
-		case n.standsBy():
+		case n.groups.IsStandby():
 			n.formStandby(&proposed)
 		case !n.formed.Load():
 			n.propose(&proposed)
@@ -81,9 +82,9 @@ func (n *Node) admitClients() {
 // still catching up says nothing yet: it may hold an id that was replaced later.
 func (n *Node) learn() error {
 	id := n.presentID()
-	_, behind := n.registered.missing([]uint64{systemGroup})
-	if n.standsBy() { // it registers nobody
-		behind = n.raft.Group(systemGroup).Status().Leader == 0
+	behind := !n.groups.Registered(groups.System)
+	if n.groups.IsStandby() { // it registers nobody
+		behind = n.groups.Status(groups.System).Leader == 0
 	}
 	if behind || id == "" {
 		return nil
@@ -92,7 +93,7 @@ func (n *Node) learn() error {
 		return err
 	}
 	n.clusterID.Store(&id)
-	if !n.standsBy() && n.servesFirstVhost() && n.hasUsers() {
+	if !n.groups.IsStandby() && n.servesFirstVhost() && n.hasUsers() {
 		n.accounts.Refresh()
 		n.formed.Store(true)
 	}
@@ -102,13 +103,13 @@ func (n *Node) learn() error {
 // servesFirstVhost says whether the first vhost is there, or was: it may have been deleted.
 func (n *Node) servesFirstVhost() bool {
 	v, there, ever := n.registeredFirst()
-	_, late := n.registered.missing([]uint64{v.Group})
+	late := !n.groups.Registered(v.Group)
 	return ever && (!there || late && n.hasUsers() || n.holds(v)) // the first user is made after the vhost
 }
 
 // registeredFirst is the first vhost as the system group has it, and whether any vhost was ever registered.
 func (n *Node) registeredFirst() (v core.RegisteredVhost, there, ever bool) {
-	n.states[systemGroup].View(func(m *core.Machine) {
+	n.groups.View(groups.System, func(m *core.Machine) {
 		if ever = m.VhostsVersion() > 0; ever {
 			v, there = m.RegisteredVhost(firstVhost)
 		}
@@ -117,7 +118,7 @@ func (n *Node) registeredFirst() (v core.RegisteredVhost, there, ever bool) {
 }
 
 func (n *Node) hasUsers() (has bool) {
-	n.states[systemGroup].View(func(m *core.Machine) { has = len(m.Users()) > 0 })
+	n.groups.View(groups.System, func(m *core.Machine) { has = len(m.Users()) > 0 })
 	return has
 }
 
@@ -133,11 +134,11 @@ type proposal struct {
 func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Command) {
 	switch {
 	case n.presentID() == "":
-		return entry.KindClusterInit, systemGroup, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
+		return entry.KindClusterInit, groups.System, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
 	case !n.servesFirstVhost():
 		return n.missingVhost()
 	}
-	return entry.KindUserPut, systemGroup, n.firstUser
+	return entry.KindUserPut, groups.System, n.firstUser
 }
 
 // missingVhost is missing for the first vhost. A data group may have it already: it did before the system group knew of
@@ -148,12 +149,12 @@ func (n *Node) missingVhost() (kind entry.Kind, group uint64, command func() ent
 		return entry.KindVhostCreate, v.Group, func() entry.Command { return vhosts.Create(v) }
 	}
 	if h, group := n.heldFirst(); group != 0 {
-		return entry.KindVhostFound, systemGroup, func() entry.Command {
+		return entry.KindVhostFound, groups.System, func() entry.Command {
 			return &entry.VhostFound{ID: h.ID, Name: h.Name, QueueType: h.QueueType, Group: group}
 		}
 	}
-	return entry.KindVhostPut, systemGroup, func() entry.Command {
-		return &entry.VhostPut{ID: uuid.NewString(), Name: firstVhost, Groups: n.dataGroups(), First: true}
+	return entry.KindVhostPut, groups.System, func() entry.Command {
+		return &entry.VhostPut{ID: uuid.NewString(), Name: firstVhost, Groups: uint64(len(n.groups.Data())), First: true}
 	}
 }
 
@@ -178,12 +179,12 @@ func (n *Node) firstUser() entry.Command {
 // propose proposes the first thing that is missing, if this node leads the group that has to have it and knows what the
 // others hold.
 func (n *Node) propose(last *proposal) {
-	if _, behind := n.registered.missing(n.groups); behind {
+	if _, behind := n.groups.Unregistered(); behind {
 		return
 	}
 	kind, group, command := n.missing()
-	g := n.raft.Group(group)
-	if g.Status().Leader != n.cfg.NodeID || kind == last.kind && time.Since(last.at) < proposalPause {
+	g, err := n.groups.Raft(group)
+	if err != nil || g.Status().Leader != n.cfg.NodeID || kind == last.kind && time.Since(last.at) < proposalPause {
 		return
 	}
 	if kind == entry.KindUserPut && n.noPassword != nil { // an earlier start had one, and ended before it was needed
@@ -199,6 +200,6 @@ func (n *Node) propose(last *proposal) {
 
 // presentID is the cluster's id as the system group's state has it.
 func (n *Node) presentID() (id string) {
-	n.states[systemGroup].View(func(m *core.Machine) { id = m.ClusterID() })
+	n.groups.View(groups.System, func(m *core.Machine) { id = m.ClusterID() })
 	return id
 }

@@ -48,11 +48,11 @@ func TestANodeAloneMayStopAndIsReadyOnceItIsRegisteredInEveryGroup(t *testing.T)
 	if !mayStop(t, n) {
 		t.Error("it may not")
 	}
-	for _, g := range n.groups { // its NodeUp is applied there, and so is what came before
-		n.registered.set(g, false)
+	for _, g := range n.groups.All() { // its NodeUp is applied there, and so is what came before
+		n.groups.SetRegistered(g, false)
 		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable || !strings.Contains(text, fmt.Sprintf("not registered in group %d", g)) {
 			t.Errorf("without group %d: %d %s", g, status, text)
 		}
-		n.registered.set(g, true)
+		n.groups.SetRegistered(g, true)
 	}
 }

@@ -116,8 +116,8 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 	})
 
 	slow := wire.Beat{Reader: readerName(standby.ClusterID()), Standby: standby.ClusterID(), Cluster: source.ClusterID()}
-	for _, g := range standby.groups {
-		slow.Positions = append(slow.Positions, wire.Position{Group: g, Position: standby.linkState(g).Position})
+	for _, g := range standby.groups.All() {
+		slow.Positions = append(slow.Positions, wire.Position{Group: g, Position: standby.groups.Link(g).Position})
 	}
 	stop(t, standby)
 	asking := startBeating(t, from.Link, slow)

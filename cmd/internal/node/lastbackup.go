@@ -105,7 +105,7 @@ func (n *Node) shareLastBackup(ctx context.Context) {
 				saved = until
 			}
 		}
-		for _, peer := range n.members() {
+		for _, peer := range n.groups.Members() {
 			if peer != n.cfg.NodeID && saved != 0 && ctx.Err() == nil {
 				n.tellLastBackup(ctx, peer)
 			}

@@ -39,22 +39,22 @@ func (n *Node) readLetters(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for _, g := range n.groups {
-			n.readLettersOf(g, told)
+		for _, g := range n.groups.Locals() {
+			n.readLettersOf(g.ID, told)
 		}
 	}
 }
 
 func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
 	var list []core.Unread
-	n.states[group].TryView(func(m *core.Machine) { list = m.Unread(lettersMax) })
-	if len(list) == 0 || list[0] == told[group] || n.standsBy() || n.raft.Group(group).Status().Leader != n.cfg.NodeID {
+	n.groups.TryView(group, func(m *core.Machine) { list = m.Unread(lettersMax) })
+	if len(list) == 0 || list[0] == told[group] || n.groups.IsStandby() || !n.groups.Leads(group) {
 		return
 	}
 	told[group] = list[0]
 	var commands []byte
 	for _, x := range list {
-		record, err := n.states[group].Content(x.Loc, x.Size)
+		record, err := n.groups.Content(group, x.Loc, x.Size)
 		if err != nil {
 			log := n.log
 			if x.Trace != "" {
@@ -67,7 +67,7 @@ func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
 			break
 		}
 	}
-	if err := n.control(group, commands); err != nil {
+	if err := n.groups.Propose(group, commands); err != nil {
 		n.log.Debug("proposal refused", "group", group, "error", err)
 	}
 }

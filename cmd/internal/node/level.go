@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -29,7 +30,7 @@ func (n *Node) level() uint64 { return n.o.program().Level }
 // is kept for.
 func (n *Node) readers() (members, standbys []api.Reads) {
 	told := n.told()
-	for _, id := range n.members() {
+	for _, id := range n.groups.Members() {
 		r := api.Reads{Name: fmt.Sprintf("node %d", id)}
 		if i := slices.IndexFunc(told, func(a core.NodeAddress) bool { return a.Node == id }); i >= 0 {
 			r.Level = told[i].Level
@@ -71,7 +72,7 @@ func (n *Node) raisable() (level uint64, by string) {
 // readable says why a member of this standby that has told what it reads cannot read an entry of the source. One that has told
 // nothing was never up.
 func (n *Node) readable(data []byte) error {
-	level, members := n.level(), n.members()
+	level, members := n.level(), n.groups.Members()
 	for _, a := range n.told() {
 		if slices.Contains(members, a.Node) {
 			level = min(level, a.Level)
@@ -101,7 +102,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 		if err := n.folder.RaiseLevel(n.written()); err != nil {
 			n.log.Debug("the data folder does not say its feature level", "error", err)
 		}
-		if !n.formed.Load() || n.standsBy() || n.fenced() {
+		if !n.formed.Load() || n.groups.IsStandby() || n.groups.Fenced() {
 			continue
 		}
 		level, by := n.raisable()
@@ -112,7 +113,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 			held = by
 		}
 		if !n.due(level) {
-			level = n.levelOf(systemGroup)
+			level = n.groups.Level(groups.System)
 		}
 		n.raise(level)
 	}
@@ -121,30 +122,30 @@ func (n *Node) raiseLevels(ctx context.Context) {
 // unraised says whether the cluster is new and has no feature level yet; one of 0.1.0 that has not come to raise its own is not meant.
 func (n *Node) unraised() bool {
 	id := n.folder.Identity()
-	return id.Made != "" && !id.Joined && slices.ContainsFunc(n.groups, func(g uint64) bool { return n.levelOf(g) == 0 })
+	return id.Made != "" && !id.Joined && slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) == 0 })
 }
 
 // due says whether the cluster goes to level now: a new one at once, another one when its Rise says so, of which the system group's
 // leader takes note.
 func (n *Node) due(level uint64) bool {
-	now := n.levelOf(systemGroup)
+	now := n.groups.Level(groups.System)
 	if now == 0 && n.unraised() {
 		return true
 	}
 	var next core.Rise
 	if level > now {
-		next = core.Rise{Level: level, From: n.now(systemGroup).Add(returnTime).UnixMilli()}
+		next = core.Rise{Level: level, From: n.groups.Now(groups.System).Add(returnTime).UnixMilli()}
 	}
 	noted := n.rise()
 	if noted.Level == next.Level {
-		return level > now && n.now(systemGroup).UnixMilli() >= noted.From
+		return level > now && n.groups.Now(groups.System).UnixMilli() >= noted.From
 	}
-	if g := n.raft.Group(systemGroup); g.Status().Leader == n.cfg.NodeID {
+	if g := n.groups.System().Raft(); g.Status().Leader == n.cfg.NodeID {
 		if next.Level > 0 {
 			n.log.Info("the feature level is raised later: until then every node can go back", "from", now, "to", level, "in", returnTime)
 		}
 		if err := g.Control(entry.Append(nil, next.Command(n.ClusterID()))); err != nil {
-			n.log.Debug("proposal refused", "group", systemGroup, "error", err)
+			n.log.Debug("proposal refused", "group", groups.System, "error", err)
 		}
 	}
 	return false
@@ -155,7 +156,7 @@ func (n *Node) levelHeld() string {
 	if _, by := n.raisable(); by != "" {
 		return by + " is of an older version: upgrade it"
 	}
-	if from := time.UnixMilli(n.rise().From); from.After(n.now(systemGroup)) {
+	if from := time.UnixMilli(n.rise().From); from.After(n.groups.Now(groups.System)) {
 		return "the cluster can go back to an older version until " + from.UTC().Format(time.RFC3339) + ", or until \"understudy upgrade finish\""
 	}
 	return ""
@@ -163,43 +164,38 @@ func (n *Node) levelHeld() string {
 
 // rise is what the cluster's nodes know of its next feature level.
 func (n *Node) rise() (r core.Rise) {
-	n.states[systemGroup].View(func(m *core.Machine) { r = m.Rise() })
+	n.groups.View(groups.System, func(m *core.Machine) { r = m.Rise() })
 	return r
 }
 
 func (n *Node) raise(level uint64) {
-	for _, g := range n.groups {
-		if n.raft.Group(g).Status().Leader != n.cfg.NodeID || n.levelOf(g) >= level {
+	for _, r := range n.groups.Locals() {
+		g := r.ID
+		if !n.groups.Leads(g) || n.groups.Level(g) >= level {
 			continue
 		}
-		from, told := n.levelOf(g), slog.LevelInfo
+		from, told := n.groups.Level(g), slog.LevelInfo
 		if from == 0 {
 			told = slog.LevelDebug // a group that is new
 		}
 		n.log.Log(context.Background(), told, "raising the feature level, which every node reads", "group", g, "from", from, "to", level)
-		if err := n.raft.Group(g).Control(entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})); err != nil {
+		if err := r.Raft().Control(entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})); err != nil {
 			n.log.Debug("proposal refused", "group", g, "error", err)
 		}
 	}
 }
 
-// levelOf is a group's feature level.
-func (n *Node) levelOf(group uint64) (level uint64) {
-	n.states[group].View(func(m *core.Machine) { level = m.Level() })
-	return level
-}
-
 // written is the feature level that may be needed to read what this node has on disk.
 func (n *Node) written() (level uint64) {
-	for _, g := range n.groups {
-		level = max(level, n.levelOf(g))
+	for _, g := range n.groups.All() {
+		level = max(level, n.groups.Level(g))
 	}
 	return level
 }
 
 // levels are what the cluster reads, for people.
 func (n *Node) levels() api.LinkLevel {
-	l := api.LinkLevel{Now: n.levelOf(systemGroup), Reads: n.level(), Members: n.membersLevel()}
+	l := api.LinkLevel{Now: n.groups.Level(groups.System), Reads: n.level(), Members: n.membersLevel()}
 	_, l.HeldBy = n.raisable()
 	return l
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -30,8 +31,8 @@ func raised(t *testing.T, level uint64, nodes ...*Node) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("the feature level is raised to %d", level), func() bool {
 		for _, n := range nodes {
-			for _, g := range n.groups {
-				if n.levelOf(g) != level {
+			for _, g := range n.groups.All() {
+				if n.groups.Level(g) != level {
 					return false
 				}
 			}
@@ -51,8 +52,8 @@ func awaits(t *testing.T, nodes ...*Node) {
 func TestANewClusterHasItsFeatureLevelWhenItServesClients(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
-	for _, g := range n.groups {
-		if level := n.levelOf(g); level != entry.Level {
+	for _, g := range n.groups.All() {
+		if level := n.groups.Level(g); level != entry.Level {
 			t.Errorf("group %d is at level %d", g, level)
 		}
 	}
@@ -168,7 +169,7 @@ func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
 	n := start(t, c)
 	ready(t, n)
 	awaits(t, n)
-	if level := n.levelOf(systemGroup); level != 0 {
+	if level := n.groups.Level(groups.System); level != 0 {
 		t.Errorf("the feature level is %d", level)
 	}
 }
@@ -185,7 +186,7 @@ func TestAStandbyReadsWhatAllItsMembersRead(t *testing.T) {
 	other.Cluster = to.Cluster
 	newer, older := startNewer(t, to), start(t, other)
 	eventually(t, "every group waits and says why", func() bool {
-		for g := range newer.groups { // one of them reads
+		for g := range newer.groups.All() { // one of them reads
 			waits := func(n *Node) bool {
 				x := n.Link().Groups[g]
 				return x.State == "waiting" && x.Error != nil && strings.Contains(*x.Error, "feature level")

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -58,12 +59,12 @@ func (n *Node) startLink(work context.Context) error {
 		return err
 	}
 	replicas := map[uint64]link.Replica{}
-	for _, g := range n.groups {
-		replicas[g] = &replica{n, g}
+	for _, r := range n.groups.Locals() {
+		replicas[r.ID] = &replica{n, r}
 	}
 	n.linkage.follow = link.New(link.Options{
 		Addresses: n.cfg.LinkSources(), TokenFile: n.cfg.LinkTokenFile, TLS: secure,
-		Name: func() string { return readerName(n.ClusterID()) }, Cluster: n.ClusterID, Groups: n.groups, Replicas: replicas, Active: n.standsBy,
+		Name: func() string { return readerName(n.ClusterID()) }, Cluster: n.ClusterID, Groups: n.groups.All(), Replicas: replicas, Active: n.groups.IsStandby,
 		Readable: n.readable, Level: n.membersLevel, Logger: n.log,
 	})
 	n.linkage.conductor = link.NewConductor(standbyCluster{n}, n.linkage.follow, n.log)
@@ -91,8 +92,8 @@ func (n *Node) serveLink() error {
 		Open: n.cfg.LinkTLSCA != "" && n.cfg.LinkServeTokenFile == "", Logger: n.log,
 	}
 	exports := map[uint64]source.Exporter{}
-	for _, g := range n.groups {
-		o.Logs[g], exports[g] = n.raft.Group(g), n.raft.Group(g)
+	for _, r := range n.groups.Locals() {
+		o.Logs[r.ID], exports[r.ID] = r.Raft(), r.Raft()
 	}
 	if o.Seeds, err = source.OpenSeeds(filepath.Join(n.cfg.Data, seedsDir), exports, n.log); err != nil {
 		return err
@@ -118,8 +119,8 @@ func (n *Node) serveLink() error {
 func (n *Node) roomForSeed() error {
 	r := n.alarms.gauges()
 	var limit uint64
-	for _, g := range n.groups {
-		limit += n.states[g].Files().Bytes()
+	for _, g := range n.groups.Locals() {
+		limit += g.State.Files().Bytes()
 	}
 	minimum := n.alarms.limits.DiskBytes(r)
 	if limit == 0 || r.DiskTotal == 0 || r.DiskFree >= limit+minimum {
@@ -159,35 +160,16 @@ func LinkTLS(files certs.Files, logger *slog.Logger) (*tls.Config, error) {
 
 // linkIdentity is what the node tells its standbys of itself.
 func (n *Node) linkIdentity() source.Identity {
-	s := n.linkState(systemGroup)
-	id := source.Identity{Cluster: n.ClusterID(), Generation: s.Generation, Former: s.Source, Role: s.Role.String(), Fenced: n.fenced()}
-	if n.standsBy() { // also while it waits to become one
+	s := n.groups.Link(groups.System)
+	id := source.Identity{Cluster: n.ClusterID(), Generation: s.Generation, Former: s.Source, Role: s.Role.String(), Fenced: n.groups.Fenced()}
+	if n.groups.IsStandby() { // also while it waits to become one
 		id.Role = source.RoleStandby
 	}
 	return id
 }
 
-// fenced says whether every group is behind a fence here. The system group is fenced first: from then on nobody is let in.
-func (n *Node) fenced() bool {
-	for _, g := range n.groups {
-		if !n.linkState(g).Fence.Fenced {
-			return false
-		}
-	}
-	return true
-}
-
 // fencedForGood says whether another cluster was promoted in this one's place, or it has handed over to one.
-func (n *Node) fencedForGood() bool { return n.linkState(systemGroup).Fence.Fenced }
-
-// linkState is a group's part in the link as this node has applied it.
-func (n *Node) linkState(group uint64) (l core.Link) {
-	l, _ = n.states[group].Link()
-	return l
-}
-
-// standsBy says whether this cluster is a standby, or waits to become one.
-func (n *Node) standsBy() bool { return n.raft.Group(systemGroup).Status().Standby }
+func (n *Node) fencedForGood() bool { return n.groups.Link(groups.System).Fence.Fenced }
 
 // linkNotes takes down how far standbys are.
 type linkNotes struct{ n *Node }
@@ -197,7 +179,7 @@ func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Positio
 	if wire.IsBackup(reader) {
 		after := map[uint64]uint64{}
 		for _, p := range positions {
-			if x.n.states[p.Group] != nil {
+			if _, ok := x.n.groups.Local(p.Group); ok {
 				after[p.Group] = p.Index
 			}
 		}
@@ -207,7 +189,7 @@ func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Positio
 		return
 	}
 	for _, p := range positions {
-		if x.n.states[p.Group] != nil {
+		if _, ok := x.n.groups.Local(p.Group); ok {
 			x.n.raft.Hold(reader, level, p.Group, p.Index)
 			x.n.covered(reader, p.Group, p.Index)
 		}
@@ -233,18 +215,20 @@ func (x linkNotes) Hurried(group uint64) bool { return x.n.gate.Wants(group) }
 // replica is a group of this node for the link.
 type replica struct {
 	n     *Node
-	group uint64
+	group *groups.Replica
 }
 
 // Standing implements link.Replica.
-func (r *replica) Standing() link.Standing { return r.n.standing(r.group) }
+func (r *replica) Standing() link.Standing { return r.n.standing(r.group.ID) }
 
 func (n *Node) standing(group uint64) link.Standing {
 	var l core.Link
 	var stamp int64
-	l, stamp = n.states[group].Link()
+	if r, ok := n.groups.Local(group); ok {
+		l, stamp = r.State.Link()
+	}
 	s := link.Standing{
-		Role: link.Role(l.Role.String()), Leads: n.raft.Group(group).Status().Leader == n.cfg.NodeID, Generation: l.Generation,
+		Role: link.Role(l.Role.String()), Leads: n.groups.Leads(group), Generation: l.Generation,
 		Source: l.Source, SourceGeneration: l.SourceGeneration, Position: l.Position, Stamp: stamp,
 		Switch: l.Switch, Accepted: l.SwitchState == core.SwitchAccepted, Cancelled: l.SwitchState == core.SwitchCancelled,
 		Undone: l.SourceFence.Cancelled,
@@ -267,12 +251,12 @@ func (r *replica) Replay(entries []entry.Replay) error {
 	for i := range entries {
 		envelopes[i] = entry.AppendReplay(nil, &entries[i])
 	}
-	return r.n.raft.Group(r.group).Replay(entries[0].Position.Index, envelopes)
+	return r.group.Raft().Replay(entries[0].Position.Index, envelopes)
 }
 
 // Wait implements link.Replica.
 func (r *replica) Wait(ctx context.Context, index uint64) {
-	_ = r.n.raft.Group(r.group).Await(ctx, func() bool { return r.n.linkState(r.group).Position.Index >= index })
+	_ = r.group.Raft().Await(ctx, func() bool { return r.n.groups.Link(r.group.ID).Position.Index >= index })
 }
 
 // standbyCluster is the node's cluster for the conductor.
@@ -281,19 +265,19 @@ type standbyCluster struct{ n *Node }
 var _ link.Cluster = standbyCluster{}
 
 func (c standbyCluster) ID() string                          { return c.n.ClusterID() }
-func (c standbyCluster) Groups() []uint64                    { return c.n.groups }
+func (c standbyCluster) Groups() []uint64                    { return c.n.groups.All() }
 func (c standbyCluster) Standing(group uint64) link.Standing { return c.n.standing(group) }
 func (c standbyCluster) Serves() error                       { return c.n.Ready() }
 
 // Propose implements link.Cluster.
 func (c standbyCluster) Propose(group uint64, cmd entry.Command) error {
-	return c.n.raft.Group(group).ControlLocal(entry.Append(nil, cmd))
+	return c.n.groups.ProposeLocal(group, cmd)
 }
 
 // Waits implements link.Cluster.
 func (c standbyCluster) Waits() bool {
-	return slices.ContainsFunc(c.n.groups, func(g uint64) bool {
-		return c.n.raft.Group(g).Status().Standby && c.n.linkState(g).Role == core.RolePrimary
+	return slices.ContainsFunc(c.n.groups.All(), func(g uint64) bool {
+		return c.n.groups.Status(g).Standby && c.n.groups.Link(g).Role == core.RolePrimary
 	})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -41,12 +42,12 @@ func pair(t *testing.T) (source, standby config.Config) {
 func follows(t *testing.T, source, standby *Node) {
 	t.Helper()
 	eventually(t, "the standby has everything", func() bool {
-		for _, g := range source.groups {
-			applied, _ := source.states[g].Applied()
-			if standby.linkState(g).Position.Index != applied {
+		for _, g := range source.groups.All() {
+			applied, _ := local(source, g).State.Applied()
+			if standby.groups.Link(g).Position.Index != applied {
 				return false
 			}
-			if standby.states[g].Fingerprint() != source.states[g].Fingerprint() {
+			if local(standby, g).State.Fingerprint() != local(source, g).State.Fingerprint() {
 				return false
 			}
 		}
@@ -92,7 +93,7 @@ func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.Generation != 1 || p.Source != source.ClusterID() || len(p.Groups) != len(standby.groups) || p.Groups[0].MissingSince == nil {
+	if p.Generation != 1 || p.Source != source.ClusterID() || len(p.Groups) != len(standby.groups.All()) || p.Groups[0].MissingSince == nil {
 		t.Errorf("report %+v", p)
 	}
 	c = dial(t, standby)
@@ -295,13 +296,13 @@ func TestAClusterThatIsBeingFencedLetsNobodyInAndSaysSoOnlyOnceEveryGroupIs(t *t
 	fence := func(groups ...uint64) {
 		for _, g := range groups {
 			command := &entry.LinkFence{Cluster: source.ClusterID(), Switch: "s", Hosts: "elsewhere:5672"}
-			if err := source.raft.Group(g).ControlLocal(entry.Append(nil, command)); err != nil {
+			if err := local(source, g).Raft().ControlLocal(entry.Append(nil, command)); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the group is fenced", func() bool { return source.linkState(g).Fence.Fenced })
+			eventually(t, "the group is fenced", func() bool { return source.groups.Link(g).Fence.Fenced })
 		}
 	}
-	fence(systemGroup)
+	fence(groups.System)
 	_, err := amqp.Dial("amqp://guest:guest@" + address(source, protocolAMQP) + "/")
 	var refused *amqp.Error
 	if !errors.As(err, &refused) || refused.Code != amqp.ConnectionForced || !strings.Contains(refused.Reason, "elsewhere:5672") {
@@ -310,7 +311,7 @@ func TestAClusterThatIsBeingFencedLetsNobodyInAndSaysSoOnlyOnceEveryGroupIs(t *t
 	if source.Link().Fenced || source.linkIdentity().Fenced {
 		t.Error("it says that it is fenced while only its system group is")
 	}
-	fence(source.groups[1:]...)
+	fence(source.groups.Data()...)
 	if !source.Link().Fenced || !source.linkIdentity().Fenced {
 		t.Error("it does not say that it is fenced")
 	}
@@ -365,7 +366,7 @@ func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 	follows(t, source, standby)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
-		eventually(t, "the source drains", func() bool { return source.linkState(1).Fence.Drain != 0 })
+		eventually(t, "the source drains", func() bool { return source.groups.Link(1).Fence.Drain != 0 })
 		cancel()
 	}()
 	if _, err := standby.Switchover(ctx, api.Switchover{DrainSeconds: 60}); err == nil {
@@ -377,7 +378,7 @@ func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 	if s := standby.Link().Switch; s == nil || s.Step != "cancelled" {
 		t.Errorf("the standby says of the switch: %+v", s)
 	}
-	eventually(t, "the source delivers again", func() bool { return source.linkState(1).Fence.Drain == 0 && source.Link().Switch == nil })
+	eventually(t, "the source delivers again", func() bool { return source.groups.Link(1).Fence.Drain == 0 && source.Link().Switch == nil })
 	send(t, c, "work", "more")
 }
 
@@ -394,13 +395,13 @@ func TestAPromotionDuringCatchUpCutsWhereTheStandbyIs(t *testing.T) {
 	}
 	standby := start(t, to)
 	home, _ := source.vhostHome("/")
-	eventually(t, "the standby has begun", func() bool { return standby.linkState(home.Group).Position.Index > 20 })
+	eventually(t, "the standby has begun", func() bool { return standby.groups.Link(home.Group).Position.Index > 20 })
 	p, err := standby.Promote(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, g := range p.Groups {
-		if cut := standby.linkState(g.Group).Position.Index; cut != g.Position.Index {
+		if cut := standby.groups.Link(g.Group).Position.Index; cut != g.Position.Index {
 			t.Errorf("group %d was cut at entry %d, the report says %d", g.Group, cut, g.Position.Index)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/link"
 )
@@ -22,13 +23,13 @@ var _ admin.Link = (*Node)(nil)
 
 // Link is the node's and its cluster's part in the standby link.
 func (n *Node) Link() api.Link {
-	first := n.linkState(systemGroup)
+	first := n.groups.Link(groups.System)
 	l := api.Link{
 		Role: first.Role.String(), Cluster: n.ClusterID(), Generation: first.Generation.Number, GenerationCluster: first.Generation.Cluster,
-		Source: first.Source, Fenced: n.fenced(),
+		Source: first.Source, Fenced: n.groups.Fenced(),
 		Groups: n.linkGroups(), Sources: n.linkSources(), Readers: n.linkReaders(), Holds: []api.LinkHold{},
 	}
-	if n.standsBy() {
+	if n.groups.IsStandby() {
 		l.Role = core.RoleStandby.String()
 	}
 	if l.Fenced {
@@ -47,9 +48,9 @@ func (n *Node) Link() api.Link {
 // planned is the switchover that is under way or was the last: the source's by its own fences, a standby's by
 // those that it has replayed, and by its own word.
 func (n *Node) planned() *api.LinkSwitch {
-	first, now, fenced := n.linkState(systemGroup), api.LinkSwitch{}, 0
-	for _, g := range n.groups {
-		l := n.linkState(g)
+	first, now, fenced := n.groups.Link(groups.System), api.LinkSwitch{}, 0
+	for _, g := range n.groups.All() {
+		l := n.groups.Link(g)
 		fence := l.Fence
 		if l.Role == core.RoleStandby {
 			fence = l.SourceFence
@@ -69,7 +70,7 @@ func (n *Node) planned() *api.LinkSwitch {
 		now = api.LinkSwitch{ID: first.Switch, Step: "accepted"}
 	case now.ID == "":
 		return nil
-	case fenced == len(n.groups):
+	case fenced == len(n.groups.All()):
 		now.Step = "fenced"
 	case fenced > 0:
 		now.Step = "fencing"
@@ -81,14 +82,14 @@ func (n *Node) planned() *api.LinkSwitch {
 
 // splitBrain says whether two clusters may serve at once, and why that is thought.
 func (n *Node) splitBrain() (bool, string) {
-	first := n.linkState(systemGroup)
+	first := n.groups.Link(groups.System)
 	if first.Fence.Fenced {
 		return false, "" // this one serves nobody
 	}
 	if why := n.linkage.switchover.suspected.Load(); why != nil {
 		return true, "another cluster says that it was promoted in this one's place: " + *why
 	}
-	if n.linkage.conductor != nil && first.Role == core.RolePromoted && n.raft.Group(systemGroup).Status().Leader == n.cfg.NodeID && !n.sourceIsFenced() {
+	if n.linkage.conductor != nil && first.Role == core.RolePromoted && n.groups.Leads(groups.System) && !n.sourceIsFenced() {
 		return true, "the former source has not confirmed that it is fenced"
 	}
 	return false, ""
@@ -115,10 +116,10 @@ func (n *Node) linkGroups() []api.LinkGroup {
 	if n.linkage.follow == nil {
 		return rows
 	}
-	follows := n.standsBy()
+	follows := n.groups.IsStandby()
 	for _, f := range n.linkage.follow.Followers() {
 		row := api.LinkGroup{
-			Group: f.Group, Role: n.linkState(f.Group).Role.String(), State: string(f.State), SourceNode: f.Source, Mismatches: f.Mismatches,
+			Group: f.Group, Role: n.groups.Link(f.Group).Role.String(), State: string(f.State), SourceNode: f.Source, Mismatches: f.Mismatches,
 			Position:   linkPosition(f),
 			LagEntries: f.Lag.Entries, LagSeconds: f.Lag.Seconds, ContactAge: age(f.Lag.ContactAge),
 		}
@@ -180,7 +181,7 @@ func (n *Node) linkReaders() []api.LinkReader {
 	for _, r := range n.linkage.source.Readers() {
 		row := api.LinkReader{Name: r.Name, Standby: r.Standby, Idle: time.Since(r.Seen).Seconds(), Positions: []api.ReaderPosition{}}
 		for g, p := range r.Positions {
-			applied := n.raft.Group(g).Status().Applied
+			applied := n.groups.Status(g).Applied
 			row.Positions = append(row.Positions, api.ReaderPosition{Group: g, Index: p.Index, Behind: applied - min(p.Index, applied)})
 		}
 		slices.SortFunc(row.Positions, func(a, b api.ReaderPosition) int { return cmp.Compare(a.Group, b.Group) })
@@ -220,7 +221,7 @@ func (n *Node) promoted(ctx context.Context, how func(context.Context, *link.Con
 
 // Promotion is what this node knew at the cut; false if the cluster was never promoted.
 func (n *Node) Promotion() (api.Promotion, bool) {
-	if n.linkState(systemGroup).Role != core.RolePromoted {
+	if n.groups.Link(groups.System).Role != core.RolePromoted {
 		return api.Promotion{}, false
 	}
 	p := n.linkage.reports.get()

@@ -71,9 +71,9 @@ func (n *Node) linkMetrics() telemetry.Link {
 	for _, h := range l.Holds {
 		out.Holds = append(out.Holds, telemetry.LinkHold{Name: h.Name, State: h.State, Bytes: h.Held, Left: h.Left})
 	}
-	for _, g := range n.groups[1:] {
+	for _, g := range n.groups.Data() {
 		out.Confirms = append(out.Confirms, telemetry.LinkConfirms{
-			Group: g, Mode: gateWords[n.linkState(g).Confirms], DegradedSeconds: n.linkage.degraded.seconds(g),
+			Group: g, Mode: gateWords[n.groups.Link(g).Confirms], DegradedSeconds: n.linkage.degraded.seconds(g),
 		})
 	}
 	return out

@@ -66,7 +66,7 @@ func (t *takeover) state() (running bool, err error) {
 
 // Begin implements admin.Link.
 func (n *Node) Begin(planned *api.Switchover) error {
-	if n.linkage.conductor == nil || !n.standsBy() {
+	if n.linkage.conductor == nil || !n.groups.IsStandby() {
 		return admin.Conflict{Err: link.ErrNoStandby}
 	}
 	return n.linkage.takeover.begin(n.log, func(ctx context.Context) (err error) {
@@ -87,7 +87,7 @@ func (n *Node) Cancel(context.Context) error {
 	under := n.planned()
 	running, _ := n.linkage.takeover.state()
 	switch {
-	case n.linkage.conductor == nil || !n.standsBy():
+	case n.linkage.conductor == nil || !n.groups.IsStandby():
 		return admin.Conflict{Err: link.ErrNoStandby}
 	case under != nil && under.Step == "accepted":
 		return admin.Conflict{Err: errors.New("it is too late: this standby promotes itself")}

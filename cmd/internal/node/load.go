@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -234,7 +235,7 @@ func (n *Node) dropFirstUser(ctx context.Context, sources []definitions.Source) 
 }
 
 func (n *Node) hasUser(name string) (has bool) {
-	n.states[systemGroup].View(func(m *core.Machine) {
+	n.groups.View(groups.System, func(m *core.Machine) {
 		has = slices.ContainsFunc(m.Users(), func(u core.UserInfo) bool { return u.Name == name })
 	})
 	return has

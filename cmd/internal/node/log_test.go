@@ -65,12 +65,12 @@ func TestALogSaysAPlannedChangeOfLeadersOnceAndTheEndOfAnOutage(t *testing.T) {
 	}
 	ready(t, nodes...)
 	raised(t, entry.Level, nodes...)
-	leader := nodes[0].raft.Group(1).Status().Leader
+	leader := nodes[0].groups.Status(1).Leader
 	if err := nodes[0].management.TransferLeader(t.Context(), 1, 3-leader); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the other one leads", func() bool {
-		return nodes[0].raft.Group(1).Status().Leader == 3-leader && nodes[1].raft.Group(1).Status().Leader == 3-leader
+		return nodes[0].groups.Status(1).Leader == 3-leader && nodes[1].groups.Status(1).Leader == 3-leader
 	})
 	for _, message := range log.said(t, slog.LevelInfo) {
 		if message != "leader changed" && message != "balancing leaders" {

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -91,7 +92,7 @@ func (n *Node) undecided() error {
 	if n.noUsersYet() {
 		return errors.New(standbyReason)
 	}
-	if _, unregistered := n.registered.missing([]uint64{systemGroup}); unregistered && !n.standsBy() && !n.promotedLately() {
+	if !n.groups.Registered(groups.System) && !n.groups.IsStandby() && !n.promotedLately() {
 		return errUnregistered
 	}
 	return nil

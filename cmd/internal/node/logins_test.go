@@ -5,6 +5,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
@@ -13,7 +14,7 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	closed := dial(t, n).NotifyClose(make(chan *amqp.Error, 1))
-	n.observer().Unregistered(systemGroup, "no leader")
+	n.observer().Unregistered(groups.System, "no leader")
 	wantReply(t, "close", error(<-closed), 320, "CONNECTION_FORCED - no leader")
 	for _, password := range []string{"guest", "wrong"} { // it may have been changed
 		_, err := dialAs(n, "guest", password)
@@ -23,7 +24,7 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 	wantReply(t, "open", err, 320, "CONNECTION_FORCED - node cannot reach the system group's leader")
 	talk(t, n, []exchange{{"GET", "/api/whoami", "", 200, "guest"}}) // to see what is wrong
 	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 503, "cannot reach the system group's leader, and by what it knew last the login is refused"}})
-	n.observer().Registered(systemGroup, 1)
+	n.observer().Registered(groups.System, 1)
 	dial(t, n)
 	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 401, "not_authorized"}})
 }
@@ -36,6 +37,6 @@ func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
 	c.Peer, c.Cluster = addresses[0], "1="+addresses[0]+",2="+addresses[1]+",3="+addresses[2]
 	n := start(t, c)
 	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: node cannot reach the system group's leader"}})
-	n.observer().Registered(systemGroup, 1)
+	n.observer().Registered(groups.System, 1)
 	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: cluster is forming"}})
 }

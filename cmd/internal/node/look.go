@@ -20,7 +20,7 @@ func (n *Node) look() endpoint.Look {
 				return q, false
 			}
 			q.Type = core.QueueType(q.Arguments)
-			status := n.raft.Group(home.Group).Status()
+			status := n.groups.Status(home.Group)
 			q.Leader = admin.NodeName(status.Leader)
 			for _, id := range status.Voters {
 				q.Replicas = append(q.Replicas, admin.NodeName(id))
@@ -45,6 +45,6 @@ func (n *Node) look() endpoint.Look {
 // viewVhost looks into the group that has a vhost, if one has.
 func (n *Node) viewVhost(vhost string, f func(*core.Machine)) {
 	if home, ok := n.vhostHome(vhost); ok {
-		n.states[home.Group].View(f)
+		n.groups.View(home.Group, f)
 	}
 }

@@ -13,7 +13,7 @@ func (n *Node) HasPublish(p api.LostPublish) string {
 		return api.Unknown
 	}
 	var has, known bool
-	n.states[home.Group].View(func(m *core.Machine) {
+	n.groups.View(home.Group, func(m *core.Machine) {
 		has, known = m.HasPublish(
 			&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Key: p.Key},
 			&entry.Publish{DedupID: p.DedupID, Publisher: p.Publisher, Sequence: p.Sequence})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -36,7 +37,7 @@ func TestALeaderWhoseClockIsADayAheadExpiresNothingWhenAllNodesStart(t *testing.
 		nodes[i] = startWith(t, o)
 	}
 	ready(t, nodes...)
-	for _, g := range nodes[0].groups {
+	for _, g := range nodes[0].groups.All() {
 		eventually(t, "node 1 leads", func() bool { return nodes[0].raft.TransferLeader(t.Context(), g, 1) == nil })
 	}
 	send(t, dial(t, nodes[0]), "work", "stamped by node 1")
@@ -54,8 +55,8 @@ func TestTheOnlyVoterRecordsThePeerAddressThatItIsStartedWith(t *testing.T) {
 	stop(t, n)
 	c.Peer = loopback.Addresses(t, 1)[0]
 	n = start(t, c)
-	for _, g := range n.groups {
-		eventually(t, "the address is recorded", func() bool { return n.raft.Group(g).Status().Addresses[c.NodeID] == c.Peer })
+	for _, g := range n.groups.All() {
+		eventually(t, "the address is recorded", func() bool { return n.groups.Status(g).Addresses[c.NodeID] == c.Peer })
 	}
 }
 
@@ -112,13 +113,13 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	close(fenced)
-	if err := n.control(systemGroup, entry.Append(nil, &entry.LevelRaise{Level: entry.Level})); err == nil {
+	if err := n.groups.Propose(groups.System, entry.Append(nil, &entry.LevelRaise{Level: entry.Level})); err == nil {
 		t.Error("a control command is proposed behind the fence")
 	}
 	due, last, since := time.Now().Add(1500*time.Millisecond), uint64(0), time.Now()
 	eventually(t, "the log stands still after the queue was due", func() bool {
 		var sum uint64
-		for _, s := range n.raft.Statuses() {
+		for _, s := range n.groups.Statuses() {
 			sum += s.LastIndex
 		}
 		if sum != last || time.Now().Before(due) {

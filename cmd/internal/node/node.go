@@ -25,6 +25,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/descriptors"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
@@ -37,9 +38,6 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 	"github.com/understudy-mq/understudy/session/gate"
 )
-
-// systemGroup is the group of what belongs to the whole cluster; data groups are 1 to N.
-const systemGroup = management.SystemGroup
 
 // firstVhost is made at a cluster's first start.
 const firstVhost = "/"
@@ -77,11 +75,8 @@ type Node struct {
 	traces  atomic.Pointer[tracePolicies] // nil where no policy says what is traced
 
 	folder *Folder
-	groups []uint64 // all, the system group first
+	groups *groups.Set
 	store  *store.DB
-	states map[uint64]*store.Group
-	handle map[uint64]*handle
-	logged map[uint64]uint64 // the last entry of each group when the process began; known once its handle is
 	raft   *replication.Node
 	broker *session.Broker
 	roll   *roll
@@ -113,7 +108,6 @@ type Node struct {
 	noPassword error  // why it is not known
 
 	pending       atomic.Pointer[toLoad]
-	registered    registrations
 	announcements chan toSay
 	letters       chan struct{} // wakes readLetters
 	gapsFound     chan struct{} // wakes fetchStreams
@@ -130,81 +124,6 @@ type Node struct {
 	readyOnce     sync.Once
 	stop          context.CancelFunc // ends the background work
 	background    sync.WaitGroup
-}
-
-// handle is a group of replication's that is not there yet when its users are made.
-type handle struct {
-	group atomic.Pointer[replication.Group]
-}
-
-var errStarting = errors.New("node is starting")
-
-// Submit implements session.Submitter.
-func (h *handle) Submit(commands []byte, n int) error {
-	g := h.group.Load()
-	if g == nil {
-		return errStarting
-	}
-	return g.Submit(commands, n)
-}
-
-var _ session.Joiner = (*handle)(nil)
-
-// SubmitJoined implements session.Joiner.
-func (h *handle) SubmitJoined(pieces [][]byte, n int) error {
-	g := h.group.Load()
-	if g == nil {
-		return errStarting
-	}
-	return g.SubmitJoined(pieces, n)
-}
-
-// SubmitLater implements session.Submitter.
-func (h *handle) SubmitLater(commands []byte, n int) error {
-	g := h.group.Load()
-	if g == nil {
-		return errStarting
-	}
-	return g.SubmitLater(commands, n)
-}
-
-func (h *handle) readEntry(index uint64, offset, size int) ([]byte, error) {
-	g := h.group.Load()
-	if g == nil {
-		return nil, errStarting
-	}
-	return g.ReadEntry(index, offset, size)
-}
-
-func (h *handle) checksum(index, term uint64) (crc uint32, known bool) {
-	if g := h.group.Load(); g != nil {
-		return g.Checksum(index, term)
-	}
-	return 0, false
-}
-
-// registrations tells in which groups the node may speak.
-type registrations struct {
-	mu sync.Mutex
-	in map[uint64]bool
-}
-
-func (r *registrations) set(group uint64, in bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.in[group] = in
-}
-
-// missing answers the first of groups in which the node is not registered.
-func (r *registrations) missing(groups []uint64) (uint64, bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, g := range groups {
-		if !r.in[g] {
-			return g, true
-		}
-	}
-	return 0, false
 }
 
 // Start starts a node; it becomes ready later (Ready). Errors are for people: they name the thing and the remedy.
@@ -226,8 +145,7 @@ func newNode(o Options, folder *Folder) *Node {
 	o.Logger = panics.Recording(reached.Recording(o.Logger))
 	n := &Node{
 		limits: reached, o: o, cfg: o.Config, log: o.Logger, folder: folder, metrics: telemetry.NewMetrics(o.Logger),
-		states: map[uint64]*store.Group{}, handle: map[uint64]*handle{}, logged: map[uint64]uint64{}, met: make(chan struct{}), ready: make(chan struct{}),
-		registered:    registrations{in: map[uint64]bool{}},
+		met: make(chan struct{}), ready: make(chan struct{}),
 		announcements: make(chan toSay, announcementsMax),
 		letters:       make(chan struct{}, 1),
 		gapsFound:     make(chan struct{}, 1),
@@ -327,9 +245,7 @@ func (n *Node) claim(ctx context.Context, seed *seedRecord) error {
 	if err := n.folder.Claim(want); err != nil {
 		return err
 	}
-	for g := range uint64(want.Groups) + 1 {
-		n.groups = append(n.groups, g)
-	}
+	n.groups = groups.New(n.cfg.NodeID, want.Groups)
 	id := n.folder.Identity().ClusterID
 	n.clusterID.Store(&id)
 	return nil
@@ -355,24 +271,18 @@ func (n *Node) openStore() error {
 		return err
 	}
 	n.store = db
+	if err := n.groups.Open(db, store.GroupOptions{OnEffects: n.dispatch, OnKept: n.streamsGrew, Pinned: n.heldContents}); err != nil {
+		return err
+	}
 	submit := make(map[uint64]session.Submitter)
 	contents := make(map[uint64]session.Contents)
-	for _, id := range n.groups {
-		n.handle[id] = &handle{}
-		options := store.GroupOptions{
-			Node: n.cfg.NodeID, ReadEntry: n.handle[id].readEntry, Checksum: n.handle[id].checksum,
-			OnEffects: n.dispatch, OnKept: n.streamsGrew, Pinned: n.heldContents,
-		}
-		if n.states[id], err = db.Group(id, options); err != nil {
-			return err
-		}
-		if id != systemGroup {
-			submit[id], contents[id] = n.handle[id], n.states[id]
-		}
+	streams := make(map[uint64]*store.Group)
+	for _, r := range n.groups.Locals()[1:] {
+		submit[r.ID], contents[r.ID], streams[r.ID] = r, r.State, r.State
 	}
 	n.accounts = management.NewAccounts(management.AccountsOptions{
 		Loopback: n.cfg.LoopbackUsers(),
-		View:     n.states[systemGroup].View, Submit: n.handle[systemGroup].Submit, ReadOnly: n.readOnly,
+		View:     n.groups.System().State.View, Submit: n.groups.System().Submit, ReadOnly: n.readOnly,
 		Changed: func() { n.broker.Reauthorize() }, Audit: func(e audit.Event) { n.audit.Keep(e) },
 	})
 	n.logins = auth.New(auth.Options{Users: n.accounts.Registry()})
@@ -383,9 +293,9 @@ func (n *Node) openStore() error {
 	trace, published := n.trace()
 	n.broker = session.New(session.Options{
 		Trace: trace, Published: published,
-		Level: func(group uint64) (uint64, string) { return n.levelOf(group), n.levelHeld() },
+		Level: func(group uint64) (uint64, string) { return n.groups.Level(group), n.levelHeld() },
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
-			return n.gate.Reader(group, stream, n.states[group].Read(stream, offset, since))
+			return n.gate.Reader(group, stream, streams[group].Read(stream, offset, since))
 		},
 		Withheld: n.withheld,
 		Node:     n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
@@ -408,8 +318,8 @@ func (n *Node) startRaft(listen string) error {
 		return err
 	}
 	machines := make(map[uint64]replication.Machine)
-	for id, g := range n.states {
-		machines[id] = g
+	for _, r := range n.groups.Locals() {
+		machines[r.ID] = r.State
 	}
 	n.raft, err = replication.Start(replication.Options{
 		NodeID:    n.cfg.NodeID,
@@ -422,7 +332,7 @@ func (n *Node) startRaft(listen string) error {
 		Seeded:    n.seeded,
 		Offline:   listen == "",
 		Known:     func(node uint64) bool { return n.addresses()[node] != "" },
-		Groups:    n.groups,
+		Groups:    n.groups.All(),
 		Machines:  machines,
 		Codec:     codec(),
 		Observer:  n.observer(),
@@ -452,12 +362,7 @@ func (n *Node) startRaft(listen string) error {
 	if err != nil {
 		return err
 	}
-	for _, id := range n.groups {
-		n.logged[id] = n.raft.Group(id).Status().LastIndex
-	}
-	for id, h := range n.handle {
-		h.group.Store(n.raft.Group(id))
-	}
+	n.groups.Attach(n.raft)
 	return nil
 }
 
@@ -474,13 +379,13 @@ func (n *Node) observer() replication.Observer {
 		Covered: func(name string, group, index uint64) { n.gate.Covered(name, group, index) },
 		Registered: func(group, incarnation uint64) {
 			n.broker.Registered(group, incarnation)
-			n.registered.set(group, true)
+			n.groups.SetRegistered(group, true)
 		},
 		Unregistered: func(group uint64, reason string) {
-			n.registered.set(group, false)
+			n.groups.SetRegistered(group, false)
 			n.broker.Unregistered(group, reason)
-			n.gate.Refresh(group)                         // it may be for a snapshot
-			if group == systemGroup && n.clients != nil { // who may do what is not known for certain
+			n.gate.Refresh(group)                           // it may be for a snapshot
+			if group == groups.System && n.clients != nil { // who may do what is not known for certain
 				n.clients.CloseAll(reason)
 			}
 		},
@@ -502,10 +407,10 @@ func (n *Node) Ready() error {
 	if err := n.unhealthy(); err != nil {
 		return err
 	}
-	if n.standsBy() {
+	if n.groups.IsStandby() {
 		return n.standbyReady()
 	}
-	if g, missing := n.registered.missing(n.groups); missing {
+	if g, missing := n.groups.Unregistered(); missing {
 		return fmt.Errorf("node is not registered in group %d", g)
 	}
 	if !n.formed.Load() || n.bootstrapping.Load() {
@@ -520,12 +425,15 @@ func (n *Node) Ready() error {
 	return nil
 }
 
+// Groups returns the Raft groups of the node.
+func (n *Node) Groups() *groups.Set { return n.groups }
+
 // Management is what the admin API shows of the cluster and changes in it.
 func (n *Node) Management() *management.Cluster { return n.management }
 
 // Alone says whether a group has no leader here: the node waits for a majority.
 func (n *Node) Alone() bool {
-	return slices.ContainsFunc(n.groups, func(g uint64) bool { return n.raft.Group(g).Status().Leader == 0 })
+	return slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Status(g).Leader == 0 })
 }
 
 // Started is closed once clients are served for the first time.

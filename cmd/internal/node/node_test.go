@@ -173,8 +173,8 @@ func TestANodeJoinsARunningClusterAndIsPromoted(t *testing.T) {
 	c.Groups, c.Join = 7, "http://"+address(first, protocolHTTP) // the cluster has two groups; it decides
 	second := start(t, c)
 	ready(t, second)
-	if second.ClusterID() != first.ClusterID() || len(second.groups) != len(first.groups) {
-		t.Errorf("it is in cluster %s with %d groups, want %s with %d", second.ClusterID(), len(second.groups), first.ClusterID(), len(first.groups))
+	if second.ClusterID() != first.ClusterID() || len(second.groups.All()) != len(first.groups.All()) {
+		t.Errorf("it is in cluster %s with %d groups, want %s with %d", second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
 	}
 	eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(context.Background(), 2) == nil })
 	eventually(t, "node 2 knows that it is a voter", func() bool {
@@ -317,20 +317,20 @@ func TestADrainMovesLeadershipBeforeClientsAreClosed(t *testing.T) {
 	nodes := trio(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	for _, group := range nodes[0].groups {
+	for _, group := range nodes[0].groups.All() {
 		if err := nodes[0].raft.TransferLeader(ctx, group, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
 	leads := func() (groups []uint64) {
-		for _, group := range nodes[1].groups {
-			if nodes[1].raft.Group(group).Status().Leader == 1 {
+		for _, group := range nodes[1].groups.All() {
+			if nodes[1].groups.Status(group).Leader == 1 {
 				groups = append(groups, group)
 			}
 		}
 		return groups
 	}
-	eventually(t, "node 1 leads all groups", func() bool { return len(leads()) == len(nodes[1].groups) })
+	eventually(t, "node 1 leads all groups", func() bool { return len(leads()) == len(nodes[1].groups.All()) })
 	closed := dial(t, nodes[0]).NotifyClose(make(chan *amqp.Error, 1))
 	stopped := make(chan struct{})
 	go func() {

@@ -29,7 +29,7 @@ func (n *Node) occupant(vhost, queue string) (at uint64, s management.SessionRef
 		return 0, s, false
 	}
 	s.Group = home.Group
-	n.states[home.Group].View(func(m *core.Machine) { s.Session, at = m.Occupant(vhost, queue) })
+	n.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.Occupant(vhost, queue) })
 	return at, s, at != 0 && at != n.cfg.NodeID
 }
 
@@ -71,7 +71,7 @@ func (n *Node) awaitClientID(ctx context.Context, vhost, digest string) {
 			return 0, s, false
 		}
 		s.Group = home.Group
-		n.states[home.Group].View(func(m *core.Machine) { s.Session, at = m.SoleClient(vhost, digest) })
+		n.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.SoleClient(vhost, digest) })
 		return at, s, at != 0 && at != n.cfg.NodeID
 	}
 	if at, s, ok := holder(); ok {

@@ -8,6 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -130,18 +131,18 @@ func takenOver(t *testing.T) *Node {
 func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	n := takenOver(t)
-	for _, g := range n.groups {
-		n.registered.set(g, false)
+	for _, g := range n.groups.All() {
+		n.groups.SetRegistered(g, false)
 	}
 	n.served.Store(false)
 	go n.serveAsPromoted(t.Context())
 	answer := knock(n)
 	eventually(t, "its login is judged", func() bool { return n.attempts.amqp091.succeeded.Load() > 0 })
-	for i, g := range n.groups {
+	for i, g := range n.groups.All() {
 		if n.served.Load() || len(answer) > 0 {
-			t.Errorf("it serves with %d of %d groups", i, len(n.groups))
+			t.Errorf("it serves with %d of %d groups", i, len(n.groups.All()))
 		}
-		n.registered.set(g, true)
+		n.groups.SetRegistered(g, true)
 	}
 	if got := <-answer; got.err != nil {
 		t.Error(got.err)
@@ -164,7 +165,7 @@ func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
 	if err := n.admit(now); err != nil {
 		t.Errorf("a client is not let in: %v", err)
 	}
-	observer.Unregistered(systemGroup, "no leader")
+	observer.Unregistered(groups.System, "no leader")
 	got := <-knock(n)
 	wantReply(t, "open", got.err, 320, "CONNECTION_FORCED - node cannot reach the system group's leader")
 }

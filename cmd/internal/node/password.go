@@ -31,7 +31,7 @@ func (n *Node) takePassword() error {
 
 // tellUnmadeUser tells who sets --default-user for a cluster that has its users already why nobody can log in by that name.
 func (n *Node) tellUnmadeUser() {
-	if n.cfg.DefaultUser != config.Default().DefaultUser && n.cfg.LoadDefinitions == "" && !n.standsBy() && !n.hasUser(n.cfg.DefaultUser) {
+	if n.cfg.DefaultUser != config.Default().DefaultUser && n.cfg.LoadDefinitions == "" && !n.groups.IsStandby() && !n.hasUser(n.cfg.DefaultUser) {
 		n.log.Info("--default-user is made with a new cluster alone, and this one has other users (understudy users add makes more)", "user", n.cfg.DefaultUser)
 	}
 }

@@ -22,7 +22,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 		o.Fatal = func(error) {}
 		n := startWith(t, o)
 		ready(t, n)
-		succeed(t, n.raft.Group(2).Control(entry.Append(nil, &entry.LevelRaise{Level: entry.Level + 1})))
+		succeed(t, local(n, 2).Raft().Control(entry.Append(nil, &entry.LevelRaise{Level: entry.Level + 1})))
 		return n
 	},
 	api.ProblemStreamLost: func(t *testing.T) *Node {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -60,11 +61,11 @@ func (s standbyCluster) FenceTaken(address string) {
 
 // watchPromotion makes the report at the promotion, and sees to it that the node then serves.
 func (n *Node) watchPromotion(ctx context.Context) {
-	g := n.raft.Group(systemGroup)
+	g := n.groups.System().Raft()
 	var live map[uint64]int
 	var counted time.Time
-	for n.linkState(systemGroup).Role != core.RolePromoted {
-		if n.standsBy() && time.Since(counted) > sessionsInterval {
+	for n.groups.Link(groups.System).Role != core.RolePromoted {
+		if n.groups.IsStandby() && time.Since(counted) > sessionsInterval {
 			live, counted = n.liveSessions(), time.Now()
 		}
 		select {
@@ -95,8 +96,8 @@ func (n *Node) promotedWhole(ctx context.Context, timeout time.Duration) bool {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	for _, g := range n.groups {
-		if n.raft.Group(g).Await(ctx, func() bool { return n.linkState(g).Role == core.RolePromoted }) != nil {
+	for _, g := range n.groups.All() {
+		if n.groups.Await(ctx, g, func() bool { return n.groups.Link(g).Role == core.RolePromoted }) != nil {
 			return false
 		}
 	}
@@ -114,7 +115,7 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 			n.o.Fatal(err)
 			return
 		}
-		if _, unregistered := n.registered.missing(n.groups); n.formed.Load() && !unregistered {
+		if _, unregistered := n.groups.Unregistered(); n.formed.Load() && !unregistered {
 			break
 		}
 		if !n.formed.Load() {
@@ -133,8 +134,8 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 // liveSessions counts, by data group, the sessions that are attached to a node of the source.
 func (n *Node) liveSessions() map[uint64]int {
 	live := map[uint64]int{}
-	for _, g := range n.groups[1:] {
-		n.states[g].View(func(m *core.Machine) {
+	for _, g := range n.groups.Data() {
+		n.groups.View(g, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				live[g] += v.Sessions - v.Detached
 			}
@@ -145,7 +146,7 @@ func (n *Node) liveSessions() map[uint64]int {
 
 // report writes down what the node knows at the cut.
 func (n *Node) report(live map[uint64]int) {
-	first, now := n.linkState(systemGroup), time.Now()
+	first, now := n.groups.Link(groups.System), time.Now()
 	p := api.Promotion{
 		Kind: "forced", Cluster: n.ClusterID(), Source: first.Source, Generation: first.Generation.Number, At: now.UnixMilli(),
 		FencesDelivered: n.linkage.reports.get().FencesDelivered,
@@ -155,7 +156,7 @@ func (n *Node) report(live map[uint64]int) {
 	}
 	for _, f := range n.linkage.follow.Followers() {
 		row := api.PromotionGroup{
-			Group: f.Group, Position: linkPosition(f), Fingerprint: fmt.Sprintf("%016x", n.linkState(f.Group).Print),
+			Group: f.Group, Position: linkPosition(f), Fingerprint: fmt.Sprintf("%016x", n.groups.Link(f.Group).Print),
 			LagEntries: f.Lag.Entries, ContactAge: age(f.Lag.ContactAge), Sessions: live[f.Group],
 		}
 		p.SessionsLive += row.Sessions

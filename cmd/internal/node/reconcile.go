@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -27,7 +28,7 @@ func (n *Node) reconcile(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if n.formed.Load() && !n.standsBy() && !n.fenced() && n.raft.Group(systemGroup).Status().Leader == n.cfg.NodeID {
+		if n.formed.Load() && !n.groups.IsStandby() && !n.groups.Fenced() && n.groups.Leads(groups.System) {
 			seen = n.reconcileOnce(seen)
 		}
 	}
@@ -36,13 +37,13 @@ func (n *Node) reconcile(ctx context.Context) {
 // reconcileOnce proposes what is left to do and was so at the last look too: somebody may be about it just now. It answers
 // what this look has seen. The data groups are read first: what the system group knows is then no older.
 func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
-	if _, behind := n.registered.missing([]uint64{systemGroup}); behind {
+	if !n.groups.Registered(groups.System) {
 		return nil
 	}
 	held := n.held()
 	var known []core.RegisteredVhost
-	n.states[systemGroup].View(func(m *core.Machine) { known = m.RegisteredVhosts() })
-	plan := vhosts.Plan(systemGroup, known, held)
+	n.groups.View(groups.System, func(m *core.Machine) { known = m.RegisteredVhosts() })
+	plan := vhosts.Plan(groups.System, known, held)
 	commands := map[uint64][]byte{}
 	seen = make(map[string]bool, len(plan))
 	for _, step := range plan[:min(len(plan), stepsLimit)] {
@@ -53,7 +54,7 @@ func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
 	}
 	for group, b := range commands {
 		n.log.Info("vhosts are made or deleted where that was begun and not finished", "group", group)
-		if err := n.control(group, b); err != nil {
+		if err := n.groups.Propose(group, b); err != nil {
 			n.log.Debug("proposal refused", "group", group, "error", err)
 		}
 	}
@@ -63,9 +64,9 @@ func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
 // held is what those data groups hold whose state this node knows.
 func (n *Node) held() map[uint64][]core.HeldVhost {
 	all := map[uint64][]core.HeldVhost{}
-	for _, id := range n.groups[1:] {
-		if _, behind := n.registered.missing([]uint64{id}); !behind {
-			n.states[id].View(func(m *core.Machine) { all[id] = m.HeldVhosts() })
+	for _, id := range n.groups.Data() {
+		if n.groups.Registered(id) {
+			n.groups.View(id, func(m *core.Machine) { all[id] = m.HeldVhosts() })
 		}
 	}
 	return all
@@ -73,8 +74,6 @@ func (n *Node) held() map[uint64][]core.HeldVhost {
 
 // holds says whether a registered vhost's group has it, on this node.
 func (n *Node) holds(v core.RegisteredVhost) (has bool) {
-	n.states[v.Group].View(func(m *core.Machine) { has = vhosts.Holds(m, v) })
+	n.groups.View(v.Group, func(m *core.Machine) { has = vhosts.Holds(m, v) })
 	return has
 }
-
-func (n *Node) dataGroups() uint64 { return uint64(len(n.groups) - 1) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -16,9 +17,11 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	id := uuid.NewString()
 	registered := func(m *core.Machine) bool { _, is := m.RegisteredVhost("v"); return is }
-	put := func(n *Node) { carryOut(t, n, systemGroup, &entry.VhostPut{ID: id, Name: "v", Groups: 2}, registered) }
+	put := func(n *Node) {
+		carryOut(t, n, groups.System, &entry.VhostPut{ID: id, Name: "v", Groups: 2}, registered)
+	}
 	tombstone := func(n *Node) {
-		carryOut(t, n, systemGroup, &entry.VhostBury{ID: id}, func(m *core.Machine) bool { return !registered(m) })
+		carryOut(t, n, groups.System, &entry.VhostBury{ID: id}, func(m *core.Machine) bool { return !registered(m) })
 	}
 	create := func(n *Node, group uint64) {
 		carryOut(t, n, group, &entry.VhostCreate{ID: id, Name: "v"}, func(m *core.Machine) bool { _, is := m.HeldVhost(id); return is })
@@ -78,11 +81,11 @@ func permitIn(t *testing.T, n *Node, vhost string) {
 // carryOut has a group carry out a command, and nothing come of it; done says whether the group has.
 func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(*core.Machine) bool) {
 	t.Helper()
-	if err := n.raft.Group(group).Control(entry.Append(nil, cmd)); err != nil {
+	if err := local(n, group).Raft().Control(entry.Append(nil, cmd)); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the command is carried out", func() (is bool) {
-		n.states[group].View(func(m *core.Machine) { is = done(m) })
+		n.groups.View(group, func(m *core.Machine) { is = done(m) })
 		return is
 	})
 }
@@ -107,8 +110,8 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 	}
 	id, user := uuid.NewString(), old.firstUser()
 	eventually(t, "the older version's first start", func() bool {
-		_ = old.raft.Group(systemGroup).Control(entry.Append(entry.Append(nil, &entry.ClusterInit{ID: uuid.NewString()}), user))
-		_ = old.raft.Group(1).Control(entry.Append(nil, &entry.VhostCreate{ID: id, Name: "/"}))
+		_ = old.groups.System().Raft().Control(entry.Append(entry.Append(nil, &entry.ClusterInit{ID: uuid.NewString()}), user))
+		_ = local(old, 1).Raft().Control(entry.Append(nil, &entry.VhostCreate{ID: id, Name: "/"}))
 		held, _ := old.heldFirst()
 		return old.hasUsers() && held.ID == id
 	})

@@ -46,9 +46,9 @@ func (n *Node) recover(ctx context.Context) (r Recovered, err error) {
 	if err := n.openStore(); err != nil {
 		return r, err
 	}
-	for id, g := range n.states {
-		if err := n.stayAlone(g); err != nil {
-			return r, fmt.Errorf("group %d: %w", id, err)
+	for _, g := range n.groups.Locals() {
+		if err := n.stayAlone(g.State); err != nil {
+			return r, fmt.Errorf("group %d: %w", g.ID, err)
 		}
 	}
 	if err := n.startRaft(""); err != nil {
@@ -57,7 +57,7 @@ func (n *Node) recover(ctx context.Context) (r Recovered, err error) {
 	r.Former = n.presentID()
 	r.ClusterID = uuid.NewString()
 	err = n.renew(ctx, r.ClusterID)
-	r.Groups = n.raft.Statuses()
+	r.Groups = n.groups.Statuses()
 	if err = errors.Join(err, n.raft.Stop(ctx)); err != nil {
 		return r, err
 	}
@@ -76,13 +76,13 @@ func (n *Node) stayAlone(g replication.Machine) error {
 
 // renew waits until every group has applied its whole log under this node's lead, and replaces the cluster's id.
 func (n *Node) renew(ctx context.Context, id string) error {
-	for _, group := range n.groups {
-		g := n.raft.Group(group)
+	for _, r := range n.groups.Locals() {
+		g := r.Raft()
 		if err := g.Await(ctx, func() bool { return n.behind(g.Status()) == "" }); err != nil {
 			return fmt.Errorf("not finished: %s; call recover again (%w)", n.behind(g.Status()), err)
 		}
 	}
-	g := n.raft.Group(systemGroup)
+	g := n.groups.System().Raft()
 	cmd := entry.ClusterInit{ID: id, Former: n.presentID()}
 	if err := g.Insist(ctx, g.Control, entry.Append(nil, &cmd), func() bool { return n.presentID() == id }); err != nil {
 		return fmt.Errorf("not finished: the cluster has its former id; call recover again (%w)", err)

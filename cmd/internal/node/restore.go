@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
@@ -174,7 +175,7 @@ func (n *Node) restore(ctx context.Context, past Past) (r Restored, err error) {
 // relive attaches every group to its past, replays that, and promotes them.
 func (n *Node) relive(ctx context.Context, record *seedRecord, past Past) (r Restored, err error) {
 	own := record.Standby
-	if err := n.carryOut(ctx, systemGroup, &entry.ClusterInit{ID: own}, func() bool { return n.presentID() == own }); err != nil {
+	if err := n.carryOut(ctx, groups.System, &entry.ClusterInit{ID: own}, func() bool { return n.presentID() == own }); err != nil {
 		return r, err
 	}
 	for _, f := range record.Seed.Files {
@@ -182,7 +183,7 @@ func (n *Node) relive(ctx context.Context, record *seedRecord, past Past) (r Res
 		attach := entry.LinkAttach{
 			Cluster: own, Source: record.Seed.Cluster, Generation: record.Seed.Generation, Position: f.Position.Position, Fingerprint: f.Fingerprint,
 		}
-		if err := n.carryOut(ctx, g, &attach, func() bool { return n.linkState(g).Role == core.RoleStandby }); err != nil {
+		if err := n.carryOut(ctx, g, &attach, func() bool { return n.groups.Link(g).Role == core.RoleStandby }); err != nil {
 			return r, fmt.Errorf("%w: its state may not be the one that the backup names", err)
 		}
 	}
@@ -195,12 +196,12 @@ func (n *Node) relive(ctx context.Context, record *seedRecord, past Past) (r Res
 	}
 	r = Restored{Cluster: own, Former: record.Seed.Cluster}
 	generation := entry.Generation{Number: record.Seed.Generation.Number + 1, Cluster: own}
-	for _, g := range n.groups {
+	for _, g := range n.groups.All() {
 		promote := entry.LinkPromote{Cluster: own, Generation: generation}
-		if err := n.carryOut(ctx, g, &promote, func() bool { return n.linkState(g).Role == core.RolePromoted }); err != nil {
+		if err := n.carryOut(ctx, g, &promote, func() bool { return n.groups.Link(g).Role == core.RolePromoted }); err != nil {
 			return r, err
 		}
-		l := n.linkState(g)
+		l := n.groups.Link(g)
 		r.Groups = append(r.Groups, RestoredGroup{Group: g, Index: l.Position.Index, Stamp: l.Stamp, Fingerprint: fmt.Sprintf("%016x", l.Print)})
 	}
 	return r, nil
@@ -210,8 +211,7 @@ func (n *Node) relive(ctx context.Context, record *seedRecord, past Past) (r Res
 func (n *Node) carryOut(ctx context.Context, group uint64, cmd entry.Command, done func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreWithRetry)
 	defer cancel()
-	g := n.raft.Group(group)
-	if err := g.Insist(ctx, g.ControlLocal, entry.Append(nil, cmd), done); err != nil {
+	if err := n.groups.CommitLocal(ctx, group, cmd, done); err != nil {
 		return fmt.Errorf("group %d does not take %T: %w", group, cmd, err)
 	}
 	return nil
@@ -249,7 +249,11 @@ func (x *replaying) flush(ctx context.Context) error {
 	}
 	held := x.held
 	x.held, x.bytes = nil, 0
-	r, last := replica{x.n, x.group}, held[len(held)-1].Position.Index
+	local, ok := x.n.groups.Local(x.group)
+	if !ok {
+		return fmt.Errorf("group %d: %w", x.group, groups.ErrNoReplica)
+	}
+	r, last := replica{x.n, local}, held[len(held)-1].Position.Index
 	for began, at := time.Now(), uint64(0); ; {
 		if err := r.Replay(held); err != nil && !errors.Is(err, replication.ErrNoLeader) {
 			return err
@@ -257,7 +261,7 @@ func (x *replaying) flush(ctx context.Context) error {
 		once, cancel := context.WithTimeout(ctx, restorePause)
 		r.Wait(once, last)
 		cancel()
-		now := x.n.linkState(x.group)
+		now := x.n.groups.Link(x.group)
 		full, why := x.n.raft.ReadOnly()
 		switch {
 		case full:

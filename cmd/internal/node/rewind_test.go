@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -161,10 +162,10 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 	if _, err := standby.Switchover(t.Context(), switchoverNow); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the fence for good is there", func() bool { return source.linkState(systemGroup).Fence.By.Number > 0 })
+	eventually(t, "the fence for good is there", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
 	stop(t, source)
 	source = start(t, a) // an hour later it would have no standby any more
-	eventually(t, "it has its fence", source.fenced)
+	eventually(t, "it has its fence", source.groups.Fenced)
 	stop(t, source)
 	send(t, dial(t, standby), "work", "3")
 	if _, err := windBack(t, a, b); err != nil {
@@ -270,7 +271,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 	c := back(a, b)
 	c.LinkSource = loopback.Addresses(t, 1)[0] // nobody there: it does not need to be asked
 	standby := start(t, c)
-	eventually(t, "the groups stand on it", func() bool { at, _ := standby.states[1].Applied(); return at > 0 })
+	eventually(t, "the groups stand on it", func() bool { at, _ := local(standby, 1).State.Applied(); return at > 0 })
 	stop(t, standby)
 	standby = start(t, back(a, b))
 	ready(t, standby)
@@ -300,7 +301,7 @@ func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
 	}
 	for i, c := range cuts {
 		var l core.Link
-		standby.states[uint64(i)].View(func(m *core.Machine) { l = m.Link() })
+		standby.groups.View(uint64(i), func(m *core.Machine) { l = m.Link() })
 		if c.Here.Index != l.Since-1 || c.Former.Position != l.Position || c.Fingerprint != l.Print {
 			t.Errorf("%+v of %+v", c, l)
 		}

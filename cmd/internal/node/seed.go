@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -129,7 +130,11 @@ func (n *Node) takeSeed(ctx context.Context, r *seedRecord) error {
 	}
 	conf := replication.FirstMembership(n.cfg.NodeID, n.cfg.Peer)
 	for _, x := range r.Seed.Files {
-		g := n.states[x.Position.Group]
+		local, ok := n.groups.Local(x.Position.Group)
+		if !ok {
+			return fmt.Errorf("seed of group %d: %w", x.Position.Group, groups.ErrNoReplica)
+		}
+		g := local.State
 		if index, _ := g.Applied(); index > 0 {
 			continue
 		}

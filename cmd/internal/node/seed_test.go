@@ -20,7 +20,7 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 	ready(t, standby)
 	send(t, dial(t, source), "work", "from the log")
 	follows(t, source, standby)
-	if r := standby.Link(); r.Role != "standby" || len(standby.groups) != len(source.groups) {
+	if r := standby.Link(); r.Role != "standby" || len(standby.groups.All()) != len(source.groups.All()) {
 		t.Errorf("%+v", r)
 	}
 	if readers := source.raft.Holds(); len(readers) != 1 || readers[0].Name != readerName(standby.ClusterID()) {

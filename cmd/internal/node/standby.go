@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
@@ -19,7 +20,7 @@ const standbyReason = "standby, not promoted"
 
 // readOnly is why callers of the admin API may change nothing here, nil if they may.
 func (n *Node) readOnly() error {
-	if n.standsBy() {
+	if n.groups.IsStandby() {
 		return admin.Unavailable{Err: errors.New(standbyReason + ": it takes what its source has")}
 	}
 	return nil
@@ -27,7 +28,7 @@ func (n *Node) readOnly() error {
 
 // formStandby proposes a standby's cluster id where this node leads the system group; everything else comes from the source.
 func (n *Node) formStandby(last *proposal) {
-	g := n.raft.Group(systemGroup)
+	g := n.groups.System().Raft()
 	if n.presentID() != "" || g.Status().Leader != n.cfg.NodeID || time.Since(last.at) < proposalPause {
 		return
 	}
@@ -36,7 +37,7 @@ func (n *Node) formStandby(last *proposal) {
 		id = uuid.NewString()
 	}
 	if err := g.ControlLocal(entry.Append(nil, &entry.ClusterInit{ID: id})); err != nil {
-		n.log.Debug("proposal refused", "group", systemGroup, "error", err)
+		n.log.Debug("proposal refused", "group", groups.System, "error", err)
 		return
 	}
 	last.at = time.Now()
@@ -48,8 +49,8 @@ func (n *Node) standbyReady() error {
 	if id := n.presentID(); id == "" || id != n.ClusterID() {
 		return errors.New("standby is forming")
 	}
-	for _, g := range n.groups {
-		if n.raft.Group(g).Status().Leader == 0 {
+	for _, g := range n.groups.All() {
+		if n.groups.Status(g).Leader == 0 {
 			return errors.New("a group of the standby has no leader")
 		}
 	}
@@ -63,13 +64,13 @@ const parkedMax = 512
 // admit keeps clients out once this cluster is fenced, also of groups that the fence has not come to yet; while it is a
 // standby, unless they are to wait; and while the node does not hear what changes in what users may do.
 func (n *Node) admit(ctx context.Context) error {
-	if fence := n.linkState(systemGroup).Fence; fence.Fenced {
+	if fence := n.groups.Link(groups.System).Fence; fence.Fenced {
 		return &session.Error{Code: core.CodeConnectionForced, Text: fence.Reason()}
 	}
 	if err := n.park(ctx); err != nil {
 		return err
 	}
-	if _, unregistered := n.registered.missing([]uint64{systemGroup}); unregistered {
+	if !n.groups.Registered(groups.System) {
 		return &session.Error{Code: core.CodeConnectionForced, Text: errUnregistered.Error()}
 	}
 	return nil
@@ -78,7 +79,7 @@ func (n *Node) admit(ctx context.Context) error {
 // park refuses a standby's client, or has it wait until the cluster is no standby and this node serves.
 func (n *Node) park(ctx context.Context) error {
 	refusal := &session.Error{Code: core.CodeConnectionForced, Text: standbyReason}
-	if n.standsBy() {
+	if n.groups.IsStandby() {
 		if n.cfg.StandbyClients != config.ClientsPark {
 			return refusal
 		}
@@ -87,9 +88,9 @@ func (n *Node) park(ctx context.Context) error {
 			return refusal
 		}
 	}
-	for n.standsBy() || n.promotedLately() {
+	for n.groups.IsStandby() || n.promotedLately() {
 		select {
-		case <-n.raft.Group(systemGroup).Changed():
+		case <-n.groups.System().Raft().Changed():
 		case <-time.After(formInterval):
 		case <-ctx.Done():
 			return refusal
@@ -104,8 +105,8 @@ func (n *Node) park(ctx context.Context) error {
 // promotedLately says whether the cluster was promoted and this node has not served since: it is not registered in every group
 // yet. Later it is as any other node: one that has lost a group's leader serves the others' vhosts, and lets nobody wait.
 func (n *Node) promotedLately() bool {
-	return !n.served.Load() && n.linkState(systemGroup).Role == core.RolePromoted
+	return !n.served.Load() && n.groups.Link(groups.System).Role == core.RolePromoted
 }
 
 // noUsersYet says whether this is a standby to which its source's users have not come: it cannot judge passwords.
-func (n *Node) noUsersYet() bool { return n.standsBy() && n.accounts.Registry().Version() == 0 }
+func (n *Node) noUsersYet() bool { return n.groups.IsStandby() && n.accounts.Registry().Version() == 0 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
@@ -40,11 +41,11 @@ func (n *Node) answerAboutStream(text []byte) (answer []byte, about bool) {
 	if json.Unmarshal(text, &q) != nil || q.Want != wantStream {
 		return nil, false
 	}
-	g := n.states[q.Group]
-	if g == nil {
+	g, ok := n.groups.Local(q.Group)
+	if !ok {
 		return nil, true
 	}
-	answer, err := g.Files().Copy(q.Stream, q.From, q.To, q.Newest, streamPart)
+	answer, err := g.State.Files().Copy(q.Stream, q.From, q.To, q.Newest, streamPart)
 	if err != nil {
 		n.log.Warn("another node cannot have messages of a stream", "group", q.Group, "error", err)
 		if len(answer) == 0 {
@@ -70,8 +71,8 @@ func (n *Node) fetchStreams(ctx context.Context) {
 		select {
 		case <-n.gapsFound:
 		case <-again.C:
-			for _, id := range n.groups {
-				n.states[id].Files().AskAgain()
+			for _, r := range n.groups.Locals() {
+				r.State.Files().AskAgain()
 			}
 		case <-time.After(streamLook):
 		case <-ctx.Done():
@@ -89,13 +90,13 @@ func (n *Node) fetchStream(ctx context.Context) bool {
 	if !some {
 		return false
 	}
-	files := n.states[group].Files()
-	question, err := json.Marshal(streamQuestion{Want: wantStream, Group: group, Stream: l.Stream, From: l.From, To: l.To, Newest: !l.Wanted})
+	files := group.State.Files()
+	question, err := json.Marshal(streamQuestion{Want: wantStream, Group: group.ID, Stream: l.Stream, From: l.From, To: l.To, Newest: !l.Wanted})
 	if err != nil {
 		return false
 	}
 	silent := false
-	for _, peer := range n.members() {
+	for _, peer := range n.groups.Members() {
 		if peer == n.cfg.NodeID {
 			continue
 		}
@@ -116,7 +117,7 @@ func (n *Node) fetchStream(ctx context.Context) bool {
 		return true
 	}
 	if !silent {
-		n.log.Error("messages of a stream are on no node", "group", group, "stream", l.Stream, "from", l.From, "to", l.To-1)
+		n.log.Error("messages of a stream are on no node", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)
 		files.Lost(l)
 	}
 	return !silent
@@ -129,10 +130,10 @@ func (n *Node) askForStream(ctx context.Context, peer uint64, question []byte) (
 }
 
 // gapsMax is what is to be fetched next.
-func (n *Node) gapsMax() (group uint64, l streams.Lack, some bool) {
-	for _, id := range n.groups {
-		if list := n.states[id].Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
-			group, l, some = id, list[0], true // they are in order
+func (n *Node) gapsMax() (group *groups.Replica, l streams.Lack, some bool) {
+	for _, r := range n.groups.Locals() {
+		if list := r.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
+			group, l, some = r, list[0], true // they are in order
 		}
 	}
 	return group, l, some

@@ -173,8 +173,8 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 	// As much as it takes for the log to let go of its beginning.
 	big := make([]byte, 256<<10)
 	snapshots := func() bool {
-		for _, g := range first.groups {
-			if first.raft.Group(g).Status().FirstIndex > 2 {
+		for _, g := range first.groups.All() {
+			if first.groups.Status(g).FirstIndex > 2 {
 				return true
 			}
 		}
@@ -207,8 +207,8 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 	ready(t, second)
 	readStream(t, dial(t, second), "s", "first", 0, 1010)
 	eventually(t, "it has all files again", func() bool {
-		for _, g := range second.groups {
-			if len(second.states[g].Files().Lacking()) > 0 {
+		for _, g := range second.groups.All() {
+			if len(local(second, g).State.Files().Lacking()) > 0 {
 				return false
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/source"
@@ -42,13 +43,13 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
 	defer cancel()
 	if d.Cancelled {
-		err := h.carriedOut(ctx, h.n.groups, func(uint64) entry.Command {
+		err := h.carriedOut(ctx, h.n.groups.All(), func(uint64) entry.Command {
 			return &entry.LinkFenceCancel{Cluster: d.Cluster, Switch: d.Switch}
 		}, func(l core.Link) bool { return l.Fence.Cancelled == d.Switch })
 		return wire.DrainAnswer{State: "cancelled"}, err
 	}
 	drain := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
-	err := h.carriedOut(ctx, h.n.groups, func(uint64) entry.Command { return drain },
+	err := h.carriedOut(ctx, h.n.groups.All(), func(uint64) entry.Command { return drain },
 		// Another switch's drain does not do: of two the shorter counts, and the machine tells which that is.
 		func(l core.Link) bool { return l.Fence.Drain != 0 && l.Fence.Switch == d.Switch || l.Fence.Fenced })
 	if err != nil {
@@ -65,33 +66,33 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 // cluster would serve nobody.
 func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error) {
 	fence := &entry.LinkFence{Cluster: d.Cluster, Switch: d.Switch, Hosts: strings.Join(d.Hosts, ",")}
-	for _, groups := range [][]uint64{{systemGroup}, h.n.groups} {
-		err := h.carriedOut(ctx, groups, func(uint64) entry.Command { return fence }, func(l core.Link) bool { return l.Fence.Fenced })
+	for _, ids := range [][]uint64{{groups.System}, h.n.groups.All()} {
+		err := h.carriedOut(ctx, ids, func(uint64) entry.Command { return fence }, func(l core.Link) bool { return l.Fence.Fenced })
 		if err != nil {
 			return wire.DrainAnswer{State: "fencing"}, err
 		}
-		if err := h.fencedFor(d.Switch, groups); err != nil {
+		if err := h.fencedFor(d.Switch, ids); err != nil {
 			return wire.DrainAnswer{}, err
 		}
 	}
 	a := wire.DrainAnswer{State: "fenced"}
-	for _, g := range h.n.groups {
-		a.Fences = append(a.Fences, wire.Position{Group: g, Position: entry.Position{Index: h.n.linkState(g).Fence.FencedAt}})
+	for _, g := range h.n.groups.All() {
+		a.Fences = append(a.Fences, wire.Position{Group: g, Position: entry.Position{Index: h.n.groups.Link(g).Fence.FencedAt}})
 	}
 	return a, nil
 }
 
 // fits says why this cluster does not drain for the request.
 func (h *switchover) fits(d wire.Drain) error {
-	role := h.n.linkState(systemGroup).Role
+	role := h.n.groups.Link(groups.System).Role
 	switch {
 	case d.Switch == "" || d.Cluster == "" || d.Cluster != h.n.ClusterID():
 		return fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, h.n.ClusterID(), d.Cluster)
 	case role == core.RoleStandby:
 		return fmt.Errorf("%w: %s", source.ErrConflict, source.ReasonStandby)
 	}
-	for _, g := range h.n.groups {
-		if by := h.n.linkState(g).Fence.By; by.Number > 0 && !d.Cancelled {
+	for _, g := range h.n.groups.All() {
+		if by := h.n.groups.Link(g).Fence.By; by.Number > 0 && !d.Cancelled {
 			return fmt.Errorf("%w: cluster %s was promoted in its place already", source.ErrConflict, by.Cluster)
 		}
 	}
@@ -105,10 +106,10 @@ func (h *switchover) length(d wire.Drain) time.Duration {
 // drained says whether nothing is in flight any more, or the time for that is over.
 func (h *switchover) drained(d wire.Drain) bool {
 	over, unsettled := false, uint64(0)
-	for _, g := range h.n.groups {
-		h.n.states[g].View(func(m *core.Machine) {
+	for _, g := range h.n.groups.All() {
+		h.n.groups.View(g, func(m *core.Machine) {
 			until := m.Link().Fence.Drain
-			over = over || until != 0 && h.n.now(g).Add(drainSlack).UnixMilli() >= until
+			over = over || until != 0 && h.n.groups.Now(g).Add(drainSlack).UnixMilli() >= until
 			for _, v := range m.Vhosts() {
 				unsettled += v.Unacknowledged
 			}
@@ -118,9 +119,9 @@ func (h *switchover) drained(d wire.Drain) bool {
 }
 
 // fencedFor says why a switch cannot be completed: a group is fenced for another one.
-func (h *switchover) fencedFor(id string, groups []uint64) error {
-	for _, g := range groups {
-		if fence := h.n.linkState(g).Fence; fence.Switch != id {
+func (h *switchover) fencedFor(id string, ids []uint64) error {
+	for _, g := range ids {
+		if fence := h.n.groups.Link(g).Fence; fence.Switch != id {
 			return fmt.Errorf("%w: it is fenced for another switch", source.ErrConflict)
 		}
 	}
@@ -128,14 +129,13 @@ func (h *switchover) fencedFor(id string, groups []uint64) error {
 }
 
 // carriedOut has groups carry out a command that they have not, and waits until this node sees that they have.
-func (h *switchover) carriedOut(ctx context.Context, groups []uint64, command func(group uint64) entry.Command, done func(core.Link) bool) error {
-	for _, id := range groups {
-		shown := func() bool { return done(h.n.linkState(id)) }
+func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(group uint64) entry.Command, done func(core.Link) bool) error {
+	for _, id := range ids {
+		shown := func() bool { return done(h.n.groups.Link(id)) }
 		if shown() {
 			continue
 		}
-		g := h.n.raft.Group(id)
-		if err := g.Insist(ctx, g.ControlLocal, entry.Append(nil, command(id)), shown); err != nil {
+		if err := h.n.groups.CommitLocal(ctx, id, command(id), shown); err != nil {
 			return fmt.Errorf("group %d has not carried it out yet: %w", id, err)
 		}
 	}
@@ -163,7 +163,7 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	}
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
 	defer cancel()
-	err := h.carriedOut(ctx, h.n.groups, func(g uint64) entry.Command {
+	err := h.carriedOut(ctx, h.n.groups.All(), func(g uint64) entry.Command {
 		return &entry.LinkFenced{Cluster: f.Cluster, Generation: f.Generation, Cut: cuts[g], Hosts: strings.Join(f.Hosts, ",")}
 	}, func(l core.Link) bool { return l.Fence.Fenced && !f.Generation.Over(l.Fence.By) })
 	if err != nil {
@@ -176,17 +176,21 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 // verify compares the cuts with this node's own log: one of a history that is not this cluster's fences nothing. What
 // is no longer in the log says nothing either way, but one cut must be there.
 func (h *switchover) verify(f wire.Fence, cuts map[uint64]entry.Position) error {
-	own := h.n.linkState(systemGroup).Generation
+	own := h.n.groups.Link(groups.System).Generation
 	if !f.Generation.Over(own) {
 		return fmt.Errorf("%w: its generation %d is not below %d", source.ErrConflict, own.Number, f.Generation.Number)
 	}
 	found := 0
-	for _, g := range h.n.groups {
+	for _, g := range h.n.groups.All() {
 		cut, ok := cuts[g]
 		if !ok {
 			return fmt.Errorf("%w: no cut of group %d is told", source.ErrConflict, g)
 		}
-		r, err := h.n.raft.Group(g).ReadLink(cut.Index, cut.Term, cut.Hash, 1)
+		group, err := h.n.groups.Raft(g)
+		if err != nil {
+			return err
+		}
+		r, err := group.ReadLink(cut.Index, cut.Term, cut.Hash, 1)
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	if n.tracer == nil {
 		return nil, nil
 	}
-	raised := make([]atomic.Bool, len(n.groups)) // a level never falls, and asking for it waits for the group
+	raised := make([]atomic.Bool, len(n.groups.All())) // a level never falls, and asking for it waits for the group
 	return func(vhost string, group uint64, r *message.Record) []byte {
 		s := n.tracer.Sampling()
 		if p := n.traces.Load(); p != nil {
@@ -49,7 +49,7 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 		}
 		return n.tracer.Begin(s, r, func() bool {
 			if !raised[group].Load() {
-				raised[group].Store(n.levelOf(group) >= traceLevel)
+				raised[group].Store(n.groups.Level(group) >= traceLevel)
 			}
 			return raised[group].Load()
 		})
@@ -72,8 +72,8 @@ func (n *Node) watchTraces(ctx context.Context) {
 	defer tick.Stop()
 	for n.tracer != nil {
 		p := &tracePolicies{n: n}
-		for _, g := range n.groups[1:] {
-			n.states[g].View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
+		for _, g := range n.groups.Data() {
+			n.groups.View(g, func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
 		}
 		if len(p.vhosts) == 0 {
 			p = nil
@@ -99,7 +99,7 @@ func (p *tracePolicies) sampling(ours core.Sampling, vhost string, group uint64,
 	if s, known := p.known.Load(to); known {
 		return s.(core.Sampling)
 	}
-	p.n.states[group].View(func(m *core.Machine) {
+	p.n.groups.View(group, func(m *core.Machine) {
 		if s, ok := m.TracePolicy(to[0], to[1], to[2]); ok {
 			ours = s
 		}
@@ -114,14 +114,10 @@ func (n *Node) stepsOver(group uint64, fx *core.Effects) {
 	if n.tracer == nil {
 		return
 	}
-	told := false
-	if fx.Steps[0].Kind == core.StepReplicated {
-		index, _ := n.states[group].Applied()
-		g := n.handle[group].group.Load()
-		told = g != nil && index > n.logged[group] && g.Status().Leader == n.cfg.NodeID
-	} else {
-		_, missing := n.registered.missing([]uint64{group})
-		told = !missing
+	told := n.groups.Registered(group)
+	if r, ok := n.groups.Local(group); ok && fx.Steps[0].Kind == core.StepReplicated {
+		index, _ := r.State.Applied()
+		told = r.IsNew(index) && n.groups.Leads(group)
 	}
 	if told {
 		n.tracer.Applied(fx.Steps, fx.StepsOver)

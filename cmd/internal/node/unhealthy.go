@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -56,8 +57,8 @@ func readSkips(path string) (ids []core.CommandID, err error) {
 // unhealthy returns an error if a group has stopped or is stalled. Anyone may read it at
 // /health/ready, so it names neither vhost nor user.
 func (n *Node) unhealthy() error {
-	for _, id := range n.groups {
-		g := n.raft.Group(id)
+	for _, r := range n.groups.Locals() {
+		id, g := r.ID, r.Raft()
 		if g.Status().Error != "" {
 			return fmt.Errorf("group %d has stopped", id)
 		}
@@ -74,13 +75,12 @@ const lateGroupWait = 5 * time.Second
 // servesInPart reports whether a starting node should let clients in without waiting for all of its
 // data groups. since is when the system group was first seen registered; servesInPart sets it.
 func (n *Node) servesInPart(since *time.Time) bool {
-	_, missing := n.registered.missing([]uint64{systemGroup})
-	if missing || n.standsBy() || !n.formed.Load() {
+	if !n.groups.Registered(groups.System) || n.groups.IsStandby() || !n.formed.Load() {
 		return false
 	}
 	if since.IsZero() {
 		*since = time.Now()
 	}
-	prepared := n.pending.Load() == nil && n.levelOf(systemGroup) > 0
+	prepared := n.pending.Load() == nil && n.groups.Level(groups.System) > 0
 	return n.unhealthy() != nil || prepared && time.Since(*since) > lateGroupWait
 }

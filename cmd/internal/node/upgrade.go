@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -26,7 +27,7 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 	for i := range min(len(members), len(running)) {
 		members[i].Version = running[i].Version()
 	}
-	u := api.Upgrade{Level: n.levelOf(systemGroup), Next: n.level(), Readers: slices.Concat(members, standbys), HeldBy: []string{}}
+	u := api.Upgrade{Level: n.groups.Level(groups.System), Next: n.level(), Readers: slices.Concat(members, standbys), HeldBy: []string{}}
 	for _, r := range members {
 		u.Next = max(u.Next, r.Level)
 	}
@@ -51,14 +52,14 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 		return admin.Conflict{Err: fmt.Errorf("feature level %d is not read by %s: start a newer version there first", u.Next, strings.Join(u.HeldBy, ", "))}
 	}
 	raised := func() bool {
-		return !slices.ContainsFunc(n.groups, func(g uint64) bool { return n.levelOf(g) < u.Next })
+		return !slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) < u.Next })
 	}
 	if raised() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	g, now := n.raft.Group(systemGroup), core.Rise{Level: u.Next} // due by whatever clock the leader has
+	g, now := n.groups.System().Raft(), core.Rise{Level: u.Next} // due by whatever clock the leader has
 	err := g.Insist(ctx, g.Control, entry.Append(nil, now.Command(n.ClusterID())), raised)
 	if err == nil {
 		err = n.folder.RaiseLevel(u.Next)

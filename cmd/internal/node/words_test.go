@@ -1,6 +1,9 @@
 package node
 
-import "github.com/understudy-mq/understudy/cmd/internal/nodetest"
+import (
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+)
 
 // The words of nodetest, short.
 const timeout = nodetest.Timeout
@@ -18,3 +21,9 @@ var (
 	send, take                    = nodetest.Send, nodetest.Take
 	wantClosed, wantReply         = nodetest.WantClosed, nodetest.WantReply
 )
+
+// local returns a node's replica of a group.
+func local(n *Node, group uint64) *groups.Replica {
+	r, _ := n.groups.Local(group)
+	return r
+}

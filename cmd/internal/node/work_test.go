@@ -22,8 +22,8 @@ const stepsMax = 5_000_000
 
 // workOf sums up the step counters of a node's data groups.
 func workOf(n *Node) (sum core.Work) {
-	for _, g := range n.groups {
-		n.states[g].View(func(m *core.Machine) {
+	for _, g := range n.groups.All() {
+		n.groups.View(g, func(m *core.Machine) {
 			w := m.Work()
 			sum.Steps, sum.Peak, sum.Refused, sum.Deferred = sum.Steps+w.Steps, max(sum.Peak, w.Peak), sum.Refused+w.Refused, sum.Deferred+w.Deferred
 		})
@@ -34,9 +34,9 @@ func workOf(n *Node) (sum core.Work) {
 // guarded starts a node and waits until budgets are enforced.
 func guarded(t *testing.T) *Node {
 	n := serving(t, settings(t, 1))
-	for _, g := range n.groups {
+	for _, g := range n.groups.All() {
 		eventually(t, "the feature level is raised", func() (yes bool) {
-			n.states[g].View(func(m *core.Machine) { yes = m.Level() >= entry.LevelGuards })
+			n.groups.View(g, func(m *core.Machine) { yes = m.Level() >= entry.LevelGuards })
 			return yes
 		})
 	}

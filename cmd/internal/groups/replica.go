@@ -1,0 +1,72 @@
+package groups
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/replication"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// Replica is one group on this node. Its state is opened before its Raft group starts, so it can
+// be handed to the broker early.
+type Replica struct {
+	ID    uint64
+	State *store.Group
+
+	raft        atomic.Pointer[replication.Group]
+	lastAtStart uint64 // last index of the log when the process started; written before raft
+	registered  atomic.Bool
+}
+
+var (
+	_ session.Submitter = (*Replica)(nil)
+	_ session.Joiner    = (*Replica)(nil)
+)
+
+var errStarting = errors.New("node is starting")
+
+// Raft returns the running Raft group, or nil before Set.Attach.
+func (r *Replica) Raft() *replication.Group { return r.raft.Load() }
+
+// IsNew reports whether an entry was added to the log after this process started.
+func (r *Replica) IsNew(index uint64) bool { return r.Raft() != nil && index > r.lastAtStart }
+
+// Submit implements session.Submitter.
+func (r *Replica) Submit(commands []byte, n int) error {
+	if g := r.Raft(); g != nil {
+		return g.Submit(commands, n)
+	}
+	return errStarting
+}
+
+// SubmitJoined implements session.Joiner.
+func (r *Replica) SubmitJoined(pieces [][]byte, n int) error {
+	if g := r.Raft(); g != nil {
+		return g.SubmitJoined(pieces, n)
+	}
+	return errStarting
+}
+
+// SubmitLater implements session.Submitter.
+func (r *Replica) SubmitLater(commands []byte, n int) error {
+	if g := r.Raft(); g != nil {
+		return g.SubmitLater(commands, n)
+	}
+	return errStarting
+}
+
+func (r *Replica) readEntry(index uint64, offset, size int) ([]byte, error) {
+	if g := r.Raft(); g != nil {
+		return g.ReadEntry(index, offset, size)
+	}
+	return nil, errStarting
+}
+
+func (r *Replica) checksum(index, term uint64) (crc uint32, known bool) {
+	if g := r.Raft(); g != nil {
+		return g.Checksum(index, term)
+	}
+	return 0, false
+}
