@@ -13,20 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/page"
 )
 
-// Conflict is an error that does not go away by itself: the call does not fit the state of the cluster. It is answered
-// with 409 and its own text.
-type Conflict struct{ Err error }
-
-// Unavailable is an error that may go away: the cluster cannot do it now. It is answered with 503 and its own text.
-type Unavailable struct{ Err error }
-
-// Precondition is an error of a call that something is set against. It is answered with 412 and its own text.
-type Precondition struct{ Err error }
-
-func (e Conflict) Error() string     { return e.Err.Error() }
-func (e Unavailable) Error() string  { return e.Err.Error() }
-func (e Precondition) Error() string { return e.Err.Error() }
-
 // State lists what the vhosts hold. vhost "" means all.
 type State interface {
 	Vhosts() []api.Vhost

@@ -99,7 +99,7 @@ func (f *fake) Bindings(string) []api.Binding {
 	}
 }
 func (f *fake) Consumers(string) []api.Consumer { return []api.Consumer{} }
-func (f *fake) Name() string                    { return NodeName(1) }
+func (f *fake) Name() string                    { return api.NodeName(1) }
 func (f *fake) Cluster() api.Cluster {
 	return api.Cluster{ID: "c", Node: 1, Members: f.member, ReadOnly: f.full}
 }
@@ -109,7 +109,7 @@ func (f *fake) Listeners() []api.Listener {
 }
 func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempts, error) {
 	if node != f.Name() {
-		return nil, NotFound{errors.New("no such node")}
+		return nil, api.NotFound{Err: errors.New("no such node")}
 	}
 	return []api.LoginAttempts{{Protocol: "http", All: 3, Failed: 1, Succeeded: 2}}, nil
 }
@@ -130,7 +130,7 @@ func (f *fake) Nodes(context.Context) []api.Node {
 	if f.nodes != nil {
 		return f.nodes
 	}
-	return []api.Node{{Name: NodeName(1), Running: true}, {Name: NodeName(2)}}
+	return []api.Node{{Name: api.NodeName(1), Running: true}, {Name: api.NodeName(2)}}
 }
 func (f *fake) Problems(context.Context) []api.Problem {
 	return []api.Problem{{ID: api.ProblemDisk}}
@@ -154,7 +154,7 @@ func (f *fake) FinishUpgrade(context.Context) error { return f.called("finishes 
 func (f *fake) MayUse(string, string, string) []string { return []string{"read"} }
 func (f *fake) MayEnter(_, vhost string) bool          { return vhost == f.vhost }
 func (f *fake) Users() []api.User {
-	return []api.User{{Name: "guest", Limits: map[string]int{LimitChannels: 2}}, {Name: "idle"}}
+	return []api.User{{Name: "guest", Limits: map[string]int{api.LimitChannels: 2}}, {Name: "idle"}}
 }
 func (f *fake) Permissions() []api.Permission {
 	return []api.Permission{{User: "guest", Vhost: "/", Read: "r"}}
@@ -188,7 +188,7 @@ func (f *fake) login(user, password string, peer net.Addr) (api.Whoami, error) {
 	tcp, ok := peer.(*net.TCPAddr)
 	switch {
 	case user == "early":
-		return api.Whoami{}, Unavailable{errors.New("users are not known yet")}
+		return api.Whoami{}, api.Unavailable{Err: errors.New("users are not known yet")}
 	case user == "plain" && password == "p":
 		return api.Whoami{Name: user, Tags: []string{"impersonator"}}, nil
 	case user != "guest" && password == "p": // named after its tag
@@ -344,9 +344,9 @@ func TestMemberVerbs(t *testing.T) {
 
 func TestRefusedVerbsSayWhyOnOneLine(t *testing.T) {
 	for err, want := range map[error]int{
-		error(Conflict{errors.New("a\nb")}):    409,
-		error(Unavailable{errors.New("a\nb")}): 503,
-		errors.New("a\nb"):                     400,
+		error(api.Conflict{Err: errors.New("a\nb")}):    409,
+		error(api.Unavailable{Err: errors.New("a\nb")}): 503,
+		errors.New("a\nb"): 400,
 	} {
 		w := (&fake{verb: err}).call("DELETE", "/api/cluster/members/2", "")
 		if w.Code != want || !strings.Contains(w.Body.String(), `"reason":"a; b"`) {
@@ -403,7 +403,7 @@ func TestANodeAnswersToTheNameThatToolsHaveBuiltIn(t *testing.T) {
 }
 
 func TestANodesMemoryHasEachPartThatToolsRead(t *testing.T) {
-	f := &fake{nodes: []api.Node{{Name: NodeName(1), MemUsed: 5000}, {Name: NodeName(2)}}}
+	f := &fake{nodes: []api.Node{{Name: api.NodeName(1), MemUsed: 5000}, {Name: api.NodeName(2)}}}
 	for path, want := range map[string]string{
 		"/api/nodes/understudy@1/memory": `"erlang":5000`, "/api/nodes/rabbit@1/memory": `"quorum_ets":0`, "/api/nodes/understudy@2/memory": `{"memory":"not_available"}`,
 		"/api/nodes/understudy@3/memory": "Not Found",
@@ -538,7 +538,7 @@ func voters(serving ...bool) fake {
 	for i, serves := range serving {
 		id := uint64(i + 1)
 		f.groups[0].Voters = append(f.groups[0].Voters, id)
-		f.nodes = append(f.nodes, api.Node{Name: NodeName(id), Running: true})
+		f.nodes = append(f.nodes, api.Node{Name: api.NodeName(id), Running: true})
 		if !serves {
 			f.nodes[i].NotReady = "it catches up"
 		}

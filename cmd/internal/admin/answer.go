@@ -41,11 +41,11 @@ func done(w http.ResponseWriter, err error) {
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
-	case errors.As(err, new(Unavailable)):
+	case errors.As(err, new(api.Unavailable)):
 		unavailable(w, err)
-	case errors.As(err, new(Conflict)):
+	case errors.As(err, new(api.Conflict)):
 		fail(w, http.StatusConflict, "conflict", oneLine(err))
-	case errors.As(err, new(Precondition)):
+	case errors.As(err, new(api.Precondition)):
 		fail(w, http.StatusPreconditionFailed, "precondition_failed", oneLine(err))
 	default:
 		fail(w, http.StatusBadRequest, "bad_request", oneLine(err))

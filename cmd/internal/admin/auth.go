@@ -14,14 +14,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// The tags that users of the API have, as RabbitMQ has them.
-const (
-	TagAdministrator = "administrator"
-	TagMonitoring    = "monitoring"
-	TagPolicymaker   = "policymaker"
-	TagManagement    = "management"
-)
-
 type callerKey struct{}
 
 // authenticated lets requests through that come with a good password or with a login of the web page.
@@ -48,7 +40,7 @@ func by(r *http.Request, caller api.Whoami) *http.Request {
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, password string) (api.Whoami, bool) {
 	caller, err := h.o.Login(user, password, peerOf(r))
 	switch {
-	case errors.As(err, new(Unavailable)):
+	case errors.As(err, new(api.Unavailable)):
 		unavailable(w, err)
 	case err != nil:
 		h.o.Logger.Warn("admin login refused", "user", user, "from", r.RemoteAddr, "error", err)
@@ -61,7 +53,7 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, pas
 
 // tagged lets nobody in who has no tag.
 func tagged(w http.ResponseWriter, r *http.Request, caller api.Whoami) bool {
-	if has(caller, TagAdministrator, TagMonitoring, TagPolicymaker, TagManagement) {
+	if has(caller, api.TagAdministrator, api.TagMonitoring, api.TagPolicymaker, api.TagManagement) {
 		return true
 	}
 	unauthorized(w, r, "Not management user")

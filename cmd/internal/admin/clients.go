@@ -95,7 +95,7 @@ func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 	own := slices.ContainsFunc(h.o.Connections.Connections(r.Context()), func(c api.Connection) bool {
 		return c.Name == name && c.User == caller(r).Name
 	})
-	if !own && !has(caller(r), TagAdministrator) {
+	if !own && !has(caller(r), api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
 		return
 	}
@@ -110,7 +110,7 @@ func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 // closeConnectionsOf closes all connections of a user.
 func (h *Handler) closeConnectionsOf(w http.ResponseWriter, r *http.Request) {
 	user := r.PathValue("user")
-	if user != caller(r).Name && !has(caller(r), TagAdministrator) {
+	if user != caller(r).Name && !has(caller(r), api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
 		return
 	}

@@ -11,9 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// CompatibleVersion is the RabbitMQ version whose behaviour and API this one keeps to; tools look at it to choose their calls.
-const CompatibleVersion = "4.3.5"
-
 func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	spans, ok := spansOf(w, r)
 	if !ok {
@@ -21,12 +18,12 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	}
 	state, listeners := h.state(r), h.o.Cluster.Listeners()
 	o := api.Overview{
-		ManagementVersion: CompatibleVersion,
+		ManagementVersion: api.CompatibleVersion,
 		RatesMode:         "basic",
-		ExchangeTypes:     ExchangeTypes,
+		ExchangeTypes:     api.ExchangeTypes,
 		ProductName:       "Understudy",
 		ProductVersion:    h.o.Version,
-		RabbitMQVersion:   CompatibleVersion,
+		RabbitMQVersion:   api.CompatibleVersion,
 		ClusterName:       h.clusterName(),
 		ClusterTags:       h.clusterTags(),
 		Node:              h.o.Cluster.Name(),
@@ -48,11 +45,6 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, o)
 }
 
-const nodePrefix = "understudy@"
-
-// NodeName is how listings name a node.
-func NodeName(id uint64) string { return nodePrefix + strconv.FormatUint(id, 10) }
-
 func (h *Handler) nodes(w http.ResponseWriter, r *http.Request) {
 	list(w, r, h.o.Cluster.Nodes(r.Context()), func(n api.Node) string { return n.Name })
 }
@@ -60,7 +52,7 @@ func (h *Handler) nodes(w http.ResponseWriter, r *http.Request) {
 // called says whether a node has a name. Each answers to the one that RabbitMQ would give it, too: tools have that built in.
 func called(name string) func(api.Node) bool {
 	if id, theirs := strings.CutPrefix(name, "rabbit@"); theirs {
-		name = nodePrefix + id
+		name = api.NodePrefix + id
 	}
 	return func(n api.Node) bool { return n.Name == name }
 }

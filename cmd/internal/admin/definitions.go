@@ -131,7 +131,7 @@ func (h *Handler) parametersOf(r *http.Request) func(vhost string) []api.Paramet
 		rows := []api.Parameter{}
 		for _, p := range h.o.Definitions.Parameters(vhost) {
 			if component := r.PathValue("component"); component == "" || component == p.Component {
-				if !has(caller(r), TagAdministrator) {
+				if !has(caller(r), api.TagAdministrator) {
 					p.Value = bridge.Redacted(p.Value)
 				}
 				rows = append(rows, p)

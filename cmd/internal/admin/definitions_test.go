@@ -104,7 +104,7 @@ func TestEveryFaultOfADefinitionsFileIsAnswered(t *testing.T) {
 		text   string
 	}{
 		{definitions.Faults{"one", "two"}, 400, `{"error":"bad_request","reason":"one; two","faults":["one","two"]}`},
-		{Unavailable{errors.New("not now")}, 503, "not now"},
+		{api.Unavailable{Err: errors.New("not now")}, 503, "not now"},
 	} {
 		w := (&fake{verb: c.err}).call("POST", "/api/definitions", "{}")
 		if w.Code != c.status || !strings.Contains(w.Body.String(), c.text) {

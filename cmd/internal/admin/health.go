@@ -71,14 +71,14 @@ func (h *Handler) checkLocalAlarms(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, counts func(*api.Member, *api.Cluster) bool) {
 	c := h.o.Cluster.Cluster()
 	if c.ReadOnly != "" {
-		failed(w, api.Health{Reason: c.ReadOnly, Alarms: []api.Alarm{{Node: NodeName(c.Node), Resource: "disk"}}})
+		failed(w, api.Health{Reason: c.ReadOnly, Alarms: []api.Alarm{{Node: api.NodeName(c.Node), Resource: "disk"}}})
 		return
 	}
 	var on []api.Alarm
 	for i := range c.Members {
 		if m := &c.Members[i]; counts(m, &c) {
 			for _, resource := range m.Alarms {
-				on = append(on, api.Alarm{Node: NodeName(m.ID), Resource: resource})
+				on = append(on, api.Alarm{Node: api.NodeName(m.ID), Resource: resource})
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	for _, g := range groups {
 		var missing []string
 		for _, id := range g.Voters {
-			if name := NodeName(id); !serves[name] {
+			if name := api.NodeName(id); !serves[name] {
 				missing = append(missing, name)
 			}
 		}

@@ -19,9 +19,6 @@ type Logins interface {
 	EndLogin(ctx context.Context, secret string)
 }
 
-// LoginLasts is how long a login lasts at most.
-const LoginLasts = 8 * time.Hour
-
 const (
 	loginPath = "/api/login"
 	// pageHeader is on every call of the web page. What the browser remembers of passwords does not count there.
@@ -97,7 +94,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if secret := h.o.Logins.BeginLogin(r.Context(), caller.Name); secret != "" {
-		h.setCookie(w, r, secret, LoginLasts)
+		h.setCookie(w, r, secret, api.LoginLasts)
 	}
 	if form {
 		answer(w, http.StatusOK, "ok")

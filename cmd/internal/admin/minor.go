@@ -57,7 +57,7 @@ func (h *Handler) minorRoutes() router {
 		{"GET", "/api/global-parameters/{name}", h.administrators(h.globalParameter)},
 		{"PUT", "/api/global-parameters/{name}", h.administrators(h.setGlobalParameter)},
 		{"DELETE", "/api/global-parameters/{name}", h.administrators(h.clearGlobalParameter)},
-		{"GET", "/api/version", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, CompatibleVersion) }},
+		{"GET", "/api/version", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, api.CompatibleVersion) }},
 	}
 }
 
@@ -185,17 +185,4 @@ func (h *Handler) globalParameters(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) globalParameter(w http.ResponseWriter, r *http.Request) {
 	one(h, w, r, func(string) []api.GlobalParameter { return h.globals() },
 		func(p api.GlobalParameter) bool { return p.Name == r.PathValue("name") })
-}
-
-// ExchangeTypes are those that a client can declare.
-var ExchangeTypes = []api.Named{
-	{Name: "direct", Description: "by equal routing key", Enabled: true},
-	{Name: "fanout", Description: "to all that is bound", Enabled: true},
-	{Name: "topic", Description: "by patterns over the routing key", Enabled: true},
-	{Name: "headers", Description: "by headers", Enabled: true},
-	{Name: "x-consistent-hash", Description: "by a hash of the routing key, weighted", Enabled: true},
-	{Name: "x-modulus-hash", Description: "by a hash of the routing key", Enabled: true},
-	{Name: "x-random", Description: "to one of what is bound, by chance", Enabled: true},
-	{Name: "x-local-random", Description: "to one of what is bound, by chance: every node has all queues", Enabled: true},
-	{Name: "x-delayed-message", Description: "as another type, after a delay", Enabled: true},
 }

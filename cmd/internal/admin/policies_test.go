@@ -63,7 +63,7 @@ func TestPolicymakersChangeThePoliciesOfTheirVhosts(t *testing.T) {
 		tag, vhost string
 		status     int
 	}{
-		{TagPolicymaker, "/", 201}, {TagPolicymaker, "", 404}, {TagMonitoring, "/", 403}, {TagManagement, "/", 403},
+		{api.TagPolicymaker, "/", 201}, {api.TagPolicymaker, "", 404}, {api.TagMonitoring, "/", 403}, {api.TagManagement, "/", 403},
 	} {
 		f := &fake{vhost: c.vhost}
 		if w := f.call("PUT", "/api/policies/%2F/new", body, as(c.tag)); w.Code != c.status || (f.calls != nil) != (c.status == 201) {
@@ -75,18 +75,18 @@ func TestPolicymakersChangeThePoliciesOfTheirVhosts(t *testing.T) {
 func TestPoliciesOfOtherVhostsAreNotSeen(t *testing.T) {
 	f := &fake{}
 	for _, path := range []string{"/api/policies", "/api/vhost-limits"} {
-		if w := f.call("GET", path, "", as(TagManagement)); strings.TrimSpace(w.Body.String()) != "[]" {
+		if w := f.call("GET", path, "", as(api.TagManagement)); strings.TrimSpace(w.Body.String()) != "[]" {
 			t.Errorf("%s without permissions: %s", path, w.Body)
 		}
 	}
-	if w := f.call("GET", "/api/policies/%2F/old", "", as(TagManagement)); w.Code != 404 {
+	if w := f.call("GET", "/api/policies/%2F/old", "", as(api.TagManagement)); w.Code != 404 {
 		t.Errorf("a policy of a vhost that it may not see: %d", w.Code)
 	}
 }
 
 func TestWhatAPolicyVerbFailsWithDecidesTheStatus(t *testing.T) {
 	for status, err := range map[int]error{
-		400: errors.New("no sense"), 404: NotFound{errors.New("no vhost")}, 503: Unavailable{errors.New("no leader")},
+		400: errors.New("no sense"), 404: api.NotFound{Err: errors.New("no vhost")}, 503: api.Unavailable{Err: errors.New("no leader")},
 	} {
 		f := &fake{verb: err}
 		w := f.call("PUT", "/api/policies/%2F/new", `{"pattern":"x","definition":{"max-length":1}}`)

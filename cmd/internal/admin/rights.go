@@ -24,12 +24,12 @@ func has(c api.Whoami, tags ...string) bool {
 }
 
 // seesAll says whether the caller sees every vhost and connection.
-func seesAll(r *http.Request) bool { return has(caller(r), TagAdministrator, TagMonitoring) }
+func seesAll(r *http.Request) bool { return has(caller(r), api.TagAdministrator, api.TagMonitoring) }
 
 // administrators lets only them through.
 func (h *Handler) administrators(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !has(caller(r), TagAdministrator) {
+		if !has(caller(r), api.TagAdministrator) {
 			h.forbidden(w, r, "Not administrator user")
 			return
 		}
@@ -40,7 +40,7 @@ func (h *Handler) administrators(next http.HandlerFunc) http.HandlerFunc {
 // policymakers lets those through who may change the policies of the vhosts that they see.
 func (h *Handler) policymakers(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if !has(caller(r), TagAdministrator, TagPolicymaker) {
+		if !has(caller(r), api.TagAdministrator, api.TagPolicymaker) {
 			h.forbidden(w, r, "Not policymaker user")
 			return
 		}

@@ -73,7 +73,7 @@ func (h *Handler) closeSession(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if who := caller(r); who.Name != s.User && !has(who, TagAdministrator) {
+	if who := caller(r); who.Name != s.User && !has(who, api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
 		return
 	}

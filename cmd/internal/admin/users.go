@@ -9,15 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// ErrNoUser is the error of what is asked of a user that is not there.
-var ErrNoUser = errors.New("no such user")
-
-// The limits that a user may have.
-const (
-	LimitConnections = "max-connections"
-	LimitChannels    = "max-channels"
-)
-
 // Accounts are the users of the cluster and what they may do. Changes are in force on this node when they answer, and on
 // the others soon after. by is who makes them.
 type Accounts interface {
@@ -75,7 +66,7 @@ func (h *Handler) accountRoutes() router {
 // changed answers a change: 201 for what is new, 204 for what was there, 404 for what a change needs and is not there.
 func changed(w http.ResponseWriter, r *http.Request, isNew bool, err error) {
 	switch {
-	case errors.Is(err, ErrNoUser):
+	case errors.Is(err, api.ErrNoUser):
 		notFound(w, r)
 	case err == nil && isNew:
 		w.WriteHeader(http.StatusCreated)
@@ -134,7 +125,7 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	for _, name := range b.Users {
-		if err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, name); err != nil && !errors.Is(err, ErrNoUser) {
+		if err := h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, name); err != nil && !errors.Is(err, api.ErrNoUser) {
 			done(w, err)
 			return
 		}

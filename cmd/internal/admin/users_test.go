@@ -64,7 +64,7 @@ func TestAccountListings(t *testing.T) {
 }
 
 func TestAChangeOfAUserThatIsNotThereIs404(t *testing.T) {
-	if w := (&fake{verb: ErrNoUser}).call("DELETE", "/api/users/none", ""); w.Code != 404 {
+	if w := (&fake{verb: api.ErrNoUser}).call("DELETE", "/api/users/none", ""); w.Code != 404 {
 		t.Errorf("%d, want 404", w.Code)
 	}
 }
@@ -74,24 +74,24 @@ func TestTagsSayWhatACallerMayDo(t *testing.T) {
 		method, path string
 		allowed      []string
 	}{
-		{"GET", "/api/whoami", []string{TagMonitoring, TagPolicymaker, TagManagement}},
-		{"GET", "/api/queues", []string{TagMonitoring, TagPolicymaker, TagManagement}},
-		{"GET", "/api/nodes", []string{TagMonitoring}},
-		{"GET", "/api/groups", []string{TagMonitoring}},
-		{"GET", "/api/upgrade", []string{TagMonitoring}},
+		{"GET", "/api/whoami", []string{api.TagMonitoring, api.TagPolicymaker, api.TagManagement}},
+		{"GET", "/api/queues", []string{api.TagMonitoring, api.TagPolicymaker, api.TagManagement}},
+		{"GET", "/api/nodes", []string{api.TagMonitoring}},
+		{"GET", "/api/groups", []string{api.TagMonitoring}},
+		{"GET", "/api/upgrade", []string{api.TagMonitoring}},
 		{"POST", "/api/upgrade/finish", nil},
 		{"GET", "/api/users", nil},
 		{"GET", "/api/permissions", nil},
 		{"DELETE", "/api/users/idle", nil},
 		{"DELETE", "/api/cluster/members/2", nil},
 		{"DELETE", "/api/connections/a%20-%3E%20b", nil},
-		{"GET", "/api/policies", []string{TagMonitoring, TagPolicymaker, TagManagement}},
+		{"GET", "/api/policies", []string{api.TagMonitoring, api.TagPolicymaker, api.TagManagement}},
 		{"PUT", "/api/operator-policies/%2F/old", nil},
 		{"DELETE", "/api/operator-policies/%2F/old", nil},
 		{"PUT", "/api/vhost-limits/%2F/max-queues", nil},
 		{"DELETE", "/api/vhost-limits/%2F/max-queues", nil},
 	} {
-		for _, tag := range []string{TagMonitoring, TagPolicymaker, TagManagement} {
+		for _, tag := range []string{api.TagMonitoring, api.TagPolicymaker, api.TagManagement} {
 			f := &fake{}
 			w, may := f.call(c.method, c.path, "", as(tag)), slices.Contains(c.allowed, tag)
 			if may && w.Code != 200 || !may && (w.Code != 403 || f.calls != nil) {
@@ -104,15 +104,15 @@ func TestTagsSayWhatACallerMayDo(t *testing.T) {
 func TestManagementUsersSeeTheirVhostsAlone(t *testing.T) {
 	f := &fake{queues: []api.Queue{queueRow("a", 0)}}
 	for _, path := range []string{"/api/queues", "/api/vhosts", "/api/exchanges", "/api/connections"} {
-		if w := f.call("GET", path, "", as(TagManagement)); strings.TrimSpace(w.Body.String()) != "[]" {
+		if w := f.call("GET", path, "", as(api.TagManagement)); strings.TrimSpace(w.Body.String()) != "[]" {
 			t.Errorf("%s without permissions: %s", path, w.Body)
 		}
 	}
-	if w := f.call("GET", "/api/queues/%2F/a", "", as(TagManagement)); w.Code != 404 {
+	if w := f.call("GET", "/api/queues/%2F/a", "", as(api.TagManagement)); w.Code != 404 {
 		t.Errorf("a queue of a vhost that it may not see: %d", w.Code)
 	}
 	f.vhost = "/"
-	if w := f.call("GET", "/api/queues", "", as(TagManagement)); !strings.Contains(w.Body.String(), `"name":"a"`) {
+	if w := f.call("GET", "/api/queues", "", as(api.TagManagement)); !strings.Contains(w.Body.String(), `"name":"a"`) {
 		t.Errorf("with a permission: %s", w.Body)
 	}
 }

@@ -23,7 +23,7 @@ func (f *fake) PutVhost(_ context.Context, by, name string, v api.NewVhost) (boo
 
 func (f *fake) DeleteVhost(_ context.Context, by, name string) error {
 	if name != "/" {
-		return NotFound{errors.New("vhost '" + name + "' not found")}
+		return api.NotFound{Err: errors.New("vhost '" + name + "' not found")}
 	}
 	return f.called("%s deletes %q", by, name)
 }
@@ -52,7 +52,7 @@ func TestVhostVerbs(t *testing.T) {
 }
 
 func TestOnlyAdministratorsMakeAndDeleteVhosts(t *testing.T) {
-	for _, tag := range []string{TagPolicymaker, TagMonitoring, TagManagement} {
+	for _, tag := range []string{api.TagPolicymaker, api.TagMonitoring, api.TagManagement} {
 		f := &fake{vhost: "/"}
 		for _, method := range []string{"PUT", "DELETE"} {
 			if w := f.call(method, "/api/vhosts/%2F", "", as(tag)); w.Code != 403 || f.calls != nil {

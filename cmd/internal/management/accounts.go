@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -158,21 +158,21 @@ func (a *Accounts) forget(request uint64) {
 	delete(a.waiting, request)
 }
 
-// change carries out a change and takes note of it. Errors: admin.ErrNoUser; those of propose.
+// change carries out a change and takes note of it. Errors: api.ErrNoUser; those of propose.
 func (a *Accounts) change(ctx context.Context, what audit.Event, command func(request uint64) entry.Command) error {
 	e, err := a.propose(ctx, command)
 	switch {
 	case err != nil:
 		return err
 	case e.Kind == core.EffectRefused:
-		return admin.ErrNoUser
+		return api.ErrNoUser
 	}
 	a.o.Audit(what)
 	return nil
 }
 
 // propose has the system group carry out a command and answers its reply or refusal: by then this node judges by the new
-// state. command makes it with its number. Errors: admin.Unavailable, and then the change may still come.
+// state. command makes it with its number. Errors: api.Unavailable, and then the change may still come.
 func (a *Accounts) propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
 	if err := a.o.ReadOnly(); err != nil {
 		return core.Effect{}, err
@@ -182,13 +182,13 @@ func (a *Accounts) propose(ctx context.Context, command func(request uint64) ent
 	request, answer := a.expect()
 	defer a.forget(request)
 	if err := a.o.Submit(entry.Append(nil, command(request)), 1); err != nil {
-		return core.Effect{}, admin.Unavailable{Err: fmt.Errorf("the system group takes no change now: %w", err)}
+		return core.Effect{}, api.Unavailable{Err: fmt.Errorf("the system group takes no change now: %w", err)}
 	}
 	select {
 	case e := <-answer:
 		a.Refresh()
 		return e, nil
 	case <-ctx.Done():
-		return core.Effect{}, admin.Unavailable{Err: errors.New("the system group has not answered in time; the change may still come")}
+		return core.Effect{}, api.Unavailable{Err: errors.New("the system group has not answered in time; the change may still come")}
 	}
 }

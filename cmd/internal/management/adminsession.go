@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
@@ -99,7 +99,7 @@ func (t *adminSession) do(ctx context.Context, cmd entry.Addressed) (session.Eve
 // answer hands on what was encoded, and waits for the next event.
 func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
 	if err := t.Flush(); err != nil {
-		return session.Event{}, admin.Unavailable{Err: err}
+		return session.Event{}, api.Unavailable{Err: err}
 	}
 	for {
 		if e, err, ok := t.next(); ok {
@@ -108,7 +108,7 @@ func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
 		select {
 		case <-t.wake:
 		case <-ctx.Done():
-			return session.Event{}, admin.Unavailable{Err: errors.New("no answer in time: the change may still come, look before trying again")}
+			return session.Event{}, api.Unavailable{Err: errors.New("no answer in time: the change may still come, look before trying again")}
 		}
 	}
 }
@@ -153,15 +153,15 @@ func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (e
 func refusal(err error) error {
 	var e *session.Error
 	if !errors.As(err, &e) {
-		return admin.Unavailable{Err: err}
+		return api.Unavailable{Err: err}
 	}
 	switch e.Code {
 	case core.CodeNotFound:
-		return admin.NotFound{Err: e}
+		return api.NotFound{Err: e}
 	case core.CodeAccessRefused, core.CodeNotAllowed:
-		return admin.Forbidden{Err: e}
+		return api.Forbidden{Err: e}
 	case core.CodeConnectionForced, core.CodeInternalError:
-		return admin.Unavailable{Err: e}
+		return api.Unavailable{Err: e}
 	}
 	return e
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 )
@@ -17,7 +16,7 @@ func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
 	rows := []api.AuditLine{}
 	for id, lines := range askAll[[]api.AuditLine](ctx, c, question{Want: "audit", Audit: &ask}) {
 		for i := range lines {
-			lines[i].Node = admin.NodeName(id)
+			lines[i].Node = api.NodeName(id)
 		}
 		rows = append(rows, lines...)
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -178,5 +177,5 @@ func (c *Cluster) RestartBridge(ctx context.Context, component, vhost, name stri
 			return nil
 		}
 	}
-	return admin.NotFound{Err: fmt.Errorf("no node runs %s '%s' of vhost '%s'", component, name, vhost)}
+	return api.NotFound{Err: fmt.Errorf("no node runs %s '%s' of vhost '%s'", component, name, vhost)}
 }

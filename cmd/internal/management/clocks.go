@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/replication"
@@ -56,10 +55,10 @@ func skewedClocks(v *view) (list []api.Problem) {
 		var differences []string
 		for _, other := range ids {
 			if d := v.clocks.nodes[id].Ahead - v.clocks.nodes[other].Ahead; d.Abs() > replication.SkewMax {
-				differences = append(differences, aheadOrBehind(d)+" that of "+admin.NodeName(other))
+				differences = append(differences, aheadOrBehind(d)+" that of "+api.NodeName(other))
 			}
 		}
-		if name := admin.NodeName(id); len(differences) > 0 && !v.clocks.confirmed(id) {
+		if name := api.NodeName(id); len(differences) > 0 && !v.clocks.confirmed(id) {
 			list = append(list, api.Problem{
 				ID: api.ProblemClockSkew, Severity: api.Warning, Node: name, What: "The clock of " + name + " differs from the others",
 				Why:    "It is " + strings.Join(differences, " and ") + ". Cluster time follows the majority.",

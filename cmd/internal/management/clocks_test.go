@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -30,7 +29,7 @@ func TestSkewNamesTheNodesThatNoMajorityConfirms(t *testing.T) {
 		}
 		got := append(skewedClocks(v), driftedTime(v)...)
 		if !slices.EqualFunc(got, c.want, func(p api.Problem, id uint64) bool {
-			return id == 0 && p.ID == api.ProblemClusterTime || p.ID == api.ProblemClockSkew && p.Node == admin.NodeName(id)
+			return id == 0 && p.ID == api.ProblemClusterTime || p.ID == api.ProblemClockSkew && p.Node == api.NodeName(id)
 		}) {
 			t.Errorf("%s: %+v, want %v", name, got, c.want)
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -92,7 +91,7 @@ func (c *Cluster) PromoteMember(ctx context.Context, id uint64) error {
 // RemoveMember takes a node out of the cluster, with force also one that alone has messages of a stream.
 func (c *Cluster) RemoveMember(ctx context.Context, id uint64, force bool) error {
 	if !force && c.alone(ctx, id) {
-		return admin.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
+		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
 			" if it is gone for good, --force (?force=true) removes it, and those messages are lost", id)}
 	}
 	return c.change(ctx, func(ctx context.Context) error { return c.raft.RemoveMember(ctx, id) })
@@ -112,7 +111,7 @@ func (c *Cluster) change(ctx context.Context, do func(context.Context) error) er
 	case err == nil:
 		return nil
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return admin.Unavailable{Err: err}
+		return api.Unavailable{Err: err}
 	}
-	return admin.Conflict{Err: err}
+	return api.Conflict{Err: err}
 }

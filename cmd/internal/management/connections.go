@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 )
@@ -70,7 +69,7 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, reason string) e
 // heardAll is an error if fewer answered than run.
 func (c *Cluster) heardAll(answers int) error {
 	if all := len(c.running()); answers < all {
-		return admin.Unavailable{Err: fmt.Errorf("%d of %d nodes have not answered: what is asked for may be with one of them", all-answers, all)}
+		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes have not answered: what is asked for may be with one of them", all-answers, all)}
 	}
 	return nil
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -31,13 +31,13 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 		return err
 	}
 	if full, why := c.raft.ReadOnly(); full {
-		return admin.Unavailable{Err: errors.New(why)}
+		return api.Unavailable{Err: errors.New(why)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	g, err := c.groups.Raft(group)
 	if err != nil {
-		return admin.Unavailable{Err: err}
+		return api.Unavailable{Err: err}
 	}
 	batch := entry.Append(nil, cmd)
 	for _, other := range with {
@@ -50,7 +50,7 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 	case ctx.Err() != nil:
 		return c.notApplied(group)
 	}
-	return admin.Unavailable{Err: err}
+	return api.Unavailable{Err: err}
 }
 
 func (c *Cluster) shown(group uint64, shows func(m *core.Machine) bool) (yes bool) {
@@ -61,9 +61,9 @@ func (c *Cluster) shown(group uint64, shows func(m *core.Machine) bool) (yes boo
 // notApplied says why a command has not been seen applied in time.
 func (c *Cluster) notApplied(group uint64) error {
 	if c.groups.Status(group).Leader == 0 {
-		return admin.Unavailable{Err: fmt.Errorf("group %d has no leader: a majority of the nodes must be up", group)}
+		return api.Unavailable{Err: fmt.Errorf("group %d has no leader: a majority of the nodes must be up", group)}
 	}
-	return admin.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still come, look before trying again",
+	return api.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still come, look before trying again",
 		group, controlTimeout)}
 }
 
@@ -72,9 +72,9 @@ func readable(needs uint64, m *core.Machine) error {
 	if needs <= m.Level() {
 		return nil
 	}
-	return admin.Conflict{Err: errors.New("older versions cannot read this: it is taken once the cluster's upgrade is finished (see understudy upgrade status)")}
+	return api.Conflict{Err: errors.New("older versions cannot read this: it is taken once the cluster's upgrade is finished (see understudy upgrade status)")}
 }
 
 func noVhost(vhost string) error {
-	return admin.NotFound{Err: fmt.Errorf("vhost '%s' not found", vhost)}
+	return api.NotFound{Err: fmt.Errorf("vhost '%s' not found", vhost)}
 }

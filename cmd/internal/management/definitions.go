@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
@@ -25,7 +24,7 @@ const (
 // Definitions are all that the cluster has, or of one vhost; no messages, and nothing that ends with a client's connection.
 func (c *Cluster) Definitions(vhost string) api.Definitions {
 	d := api.Definitions{
-		RabbitVersion: admin.CompatibleVersion, RabbitMQVersion: admin.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
+		RabbitVersion: api.CompatibleVersion, RabbitMQVersion: api.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
 		FeatureLevel: entry.Level,
 		Parameters:   c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
 		Bindings: []api.DefinedBinding{},

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
@@ -75,7 +74,7 @@ func (c *Cluster) definedParameters(vhost string) []api.Parameter {
 	}
 	for _, p := range gather(c, vhost, c.vhostParameters, same) {
 		row := bridgeParameter(p)
-		if u, known := c.accounts.Registry().User(p.User); p.User != LoadedBy && (!known || !slices.Contains(u.Tags, admin.TagAdministrator)) {
+		if u, known := c.accounts.Registry().User(p.User); p.User != LoadedBy && (!known || !slices.Contains(u.Tags, api.TagAdministrator)) {
 			row.Exact = definitions.ExactOfBridge(p.User, row.Value)
 		}
 		rows = append(rows, row)

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -14,7 +13,7 @@ import (
 // excludedNodes reports members that run but cannot take part.
 func excludedNodes(v *view) (list []api.Problem) {
 	for _, f := range v.faults {
-		name := admin.NodeName(f.Node)
+		name := api.NodeName(f.Node)
 		list = append(list, api.Problem{
 			ID: api.ProblemNodeExcluded, Severity: api.Critical, Node: name, What: name + " runs, but cannot take part in the cluster",
 			Why: "The " + f.Cause() + ".", Remedy: f.Remedy() + ".",
@@ -26,7 +25,7 @@ func excludedNodes(v *view) (list []api.Problem) {
 // explained reports whether a problem is only a symptom of a node's exclusion, and its remedy wrong.
 func (v *view) explained(p api.Problem) bool {
 	return slices.ContainsFunc(v.faults, func(f replication.Fault) bool {
-		name := admin.NodeName(f.Node)
+		name := api.NodeName(f.Node)
 		return p.ID == api.ProblemNodeSilent && p.Node == name ||
 			name == v.node && (p.ID == api.ProblemNodeSilent || p.ID == api.ProblemNoLeader || p.ID == api.ProblemGroupStopped)
 	})

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 )
@@ -151,7 +150,7 @@ func (c *Cluster) History(ctx context.Context, from int64) api.History {
 	}
 	h := api.History{StepSeconds: int(step.Seconds()), Fields: api.HistoryFields, Nodes: map[string][][]float64{}}
 	for id, samples := range askAll[[][]float64](ctx, c, question{Want: "history", From: from, Step: step}) {
-		h.Nodes[admin.NodeName(id)] = samples
+		h.Nodes[api.NodeName(id)] = samples
 	}
 	return h
 }

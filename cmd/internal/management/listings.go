@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
@@ -85,7 +84,7 @@ func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *core.QueueIn
 func streamOf(s *core.StreamInfo) *api.Stream {
 	x := &api.Stream{Segments: s.Segments, FirstOffset: s.First, NextOffset: s.Next, FirstTimestamp: s.Since, Readers: map[string]int{}}
 	for node, n := range s.Readers {
-		x.Readers[admin.NodeName(node)] = n
+		x.Readers[api.NodeName(node)] = n
 	}
 	return x
 }
@@ -128,7 +127,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *cor
 // memberNames are the nodes that keep what is in a queue: all.
 func (c *Cluster) memberNames() (members, online []string) {
 	for _, m := range c.Cluster().Members {
-		name := admin.NodeName(m.ID)
+		name := api.NodeName(m.ID)
 		members = append(members, name)
 		if m.Running || m.ID == c.cfg.NodeID {
 			online = append(online, name)
@@ -140,7 +139,7 @@ func (c *Cluster) memberNames() (members, online []string) {
 // leaderName is the node that leads a group, "" for none.
 func (c *Cluster) leaderName(group uint64) string {
 	if leader := c.groups.Status(group).Leader; leader != 0 {
-		return admin.NodeName(leader)
+		return api.NodeName(leader)
 	}
 	return ""
 }
@@ -202,7 +201,7 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 			ConsumerTag: x.Tag, Queue: api.QueueRef{Name: x.Queue, Vhost: x.Vhost}, AckRequired: !x.NoAck, Exclusive: x.Exclusive,
 			PrefetchCount: x.Prefetch, Active: x.Active, ActivityStatus: status, Arguments: jsontable.Decode(x.Arguments), TimeoutMillis: x.TimeoutMillis,
 			ChannelDetails: api.ChannelRef{
-				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: admin.NodeName(x.Node), Number: x.Channel, User: x.User,
+				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
 				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,
 			},
 		}
@@ -217,7 +216,7 @@ func (c *Cluster) Channels(vhost string) []api.Channel {
 	return gather(c, vhost, clients, func(h core.ChannelInfo) api.Channel {
 		s := &h.Session
 		return api.Channel{
-			Name: channelName(s.Connection, h.Number), Number: h.Number, Node: admin.NodeName(s.Node), User: s.User, UserWhoPerformedAction: s.User,
+			Name: channelName(s.Connection, h.Number), Number: h.Number, Node: api.NodeName(s.Node), User: s.User, UserWhoPerformedAction: s.User,
 			Vhost: s.Vhost, State: "running", Confirm: h.Confirm, Transactional: h.Tx, PrefetchCount: h.Prefetch,
 			GlobalPrefetchCount: h.GlobalPrefetch, ConsumerCount: h.Consumers, MessagesUnacknowledged: h.Unacknowledged,
 			MessagesUncommitted: h.PendingPublishes, AcksUncommitted: h.PendingSettles, ConnectionDetails: connectionRef(s.Connection),

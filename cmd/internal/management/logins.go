@@ -14,14 +14,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
 const (
-	loginLasts      = admin.LoginLasts
+	loginLasts      = api.LoginLasts
 	loginIdles      = time.Hour
 	loginsMax       = 1000        // that are known at once: the one that was used longest ago makes way
 	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use

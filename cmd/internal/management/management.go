@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp"
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
@@ -109,21 +108,7 @@ func (c *Cluster) Run(ctx context.Context) {
 }
 
 // Name is the node as listings name it.
-func (c *Cluster) Name() string { return admin.NodeName(c.cfg.NodeID) }
+func (c *Cluster) Name() string { return api.NodeName(c.cfg.NodeID) }
 
 // Listeners are the node's open ports.
 func (c *Cluster) Listeners() []api.Listener { return c.o.Listeners() }
-
-var (
-	_ admin.State       = (*Cluster)(nil)
-	_ admin.Cluster     = (*Cluster)(nil)
-	_ admin.Connections = (*Cluster)(nil)
-	_ admin.Policies    = (*Cluster)(nil)
-	_ admin.Objects     = (*Cluster)(nil)
-	_ admin.Vhosts      = (*Cluster)(nil)
-	_ admin.Messages    = (*Cluster)(nil)
-	_ admin.Definitions = (*Cluster)(nil)
-	_ admin.Bridges     = (*Cluster)(nil)
-	_ admin.Sessions    = (*Cluster)(nil)
-	_ admin.Logins      = (*Cluster)(nil)
-)

@@ -10,7 +10,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
@@ -87,7 +86,7 @@ func (t *adminSession) getSome(ctx context.Context, queue string, q api.GetMessa
 func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message, error) {
 	record, parts, err := t.Content(e)
 	if err != nil {
-		return api.Message{}, admin.Unavailable{Err: err}
+		return api.Message{}, api.Unavailable{Err: err}
 	}
 	row, err := messageRow(record, parts, e.Extra, q.Encoding, (*int)(q.Truncate))
 	row.Redelivered, row.MessageCount = e.Redelivered, e.Messages
@@ -189,7 +188,7 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 // publishersBlocked returns an error while an alarm blocks the vhost's publishers.
 func (c *Cluster) publishersBlocked(vhost string) error {
 	if reason, wait := c.broker.Flow().Blocked(vhost); wait {
-		return admin.Unavailable{Err: fmt.Errorf("publishers have to wait: %s", reason)}
+		return api.Unavailable{Err: fmt.Errorf("publishers have to wait: %s", reason)}
 	}
 	return nil
 }
@@ -209,10 +208,10 @@ func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessag
 		return api.Route{}, err
 	}
 	if text := session.MayPublish(access, &rec); text != "" {
-		return api.Route{}, admin.Forbidden{Err: errors.New(text)}
+		return api.Route{}, api.Forbidden{Err: errors.New(text)}
 	}
 	if !c.hasExchange(vhost, exchange) {
-		return api.Route{}, admin.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", exchange, vhost)}
+		return api.Route{}, api.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", exchange, vhost)}
 	}
 	rec.BodySize = 0
 	var way core.WayInfo

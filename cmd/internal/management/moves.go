@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
@@ -91,7 +90,7 @@ func (v *moves) begin() (err error) {
 			return
 		}
 		if q, there := m.Queue(v.vhost, v.queue); !there {
-			err = admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", v.queue, v.vhost)}
+			err = api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", v.queue, v.vhost)}
 		} else if q.Stream != nil {
 			err = fmt.Errorf("queue '%s' is a stream, which keeps its messages", v.queue)
 		}
@@ -104,7 +103,7 @@ func (v *moves) begin() (err error) {
 		return err
 	}
 	if text := v.access.May(auth.Write, auth.Queue, v.To); text != "" {
-		return admin.Forbidden{Err: errors.New(text)}
+		return api.Forbidden{Err: errors.New(text)}
 	}
 	if text := v.refusal(v.To); text != "" {
 		return fmt.Errorf("nothing can move to queue '%s': %s", v.To, text)

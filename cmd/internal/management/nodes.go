@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -27,7 +26,7 @@ func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 	for _, m := range members {
 		row, ok := answers[m.ID]
 		if !ok {
-			row = api.Node{Name: admin.NodeName(m.ID), Type: "disc", OSPid: "0", RatesMode: ratesMode, Partitions: []string{}}
+			row = api.Node{Name: api.NodeName(m.ID), Type: "disc", OSPid: "0", RatesMode: ratesMode, Partitions: []string{}}
 			row.MemAlarm, row.DiskFreeAlarm = slices.Contains(m.Alarms, "memory"), slices.Contains(m.Alarms, "disk")
 		}
 		if row.EnabledPlugins == nil { // a node of an older version does not say
@@ -81,12 +80,12 @@ func (c *Cluster) ownRow() api.Node {
 		MemUsed: p.ResidentBytes, MemLimit: int64(alarms.MemoryLimitBytes), MemAlarm: alarms.Memory,
 		DiskFree: p.DiskFreeBytes, DiskFreeLimit: int64(alarms.DiskLimitBytes), DiskFreeAlarm: alarms.Disk,
 		ProcUsed: runtime.NumGoroutine(), ProcTotal: api.ProcessesMax, RunQueue: p.Runnable, Processors: runtime.NumCPU(), RatesMode: ratesMode,
-		Partitions: []string{}, ExchangeTypes: slices.Clone(admin.ExchangeTypes), AuthMechanisms: mechanisms,
+		Partitions: []string{}, ExchangeTypes: slices.Clone(api.ExchangeTypes), AuthMechanisms: mechanisms,
 		Applications: []api.Application{
-			{Name: "rabbit", Description: "RabbitMQ, as far as clients see it", Version: admin.CompatibleVersion},
+			{Name: "rabbit", Description: "RabbitMQ, as far as clients see it", Version: api.CompatibleVersion},
 			{Name: api.Product, Description: "Understudy", Version: c.o.Version},
 		},
-		EnabledPlugins: plugins, RabbitMQVersion: admin.CompatibleVersion, DBDir: c.cfg.Data, NotReady: notReady,
+		EnabledPlugins: plugins, RabbitMQVersion: api.CompatibleVersion, DBDir: c.cfg.Data, NotReady: notReady,
 	}
 }
 
@@ -110,19 +109,19 @@ func (c *Cluster) Certificates() []api.Expiring {
 	return rows
 }
 
-// LoginAttempts are those at a node, by its name. Errors: admin.NotFound, admin.Unavailable.
+// LoginAttempts are those at a node, by its name. Errors: api.NotFound, api.Unavailable.
 func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAttempts, error) {
 	for _, m := range c.Cluster().Members {
-		if admin.NodeName(m.ID) != name {
+		if api.NodeName(m.ID) != name {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		rows, err := askNode[[]api.LoginAttempts](ctx, c, m.ID, question{Want: "attempts"})
 		if err != nil {
-			return nil, admin.Unavailable{Err: fmt.Errorf("node %s does not answer: %w", name, err)}
+			return nil, api.Unavailable{Err: fmt.Errorf("node %s does not answer: %w", name, err)}
 		}
 		return rows, nil
 	}
-	return nil, admin.NotFound{Err: errors.New("no such node")}
+	return nil, api.NotFound{Err: errors.New("no such node")}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
@@ -49,7 +48,7 @@ func (c *Cluster) needQueue(vhost, name string) error {
 	if c.hasQueue(vhost, name) {
 		return nil
 	}
-	return admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", name, vhost)}
+	return api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", name, vhost)}
 }
 
 func (c *Cluster) hasQueue(vhost, name string) bool {
@@ -87,7 +86,7 @@ func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, 
 		if c.hasExchange(vhost, name) {
 			return cmd, nil
 		}
-		return nil, admin.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", name, vhost)}
+		return nil, api.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", name, vhost)}
 	})
 }
 
@@ -113,7 +112,7 @@ func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, pr
 	return c.run(ctx, user, at.Vhost, func() (entry.Addressed, error) {
 		b, ok := c.binding(at, propertiesKey)
 		if !ok {
-			return nil, admin.NotFound{Err: fmt.Errorf("no binding '%s' from '%s' to '%s'", propertiesKey, at.Source, at.Destination)}
+			return nil, api.NotFound{Err: fmt.Errorf("no binding '%s' from '%s' to '%s'", propertiesKey, at.Source, at.Destination)}
 		}
 		body := bindingAt(at, b.Key, b.Arguments)
 		if at.ToQueue {

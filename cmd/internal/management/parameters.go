@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -91,7 +90,7 @@ func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry
 	}
 	e, err := a.propose(ctx, func(request uint64) entry.Command { cmd.Request = request; return &cmd })
 	if err == nil && e.Kind == core.EffectRefused {
-		return admin.NotFound{Err: errors.New(e.Text)}
+		return api.NotFound{Err: errors.New(e.Text)}
 	}
 	if err == nil {
 		a.o.Audit(what)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -34,9 +33,9 @@ func (c *Cluster) enter(user, vhost string) (*auth.Access, error) {
 	})
 	switch {
 	case !enters:
-		return nil, admin.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s'", vhost, user)}
+		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s'", vhost, user)}
 	case limits.Connections == 0 || access.Limits().Connections == 0 || access.Limits().Channels == 0:
-		return nil, admin.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user)}
+		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user)}
 	}
 	return access, nil
 }
@@ -48,7 +47,7 @@ func (c *Cluster) reader(user, vhost, queue string) (*auth.Access, error) {
 		return nil, err
 	}
 	if refusal := access.May(auth.Read, auth.Queue, queue); refusal != "" {
-		return nil, admin.Forbidden{Err: errors.New(refusal)}
+		return nil, api.Forbidden{Err: errors.New(refusal)}
 	}
 	home, _ := c.o.VhostHome(vhost)
 	if c.shown(home.Group, func(m *core.Machine) bool { q, _ := m.Queue(vhost, queue); return q.Exclusive }) {
@@ -70,7 +69,7 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
 	defer cancel()
 	if c.o.AwaitStandby(ctx, home.Group, vhost) != nil {
-		return api.Peeked{}, admin.Unavailable{Err: fmt.Errorf(
+		return api.Peeked{}, api.Unavailable{Err: fmt.Errorf(
 			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy link status", vhost, controlTimeout)}
 	}
 	return out, nil
@@ -80,7 +79,7 @@ func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeke
 func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.Peeked, error) {
 	local, ok := c.groups.Local(group)
 	if !ok {
-		return api.Peeked{}, admin.Unavailable{Err: groups.ErrNoReplica}
+		return api.Peeked{}, api.Unavailable{Err: groups.ErrNoReplica}
 	}
 	var list []core.MessageInfo
 	out := api.Peeked{Messages: []api.PeekedMessage{}}
@@ -93,7 +92,7 @@ func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.
 	})
 	switch {
 	case !ok:
-		return api.Peeked{}, admin.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
+		return api.Peeked{}, api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case about.Stream != nil:
 		return peekStream(local.State.Read(stream, offset, 0), p, about.Ready)
 	}
@@ -181,7 +180,7 @@ func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {
 			Number: x.Number, Queue: api.QueueRef{Name: x.Queue, Vhost: vhost}, Since: x.Since, Size: x.Size, Redelivered: x.Redelivered,
 			DeliveryTag: x.Tag, ConsumerTag: x.Consumer, User: x.User, Session: orNull(x.Session),
 			ChannelDetails: api.ChannelRef{
-				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: admin.NodeName(x.Node), Number: x.Channel, User: x.User,
+				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
 				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,
 			},
 		})

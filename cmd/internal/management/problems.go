@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -134,7 +133,7 @@ func damagedStreams(v *view) (list []api.Problem) {
 
 func silentNodes(v *view) (list []api.Problem) {
 	for _, m := range v.cluster.Members {
-		if name := admin.NodeName(m.ID); !m.Running && name != v.node {
+		if name := api.NodeName(m.ID); !m.Running && name != v.node {
 			list = append(list, api.Problem{
 				ID: api.ProblemNodeSilent, Severity: api.Warning, Node: name, What: name + " does not answer",
 				Why:    "It is stopped, or the others do not reach it at " + m.Address + ".",
@@ -428,7 +427,7 @@ func (w *problems) answering(nodes []uint64) map[uint64]bool {
 	defer w.mu.Unlock()
 	up := map[uint64]bool{}
 	for _, id := range nodes {
-		up[id] = w.versions == nil || w.versions[admin.NodeName(id)] != ""
+		up[id] = w.versions == nil || w.versions[api.NodeName(id)] != ""
 	}
 	return up
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
@@ -20,7 +19,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 	return gather(c, vhost, named, func(s core.SessionInfo) api.Session {
 		row := api.Session{
 			ID: s.Key, User: s.User, Vhost: s.Vhost, State: "attached", Connection: s.Connection, Epoch: s.Epoch, InFlight: s.InFlight,
-			Channels: s.Channels, Expiry: s.Expiry, Node: admin.NodeName(s.Node),
+			Channels: s.Channels, Expiry: s.Expiry, Node: api.NodeName(s.Node),
 		}
 		if !s.Attached {
 			row.State, row.Node, row.ExpiresAt = "detached", "", &s.ExpiresAt
@@ -39,7 +38,7 @@ func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) er
 	var found core.SessionInfo
 	c.groups.View(home.Group, func(m *core.Machine) { found, ok = find(m) })
 	if !ok {
-		return admin.NotFound{Err: fmt.Errorf("session '%s' of user '%s' not found", s.ID, s.User)}
+		return api.NotFound{Err: fmt.Errorf("session '%s' of user '%s' not found", s.ID, s.User)}
 	}
 	cmd := &entry.SessionClose{Session: found.ID, Text: "session closed by user '" + by + "'"}
 	what := audit.Event{Event: "session_closed", By: by, Vhost: s.Vhost, User: s.User, Text: s.ID}

@@ -10,15 +10,12 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"
 )
-
-var _ admin.Accounts = (*Accounts)(nil)
 
 // Bounds of what a user has.
 const (
@@ -61,7 +58,7 @@ func (a *Accounts) Users() []api.User {
 	a.o.View(func(m *core.Machine) {
 		for _, u := range m.Users() {
 			row := api.User{Name: u.Name, PasswordHash: u.Hash, HashingAlgorithm: u.Algorithm, Tags: u.Tags, Limits: map[string]int{}}
-			for name, value := range map[string]int{admin.LimitConnections: u.MaxConnections, admin.LimitChannels: u.MaxChannels} {
+			for name, value := range map[string]int{api.LimitConnections: u.MaxConnections, api.LimitChannels: u.MaxChannels} {
 				if value >= 0 {
 					row.Limits[name] = value
 				}
@@ -180,12 +177,12 @@ func (a *Accounts) SetUserLimit(ctx context.Context, by, user, limit string, val
 	defer a.limiting.Unlock()
 	limits := a.registry.Limits(user)
 	switch limit {
-	case admin.LimitConnections:
+	case api.LimitConnections:
 		limits.Connections = value
-	case admin.LimitChannels:
+	case api.LimitChannels:
 		limits.Channels = value
 	default:
-		return fmt.Errorf("user limit %q is not known; use %s or %s", limit, admin.LimitConnections, admin.LimitChannels)
+		return fmt.Errorf("user limit %q is not known; use %s or %s", limit, api.LimitConnections, api.LimitChannels)
 	}
 	return a.change(ctx, audit.Event{Event: "user_limit", User: user, By: by, Text: fmt.Sprintf("%s: %d", limit, value)},
 		func(request uint64) entry.Command {

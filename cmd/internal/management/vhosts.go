@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -132,7 +131,7 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	}
 	there, ok := c.accounts.Vhost(name)
 	if !ok {
-		return false, admin.Conflict{Err: fmt.Errorf("vhost '%s' was deleted meanwhile", name)}
+		return false, api.Conflict{Err: fmt.Errorf("vhost '%s' was deleted meanwhile", name)}
 	}
 	c.audit.Keep(audit.Event{Event: "vhost_put", By: by, Vhost: name, Text: "id: " + there.ID})
 	if v.Protected != nil {
@@ -189,7 +188,7 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	case err != nil:
 		return err
 	case e.Code == core.CodePreconditionFailed:
-		return admin.Precondition{Err: errors.New(e.Text)}
+		return api.Precondition{Err: errors.New(e.Text)}
 	case e.Kind == core.EffectRefused:
 		return noVhost(name)
 	}

@@ -18,7 +18,7 @@ import (
 // serveAdmin serves the admin port and its metrics.
 func (n *Node) serveAdmin() error {
 	err := n.metrics.Watch(
-		telemetry.Identity{Node: n.Name(), Version: n.o.Version, RabbitMQ: admin.CompatibleVersion, Data: n.cfg.Data},
+		telemetry.Identity{Node: n.Name(), Version: n.o.Version, RabbitMQ: api.CompatibleVersion, Data: n.cfg.Data},
 		n.management.Sources())
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)

@@ -3,7 +3,6 @@ package node
 import (
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
@@ -16,7 +15,7 @@ func (n *Node) bridgeRights() bridge.Rights {
 // isAdministrator reports whether a bridge's owner is an administrator.
 func (n *Node) isAdministrator(user string) bool {
 	u, known := n.accounts.Registry().User(user)
-	return user == loadedBy || known && slices.Contains(u.Tags, admin.TagAdministrator)
+	return user == loadedBy || known && slices.Contains(u.Tags, api.TagAdministrator)
 }
 
 // isOwnPort reports whether this node listens on a port, or another member advertises it to clients.

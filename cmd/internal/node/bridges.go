@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
@@ -221,7 +221,7 @@ func (n *Node) insider(at insider) (*auth.Identity, error) {
 	users := n.accounts.Registry()
 	if at.user == loadedBy {
 		for _, u := range n.accounts.Users() {
-			if slices.Contains(u.Tags, admin.TagAdministrator) && n.accounts.MayEnter(u.Name, at.vhost) {
+			if slices.Contains(u.Tags, api.TagAdministrator) && n.accounts.MayEnter(u.Name, at.vhost) {
 				return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
 			}
 		}

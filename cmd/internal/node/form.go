@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
@@ -171,7 +171,7 @@ func (n *Node) heldFirst() (core.HeldVhost, uint64) {
 // firstUser is the administrator that a cluster starts with, who may do everything in the first vhost.
 func (n *Node) firstUser() entry.Command {
 	return &entry.UserPut{
-		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: admin.TagAdministrator,
+		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: api.TagAdministrator,
 		FirstIn: firstVhost,
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -107,7 +107,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	eventually(t, "the others know what it reads", func() bool { return second.Upgrade(t.Context()).Next == newest })
 	for _, n := range []*Node{first, second} {
 		err := n.FinishUpgrade(t.Context())
-		if wantError(t, err, "not read by node 2"); !errors.As(err, new(admin.Conflict)) {
+		if wantError(t, err, "not read by node 2"); !errors.As(err, new(api.Conflict)) {
 			t.Errorf("%T is no conflict", err)
 		}
 	}

@@ -14,7 +14,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -132,7 +131,7 @@ func TestClientsOfAStandbyAreToldAtOpenAndMayComeBackAfterThePromotion(t *testin
 			return err
 		},
 	} {
-		if err := change(); !errors.As(err, new(admin.Unavailable)) || !strings.Contains(err.Error(), standbyReason) {
+		if err := change(); !errors.As(err, new(api.Unavailable)) || !strings.Contains(err.Error(), standbyReason) {
 			t.Errorf("%s on a standby: %v", what, err)
 		}
 	}
@@ -157,7 +156,7 @@ func TestOnlyAStandbyIsPromoted(t *testing.T) {
 	from, _ := pair(t)
 	n := start(t, from)
 	ready(t, n)
-	if _, err := n.Promote(t.Context()); !errors.As(err, new(admin.Conflict)) {
+	if _, err := n.Promote(t.Context()); !errors.As(err, new(api.Conflict)) {
 		t.Errorf("promoting a cluster that was never a standby: %v", err)
 	}
 }

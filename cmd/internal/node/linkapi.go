@@ -204,7 +204,7 @@ func (n *Node) Switchover(ctx context.Context, s api.Switchover) (api.Promotion,
 
 func (n *Node) promoted(ctx context.Context, how func(context.Context, *link.Conductor) error) (api.Promotion, error) {
 	if n.linkage.conductor == nil {
-		return api.Promotion{}, admin.Conflict{Err: fmt.Errorf("%w (no --link-source is set)", link.ErrNoStandby)}
+		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("%w (no --link-source is set)", link.ErrNoStandby)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
@@ -214,9 +214,9 @@ func (n *Node) promoted(ctx context.Context, how func(context.Context, *link.Con
 		p, _ := n.Promotion()
 		return p, nil
 	case errors.Is(err, link.ErrNoStandby), errors.Is(err, link.ErrCancelled):
-		return api.Promotion{}, admin.Conflict{Err: err}
+		return api.Promotion{}, api.Conflict{Err: err}
 	}
-	return api.Promotion{}, admin.Unavailable{Err: err}
+	return api.Promotion{}, api.Unavailable{Err: err}
 }
 
 // Promotion is what this node knew at the cut; false if the cluster was never promoted.

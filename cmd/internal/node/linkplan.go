@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"sync"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
@@ -35,7 +34,7 @@ func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) erro
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stop != nil {
-		return admin.Conflict{Err: errors.New("a take-over is under way already")}
+		return api.Conflict{Err: errors.New("a take-over is under way already")}
 	}
 	ctx, stop := context.WithCancel(t.work)
 	t.stop, t.err = stop, nil
@@ -67,7 +66,7 @@ func (t *takeover) state() (running bool, err error) {
 // Begin implements admin.Link.
 func (n *Node) Begin(planned *api.Switchover) error {
 	if n.linkage.conductor == nil || !n.groups.IsStandby() {
-		return admin.Conflict{Err: link.ErrNoStandby}
+		return api.Conflict{Err: link.ErrNoStandby}
 	}
 	return n.linkage.takeover.begin(n.log, func(ctx context.Context) (err error) {
 		if planned == nil {
@@ -88,17 +87,17 @@ func (n *Node) Cancel(context.Context) error {
 	running, _ := n.linkage.takeover.state()
 	switch {
 	case n.linkage.conductor == nil || !n.groups.IsStandby():
-		return admin.Conflict{Err: link.ErrNoStandby}
+		return api.Conflict{Err: link.ErrNoStandby}
 	case under != nil && under.Step == "accepted":
-		return admin.Conflict{Err: errors.New("it is too late: this standby promotes itself")}
+		return api.Conflict{Err: errors.New("it is too late: this standby promotes itself")}
 	case running:
 		n.linkage.takeover.end() // which cancels it, and tells the source
 		return nil
 	case under == nil || under.Step == "cancelled":
-		return admin.Conflict{Err: errors.New("no switchover is under way")}
+		return api.Conflict{Err: errors.New("no switchover is under way")}
 	}
 	if err := n.linkage.conductor.Cancel(under.ID); err != nil {
-		return admin.Unavailable{Err: err}
+		return api.Unavailable{Err: err}
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
@@ -192,7 +192,7 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 			n.log.Info("definitions are loaded", "path", n.cfg.LoadDefinitions)
 			n.pending.Store(nil)
 			return
-		case errors.As(err, new(admin.Unavailable)), load.first && n.unraised(): // and then it may lack the feature level alone
+		case errors.As(err, new(api.Unavailable)), load.first && n.unraised(): // and then it may lack the feature level alone
 			n.log.Warn("definitions are not loaded yet", "error", err)
 		case load.first:
 			n.o.Fatal(fmt.Errorf("load definitions: %w", err))

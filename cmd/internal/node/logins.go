@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/amqp"
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
@@ -118,24 +117,24 @@ func (n *Node) nobody(peer net.Addr) (api.Whoami, bool) {
 	if !ok || !at.IP.IsLoopback() || !n.noUsersYet() {
 		return api.Whoami{}, false
 	}
-	return api.Whoami{Name: n.cfg.DefaultUser, Tags: api.Tags{admin.TagAdministrator}}, true
+	return api.Whoami{Name: n.cfg.DefaultUser, Tags: api.Tags{api.TagAdministrator}}, true
 }
 
 // errUnregistered is why a node that has lost the system group's leader lets nobody in.
 var errUnregistered = errors.New("node cannot reach the system group's leader")
 
 // login judges callers of the admin API as AMQP clients are judged, but lets in whom it knows also while the node is cut off:
-// that is when people want to look. Who is refused then, or before the node knows anybody, hears admin.Unavailable.
+// that is when people want to look. Who is refused then, or before the node knows anybody, hears api.Unavailable.
 func (n *Node) login(user, password string, peer net.Addr) (api.Whoami, error) {
 	if who, ok := n.nobody(peer); ok {
 		return who, nil
 	}
 	if n.accounts.Registry().Version() == 0 {
-		return api.Whoami{}, admin.Unavailable{Err: fmt.Errorf("users are not known yet: %w", cmp.Or(n.undecided(), errForming))}
+		return api.Whoami{}, api.Unavailable{Err: fmt.Errorf("users are not known yet: %w", cmp.Or(n.undecided(), errForming))}
 	}
 	who, err := n.accounts.Authenticate(func() (*auth.Identity, error) { return n.logins.Authenticate(user, password, peer) })
 	if why := n.undecided(); err != nil && why != nil {
-		return api.Whoami{}, admin.Unavailable{Err: fmt.Errorf("%w, and by what it knew last the login is refused", why)}
+		return api.Whoami{}, api.Unavailable{Err: fmt.Errorf("%w, and by what it knew last the login is refused", why)}
 	}
 	n.attempts.http.note(err)
 	if r := (*auth.Refusal)(nil); errors.As(err, &r) {

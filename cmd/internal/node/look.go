@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -21,9 +21,9 @@ func (n *Node) look() endpoint.Look {
 			}
 			q.Type = core.QueueType(q.Arguments)
 			status := n.groups.Status(home.Group)
-			q.Leader = admin.NodeName(status.Leader)
+			q.Leader = api.NodeName(status.Leader)
 			for _, id := range status.Voters {
-				q.Replicas = append(q.Replicas, admin.NodeName(id))
+				q.Replicas = append(q.Replicas, api.NodeName(id))
 			}
 			return q, true
 		},

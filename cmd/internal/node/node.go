@@ -18,8 +18,8 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/listener"
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
@@ -440,7 +440,7 @@ func (n *Node) Alone() bool {
 func (n *Node) Started() <-chan struct{} { return n.ready }
 
 // Name is the node as listings name it.
-func (n *Node) Name() string { return admin.NodeName(n.cfg.NodeID) }
+func (n *Node) Name() string { return api.NodeName(n.cfg.NodeID) }
 
 // ClusterID is the cluster's UUID, "" while it forms.
 func (n *Node) ClusterID() string { return *n.clusterID.Load() }

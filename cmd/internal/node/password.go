@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 )
@@ -54,7 +54,7 @@ func (n *Node) bringsAdministrator() bool {
 func (n *Node) administratorIn(d *definitions.File) (itself, another bool) {
 	for _, u := range d.Users {
 		itself = itself || u.Name == n.cfg.DefaultUser
-		another = another || u.Tags != nil && slices.Contains(*u.Tags, admin.TagAdministrator)
+		another = another || u.Tags != nil && slices.Contains(*u.Tags, api.TagAdministrator)
 	}
 	return itself, another
 }

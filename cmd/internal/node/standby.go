@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -21,7 +21,7 @@ const standbyReason = "standby, not promoted"
 // readOnly is why callers of the admin API may change nothing here, nil if they may.
 func (n *Node) readOnly() error {
 	if n.groups.IsStandby() {
-		return admin.Unavailable{Err: errors.New(standbyReason + ": it takes what its source has")}
+		return api.Unavailable{Err: errors.New(standbyReason + ": it takes what its source has")}
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	}
 	u := n.Upgrade(ctx)
 	if len(u.HeldBy) > 0 {
-		return admin.Conflict{Err: fmt.Errorf("feature level %d is not read by %s: start a newer version there first", u.Next, strings.Join(u.HeldBy, ", "))}
+		return api.Conflict{Err: fmt.Errorf("feature level %d is not read by %s: start a newer version there first", u.Next, strings.Join(u.HeldBy, ", "))}
 	}
 	raised := func() bool {
 		return !slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) < u.Next })
@@ -67,7 +67,7 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 		err = errors.New("the feature level was not raised in every group yet: it may still be, see understudy upgrade status")
 	}
 	if err != nil {
-		return admin.Unavailable{Err: err}
+		return api.Unavailable{Err: err}
 	}
 	return nil
 }
