@@ -10,7 +10,7 @@ import (
 // A message's content never changes. What the broker adds to it (the deaths that it died, another exchange and key)
 // are annotations: state beside the message, under its number, rendered when it is delivered. The machine cannot read
 // content again, so of a message that its queue may dead-letter the keys and the priority are kept in annotations as it comes. What is missing when
-// it dies somebody else has to read (letter.go).
+// it dies somebody else has to read (deadletter_pending.go).
 
 // keptHeadersMax bounds the headers that are kept for routing a dead letter by them; longer ones count as none.
 const keptHeadersMax = 4096

@@ -174,7 +174,7 @@ func (m *Machine) holdBack(why string) {
 // its vhost, because each try may cost a whole budget.
 func (m *Machine) nextTry(v *vhost) int64 {
 	const each, longest = 250, 3600 * 1000 // milliseconds
-	return m.header.Stamp + min(consumerTimeoutMax+int64(v.delayed.len())*each, longest)
+	return m.header.Stamp + min(letterRetryMax+int64(v.delayed.len())*each, longest)
 }
 
 // leaveBehind has a Tick go on with the deliveries of a queue.

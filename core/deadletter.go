@@ -11,7 +11,7 @@ import (
 
 // A message that no consumer has accepted is a dead letter where its queue says so: a new message, with a number of its own
 // and the old content, so that it goes behind all others. Its annotations say how it died. Mostly it is published in the step
-// in which its queue loses it; letter.go has those that must wait.
+// in which its queue loses it; deadletter_pending.go has those that must wait.
 
 // letterRow is how a message died that waits to be published once more, and where its queue sends it, which may be gone by then.
 // The exchange is delayedRow's.

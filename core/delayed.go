@@ -8,7 +8,7 @@ import (
 )
 
 // A message may have to wait before it is there for anybody: one that has come to an x-delayed-message exchange with an x-delay header, before
-// that routes it; one that was given back to a queue with delayed retry, before it returns to its place; a dead letter (letter.go). Each is
+// that routes it; one that was given back to a queue with delayed retry, before it returns to its place; a dead letter (deadletter_pending.go). Each is
 // a row of its own, mostly with a deadline of its own.
 
 type delayedRow struct {

@@ -1,13 +1,59 @@
-// Package core is the deterministic machine: the whole state of one raft group's vhosts (exchanges, bindings, queues,
-// sessions, consumers, deliveries in flight) and the one function, Apply, that changes it.
+// Package core is the deterministic state machine of one Raft group. A Machine holds the group's
+// vhosts with their exchanges, bindings, queues, sessions, consumers and unacknowledged deliveries.
+// Apply is the only function that changes them.
 //
-// Guarantees: the same entries give the same state and the same effects on every replica, whatever the node, the time
-// or the hardware; Fingerprint is equal wherever the state is. Apply never refuses an entry of a known version: a
-// refusal of a command is an effect with a Code and a text.
+// Guarantees: the same entries give the same state and effects on every replica, whatever the
+// node, the time or the hardware. Equal states have an equal Fingerprint. Apply never fails on a
+// well-formed entry of a known version: a refused command is an effect with a Code and a text.
 //
-// Not guaranteed: anything about disks (core/store) or networks; effects may come again after a restart.
+// Not guaranteed: durability (see core/store) or replication. Effects may repeat after a restart.
 //
 // Concurrency: none. A Machine belongs to one goroutine at a time.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
+//
+// # Files
+//
+// A file's name starts with its subject:
+//
+//	annotations  data that the broker or a consumer adds to a message, and its rendering
+//	arguments    comparison of the arguments of a repeated declare
+//	backlog      commands that wait for their vhost's turn
+//	binding      bindings
+//	budget       the step counter, which bounds the work of a command
+//	cancel       removal of consumers
+//	channel      channels, replies, refusals and confirms
+//	compat       deprecated names
+//	consume      consumers, their credit, deliveries and acknowledgement timeouts
+//	counters     statistics, which are not replicated
+//	deadletter   dead-lettering
+//	delayed      messages that wait for a delay or a retry
+//	doc          this overview
+//	effect       the output of Apply
+//	exchange     exchanges
+//	fingerprint  the hash of the state, and change tracking
+//	header       the group's header row and this cluster's local row
+//	level        feature levels
+//	limits       fixed limits, and counts of how often they were reached
+//	link         replication to a standby: replay, fences, promotion
+//	log          reference counts of message contents in the log
+//	machine      Machine, Apply and the dispatch of commands
+//	node         registrations, addresses and alarms of nodes
+//	policy       policies
+//	publish      the path of a published message
+//	query        read-only queries and listings
+//	queue        queues, priorities, expiry, purges and moves
+//	route        routing by selectors, CC keys and properties
+//	row          encoding, checkpoints and loading
+//	session      sessions: attach, resume, takeover, deduplication
+//	settings     queue settings from arguments and policies
+//	settle       acknowledgements, rejects and requeues
+//	sidetable    optional per-message rows
+//	stream       streams and their consumers
+//	system       the system group: users, permissions, the vhost registry
+//	teardown     work that is too large for one command, and continues in Ticks
+//	timers       deadlines and Ticks
+//	trace        message tracing
+//	tx           transactions
+//	vhost        vhosts and their parameters
 package core

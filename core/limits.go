@@ -2,48 +2,64 @@ package core
 
 import "fmt"
 
-// Limits counts how often the machine has reached each limit at which it cannot refuse a client.
-// The Text of each names the object concerned. Like all of Work, it is not replicated state.
-type Limits struct {
-	PatternSteps Overrun // a policy's pattern gave up on a name
-	LikeSteps    Overrun // a binding's selector gave up on a message
-	Annotations  Overrun // a delivery was settled without its annotations
-	Cascades     Overrun // a dead letter of a dead letter was treated as unroutable
-	SessionIDs   Overrun // a session forgot deduplication ids as soon as it had recorded them
-	GroupIDs     Overrun // the group forgot deduplication ids to make room
-	Traces       Overrun // a message is no longer traced
+// bounds are how much of each thing a vhost or channel may have, so that one client's loop does not become everybody's
+// memory. They are the machine's, the same in every version that reads an entry: replicas must agree on a refusal.
+type bounds struct {
+	queues     int // per vhost
+	exchanges  int // per vhost
+	bindings   int // per vhost
+	consumers  int // per channel
+	copies     int // keys in the CC and BCC headers of a message
+	windowIDs  int // that a session remembers at least, if the group has room
+	groupIDs   int // that the group remembers: some 60 bytes each
+	numbering  int // publishers that the group remembers: some 700 bytes each
+	tombstones int // of deleted vhosts, in the system group
+	clears     int // messages, and queues of deleted vhosts, that an entry lets go of
+	dues       int // things that an entry carries out because their time has come, messages expired and the like; what is left stays due
+	unread     int // dead letters of a vhost that wait for a reader, until which no more messages expire; they take much more memory
+	trims      int // messages that were there before a command and that it drops from one queue where a limit is new; likewise
+	// Dead letters that a command makes of messages that are dead letters of this very command: queues that overflow into each other
+	// in every order would otherwise never come to an end. Further ones are dropped.
+	cascades int
+	traced   int // messages that the group follows: some 300 bytes each
 }
 
-// noteLimit counts a limit that an object of the vhost has reached.
-func (v *vhost) noteLimit(o *Overrun, kind, name string) {
-	*o = Overrun{o.Count + 1, v.header.Stamp, fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, v.Name)}
-}
+var ourBounds = bounds{queues: 500_000, exchanges: 500_000, bindings: 500_000, consumers: 10_000, copies: 1_000, windowIDs: 20_000, groupIDs: 2_000_000,
+	numbering: 100_000, tombstones: tombstonesMax, clears: 2_000, dues: 5_000, unread: 10_000, trims: 1_000, cascades: 1 << 14, traced: 100_000}
 
-// noteQueueLimit is noteLimit for a queue that may have been deleted.
-func (v *vhost) noteQueueLimit(o *Overrun, kind string, id uint32) {
-	if q := v.queue[id]; q != nil {
-		v.noteLimit(o, kind, q.Name)
-	} else {
-		v.noteVhostLimit(o)
+// The texts are RabbitMQ's where it has such a limit.
+
+func (m *Machine) checkQueues(v *vhost, name string) (Code, string) {
+	if len(v.queues) < m.bounds.queues {
+		return CodeOK, ""
 	}
+	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.Name, m.bounds.queues)
 }
 
-func (v *vhost) noteVhostLimit(o *Overrun) {
-	*o = Overrun{o.Count + 1, v.header.Stamp, "vhost '" + v.Name + "'"}
-}
-
-// slideWindow drops a session's oldest ids. That is normal, unless they are so new that the client
-// cannot have received their confirms.
-func (m *Machine) slideWindow(s *session) {
-	if s.windows[0].Stamp == m.header.Stamp {
-		s.vhost.noteLimit(&m.work.Limits.SessionIDs, "a session of user", s.User)
+func (m *Machine) checkExchanges(v *vhost, name string) (Code, string) {
+	if len(v.exchanges) < m.bounds.exchanges {
+		return CodeOK, ""
 	}
-	m.dropWindow(s.windows[0])
+	return CodePreconditionFailed, fmt.Sprintf("cannot declare %s: exchange limit of %d is reached", v.named("exchange", name), m.bounds.exchanges)
 }
 
-// evictWindow drops the group's oldest ids.
-func (m *Machine) evictWindow() {
-	w := m.dedup.windows.oldest()
-	w.session.vhost.noteLimit(&m.work.Limits.GroupIDs, "a session of user", w.session.User)
-	m.dropWindow(w)
+func (m *Machine) checkBindings(v *vhost) (Code, string) {
+	if len(v.bindings) < m.bounds.bindings {
+		return CodeOK, ""
+	}
+	return CodePreconditionFailed, fmt.Sprintf("cannot bind: binding limit in vhost '%s' (%d) is reached", v.Name, m.bounds.bindings)
+}
+
+func (m *Machine) checkConsumers(h *channel) (Code, string) {
+	if len(h.consumers) < m.bounds.consumers {
+		return CodeOK, ""
+	}
+	return CodeNotAllowed, fmt.Sprintf("reached maximum (%d) of consumers per channel", m.bounds.consumers)
+}
+
+func (m *Machine) checkCopies(n int) (Code, string) {
+	if n <= m.bounds.copies {
+		return CodeOK, ""
+	}
+	return CodePreconditionFailed, fmt.Sprintf("invalid message: %d routing keys in headers 'CC' and 'BCC', at most %d are taken", n, m.bounds.copies)
 }

@@ -1,96 +1,140 @@
-package core_test
+package core
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
-// reached checks a counter of Limits, and that the other counters are zero.
-func (x *tenant) reached(counter func(*core.Limits) *core.Overrun, count uint64, subject string) {
-	x.t.Helper()
-	all := x.m.Work().Limits
-	got := counter(&all)
-	if got.Count != count || !strings.Contains(got.Text, subject) || (got.Stamp != 0) != (count > 0) {
-		x.t.Errorf("counted %+v, want %d times for %q", *got, count, subject)
+func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
+	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
+	bind := func(key string) entry.Command {
+		return &entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.direct", Destination: "0", Key: key}}
 	}
-	if *got = (core.Overrun{}); all != (core.Limits{}) || len(x.refusals) > 0 || x.m.Fingerprint() != x.m.Recompute() {
-		x.t.Errorf("other limits %+v, refusals %q, or a wrong fingerprint", all, x.refusals)
+	exchange := func(name string) entry.Command { return &entry.ExchangeDeclare{Ref: ref, Name: name, Type: "direct"} }
+	copies := func(cc, bcc int) entry.Command {
+		props := message.AppendProperties(nil, &message.Properties{Set: message.PropHeaders,
+			Headers: message.AppendTable(nil, message.Table{{Key: "CC", Value: make([]any, cc)}, {Key: "BCC", Value: make([]any, bcc)}})})
+		return &entry.Publish{Ref: ref, Record: message.AppendRecord(nil, &message.Record{
+			Form: message.FormAMQP091, RoutingKey: []byte("0"), Properties: props})}
 	}
-}
-
-func TestAPatternThatGivesUpIsCounted(t *testing.T) {
-	counter := func(l *core.Limits) *core.Overrun { return &l.PatternSteps }
-	x, long := newTenant(t, entry.LevelGuards), strings.Repeat("a", 200)
-	for _, target := range []string{"queues", "connections"} {
-		x.control(&entry.PolicySet{Vhost: "/", Name: target, Pattern: `(a*)(a*)(a*)\1\2\3[bc]`, ApplyTo: target})
-	}
-	x.do(&entry.QueueDeclare{Ref: ref, Name: "aa"})
-	x.reached(counter, 0, "")
-	x.do(&entry.QueueDeclare{Ref: ref, Name: long})
-	x.reached(counter, 1, "policy 'queues'")
-	for name, want := range map[string]string{"aa": "", long: "connections"} {
-		if got := x.m.SessionPolicy("/", "u", name).Undecided; got != want {
-			t.Errorf("a connection name of %d bytes: undecided policy %q, want %q", len(name), got, want)
+	for _, c := range []struct {
+		name string
+		in   []entry.Command // all but the last are taken
+		code Code
+		text string
+	}{
+		{"queues", []entry.Command{&entry.QueueDeclare{Ref: ref, Name: "1"}, &entry.QueueDeclare{Ref: ref, Name: "1"}, &entry.QueueDeclare{Ref: ref, Name: "2"}},
+			CodePreconditionFailed, "cannot declare queue '2': queue limit in vhost '/' (2) is reached"},
+		{"exchanges", []entry.Command{exchange("1"), exchange("1"), exchange("2"), exchange("3")},
+			CodePreconditionFailed, "cannot declare exchange '3' in vhost '/': exchange limit of 11 is reached"},
+		{"bindings", []entry.Command{bind("1"), bind("2"), bind("2"), bind("3")},
+			CodePreconditionFailed, "cannot bind: binding limit in vhost '/' (2) is reached"},
+		{"consumers", []entry.Command{&entry.Consume{Ref: ref, Queue: "0", Tag: "a"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "b"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "c"}},
+			CodeNotAllowed, "reached maximum (2) of consumers per channel"},
+		{"copies", []entry.Command{copies(1, 1), copies(2, 1)},
+			CodePreconditionFailed, "invalid message: 3 routing keys in headers 'CC' and 'BCC', at most 2 are taken"},
+	} {
+		m := New(1)
+		m.bounds = bounds{queues: 2, exchanges: 11, bindings: 2, consumers: 2, copies: 2, clears: 2}
+		index, seq := uint64(0), uint64(0)
+		apply := func(cmds ...entry.Command) (fx Effects) {
+			var b []byte
+			for _, cmd := range cmds {
+				b = entry.Append(b, cmd)
+			}
+			node, incarnation := uint64(1), uint64(1)
+			if index++; index == 1 {
+				node, incarnation = 0, 0
+			} else {
+				seq++
+			}
+			if err := m.Apply(index, entry.AppendBatch(entry.AppendHeader(nil, 1), node, incarnation, seq, b), &fx); err != nil {
+				t.Fatal(err)
+			}
+			return fx
+		}
+		apply(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
+		apply(&entry.Attach{Vhost: "/", User: "u"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "0"})
+		for i, cmd := range c.in {
+			var refused string
+			for _, e := range apply(cmd).List {
+				if e.Kind == EffectRefused {
+					refused = fmt.Sprint(e.Code, " ", e.Text)
+				}
+			}
+			want := ""
+			if i == len(c.in)-1 {
+				want = fmt.Sprint(c.code, " ", c.text)
+			}
+			if refused != want {
+				t.Errorf("%s: command %d: refused %q, want %q", c.name, i, refused, want)
+			}
 		}
 	}
 }
 
-func TestALikeThatGivesUpIsCounted(t *testing.T) {
-	counter := func(l *core.Limits) *core.Overrun { return &l.LikeSteps }
-	x := newTenant(t, entry.LevelGuards)
-	x.queues(1, nil)
-	x.do(bindTo("amq.fanout", nth(0), "", table("x-selector", "a LIKE '%b'")))
-	x.do(publishTo("amq.fanout", "", table("a", "aaa")))
-	x.reached(counter, 0, "")
-	x.do(publishTo("amq.fanout", "", table("a", strings.Repeat("a", 60_000)+"b")), publishTo("", nth(0), nil))
-	x.reached(counter, 1, "queue 'q0'")
-}
-
-func TestDroppedAnnotationsAreCounted(t *testing.T) {
-	x := newTenant(t, entry.LevelGuards)
-	x.queues(1, nil)
-	x.do(publishTo("", nth(0), nil))
-	for i, subject := range []string{"", "queue 'q0'"} {
-		tag := uint64(i + 1)
-		x.do(&entry.Get{Ref: ref, Queue: nth(0)}, &entry.Modify{
-			Settle:  entry.Settle{Ref: ref, Outcome: entry.Released, First: tag, Last: tag},
-			Remarks: table(fmt.Sprint("x-", i), strings.Repeat("x", 10<<10)),
-		})
-		x.reached(func(l *core.Limits) *core.Overrun { return &l.Annotations }, uint64(i), subject)
+// TestTheGroupRemembersABoundedNumberOfPublishes: the oldest ids of any session go first, and publishers are refused.
+func TestTheGroupRemembersABoundedNumberOfPublishes(t *testing.T) {
+	m := New(1)
+	m.bounds = ourBounds
+	m.bounds.windowIDs, m.bounds.groupIDs, m.bounds.numbering = 1000, 4*chunkIDs, 2
+	seq, fx := uint64(0), &Effects{}
+	apply := func(node uint64, cmds ...entry.Command) {
+		var b []byte
+		for _, cmd := range cmds {
+			b = entry.Append(b, cmd)
+		}
+		if node != 0 {
+			seq++
+		}
+		fx.List = fx.List[:0]
+		if err := m.Apply(seq+1, entry.AppendBatch(entry.AppendHeader(nil, 1), node, node, seq, b), fx); err != nil {
+			t.Fatal(err)
+		}
 	}
-}
-
-func TestOnlyEarlyLossOfDeduplicationIDsIsCounted(t *testing.T) {
-	counter := func(l *core.Limits) *core.Overrun { return &l.SessionIDs }
-	x := newTenant(t, entry.LevelGuards)
-	x.do(&entry.QueueDeclare{Ref: ref, Name: "q"})
-	x.each(25_000, func(i int) entry.Command {
-		return marked(ref, fmt.Sprint("at once ", i))
-	})
-	if counter(new(x.m.Work().Limits)).Count == 0 {
-		t.Error("25,000 ids in one millisecond are not counted")
+	record := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("q")})
+	ids := func(session uint64, first, last int) (repeated uint64) {
+		before := m.counts.Duplicates
+		for i := first; i <= last; i++ {
+			apply(1, &entry.Publish{Ref: entry.Ref{Session: session, Epoch: 1, Channel: 1}, DedupID: fmt.Append(nil, i), Record: record})
+		}
+		return m.counts.Duplicates - before
 	}
-	x = newTenant(t, entry.LevelGuards)
-	x.do(&entry.QueueDeclare{Ref: ref, Name: "q"})
-	for round := range 25 {
-		x.wait(10)
-		x.each(1000, func(i int) entry.Command { return marked(ref, fmt.Sprint(round, " ", i)) })
+	apply(0, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
+	for session, key := range []string{"a", "b", "c"} {
+		ref := entry.Ref{Session: uint64(session + 1), Epoch: 1, Channel: 1}
+		apply(1, &entry.Attach{Vhost: "/", Key: key, Expiry: 60}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q"})
 	}
-	x.reached(counter, 0, "")
-}
-
-func TestDeduplicationIDsThatTheGroupEvictsAreCounted(t *testing.T) {
-	x := &tenant{t: t, m: core.NewNarrow(1), stamp: 1000, effects: map[core.EffectKind]int{}}
-	x.control(&entry.LevelRaise{Level: entry.LevelGuards}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
-	for session := range uint64(3) {
-		r := entry.Ref{Session: session + 1, Epoch: 1, Channel: 1}
-		name := fmt.Sprint("u", session)
-		x.do(&entry.Attach{Vhost: "/", User: name, Key: name, Expiry: 60}, &entry.ChannelOpen{Ref: r}, &entry.QueueDeclare{Ref: r, Name: "q"})
-		x.each(250, func(i int) entry.Command { return marked(r, fmt.Sprint(i)) })
+	ids(1, 1, chunkIDs)
+	ids(2, 1, 4*chunkIDs)
+	if n := len(m.dedup.seen); n != m.bounds.groupIDs {
+		t.Errorf("%d ids are remembered, want as many as may be, %d", n, m.bounds.groupIDs)
 	}
-	x.reached(func(l *core.Limits) *core.Overrun { return &l.GroupIDs }, 1, "user 'u0'")
+	if n := ids(2, 3*chunkIDs, 4*chunkIDs); n != chunkIDs+1 {
+		t.Errorf("%d of the newest ids were known, want all %d", n, chunkIDs+1)
+	}
+	if n := ids(1, 1, chunkIDs); n != 0 {
+		t.Errorf("%d of the oldest ids were known, want none", n)
+	}
+	m.bounds.groupIDs = 1 << 20
+	last := chunkIDs + m.bounds.windowIDs - 1
+	if ids(3, 1, last); ids(3, 1, 1) != 1 {
+		t.Error("an id is forgotten before a session's window is full without its chunk")
+	}
+	if ids(3, last+1, last+1); ids(3, 1, 1) != 0 {
+		t.Error("an id is known though its chunk is not needed any more")
+	}
+	for _, i := range []int{0, 1, 0, 2} {
+		apply(1, &entry.Publish{Ref: entry.Ref{Session: 2, Epoch: 1, Channel: 1}, Publisher: fmt.Append(nil, i), Sequence: 1, Record: record})
+		refused := len(fx.List) == 1 && fx.List[0].Code == CodePreconditionFailed
+		if refused != (i == 2) {
+			t.Errorf("publisher %d refused %v", i, refused)
+		}
+	}
+	if m.Fingerprint() != m.Recompute() {
+		t.Error("fingerprint is kept up wrongly")
+	}
 }

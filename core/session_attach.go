@@ -7,16 +7,6 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-func compare[T uint16 | uint32 | uint64](a, b T) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
-}
-
 // applyAttach opens an anonymous session, which ends with its attachment, or finds or makes the one of a key.
 func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	if m.batch.Incarnation == 0 {
@@ -245,16 +235,4 @@ func (m *Machine) closeChannels(s *session, how ending) {
 		m.touch(h)
 	}
 	s.channels, s.lastUsed = nil, nil
-}
-
-// emit appends an effect for the node that holds the session; nil if nobody asked for that node's effects.
-func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
-	if m.fx.Node != 0 && m.fx.Node != s.Node {
-		return nil
-	}
-	s.lastEffect = len(m.fx.List)
-	m.fx.List = append(m.fx.List, Effect{})
-	e := &m.fx.List[s.lastEffect] // filled in place: a literal would be made aside and copied
-	e.Kind, e.Channel, e.Session, e.Epoch, e.Node = kind, channel, s.ID, s.Epoch, s.Node
-	return e
 }

@@ -3,6 +3,8 @@ package core
 import (
 	"iter"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with their
@@ -86,5 +88,22 @@ func (m *Machine) tellCancelled(c *consumer) {
 	}
 	if e := m.emit(c.channel.session, EffectConsumerCancelled, c.Channel); e != nil {
 		e.Name = c.Tag
+	}
+}
+
+func (m *Machine) applyCancel(x *entry.Cancel) {
+	h := m.channelOf(&x.Ref)
+	if h == nil {
+		return
+	}
+	c := h.byTag[x.Tag]
+	if c != nil {
+		m.removeConsumer(c)
+		m.unlistConsumer(c)
+		m.giveBackOwed(c)
+	}
+	m.replyNamed(h, entry.KindCancel, x.NoWait, x.Tag, 0, 0)
+	if c != nil {
+		m.autoDelete(c.queue)
 	}
 }

@@ -8,6 +8,35 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
+type bindingRow struct {
+	Vhost               uint32
+	Source, Destination string
+	ToQueue             bool
+	Key                 string
+	Arguments           []byte
+}
+
+type binding struct {
+	meta
+	bindingRow
+	identity     string // the row's key
+	source       *exchange
+	queue        *queue    // the destination, or
+	exchange     *exchange // this
+	at           int       // in vhost.bindings
+	atFrom, atTo int       // in source.from and the destination's list
+}
+
+func (b *binding) key(dst []byte) []byte { return append(dst, b.identity...) }
+func (b *bindingRow) code(c *rowCoder) {
+	c.u32(&b.Vhost)
+	c.str(&b.Source)
+	c.str(&b.Destination)
+	c.boolean(&b.ToQueue)
+	c.str(&b.Key)
+	c.bytes(&b.Arguments)
+}
+
 // bindingIdentity is the row key of a binding: what tells it from others. Arguments count as RabbitMQ compares them, in
 // any order.
 func bindingIdentity(b *bindingRow, args message.Table) string {

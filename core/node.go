@@ -6,6 +6,30 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
+type nodeRow struct {
+	Node        uint64
+	Incarnation uint64
+	Nonce       uint64
+	Seq         uint64 // of the last batch applied
+	Up          bool
+	Alarms      uint8 // what it is short of; package core does not look into it
+}
+
+type node struct {
+	meta
+	nodeRow
+}
+
+func (n *node) key(dst []byte) []byte { return keyOf(dst, tableNode, n.Node) }
+func (n *nodeRow) code(c *rowCoder) {
+	c.u64(&n.Node)
+	c.u64(&n.Incarnation)
+	c.u64(&n.Nonce)
+	c.u64(&n.Seq)
+	c.boolean(&n.Up)
+	c.u8(&n.Alarms)
+}
+
 func (m *Machine) node(id uint64) *node {
 	for _, n := range m.nodes {
 		if n.Node == id {

@@ -9,6 +9,91 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
+type queueRow struct {
+	Vhost      uint32
+	ID         uint32
+	Name       string
+	Durable    bool
+	AutoDelete bool
+	Generated  bool
+	Owner      uint64   // session of an exclusive queue, 0 for others
+	Unacked    uint32   // deliveries in flight that await a settlement
+	Active     uint32   // consumer that alone is served, of a queue with a single active one; 0 for none
+	Turns      uint64   // the last turn given to a consumer
+	First      uint64   // number of the first ready message; tells what of the first chunk is consumed
+	Firsts     []uint64 // of the lanes of priorities 1 and up
+	Used       int64    // stamp of the last use, of a queue that expires; of another one, since when it may be abandoned, 0 for not
+	Arguments  []byte
+	naming
+	Paused bool // it hands out nothing
+	Behind bool // it has deliveries to make that a command's budget did not suffice for
+	chosenRow
+}
+
+type queue struct {
+	meta
+	queueRow
+	delayed    []*delayed // that return to it; in no order
+	configured bool
+	chosen
+	vhost     *vhost
+	stream    *streamState // nil of a queue that is none
+	set       *settings    // never changed: queues that are alike have the same
+	plain     bool         // messages need no note
+	trims     bool         // it drops messages when it is too full
+	counts    bool         // clients see how many deliveries failed
+	timer     timer
+	ready     lanes
+	notes     ready.Notes
+	bytes     uint64      // of the ready messages, as sizeOf has them
+	flying    uint64      // of those in flight that Unacked counts
+	bodies    uint64      // of their bodies, where the queue has a limit of bytes
+	unread    int         // dead letters that wait for a reader
+	consumers []*consumer // by number
+	first     *consumer   // the service ring: who gets the next message
+	last      *consumer
+	exclusive *consumer // the one that asked to be alone
+	bindings  []*binding
+	waiting   bool // on Machine.waiting
+	counters  QueueCounters
+}
+
+func (q *queue) timing() *timer { return &q.timer }
+
+func (q *queue) key(dst []byte) []byte { return keyOf(dst, tableQueue, uint64(q.Vhost), uint64(q.ID)) }
+func (q *queue) code(c *rowCoder) {
+	if c.encoding {
+		q.First = q.ready.zero.First()
+		q.Firsts = q.ready.firsts(q.Firsts)
+	}
+	q.queueRow.code(c)
+}
+
+func (q *queueRow) code(c *rowCoder) {
+	c.u32(&q.Vhost)
+	c.u32(&q.ID)
+	c.str(&q.Name)
+	c.boolean(&q.Durable)
+	c.boolean(&q.AutoDelete)
+	c.boolean(&q.Generated)
+	c.u64(&q.Owner)
+	c.u32(&q.Unacked)
+	c.u32(&q.Active)
+	c.u64(&q.Turns)
+	c.u64(&q.First)
+	c.u64s(&q.Firsts)
+	c.i64(&q.Used)
+	c.bytes(&q.Arguments)
+	q.naming.code(c)
+	named := q.chosenRow != chosenRow{}
+	if !c.tail(q.Paused || q.Behind || named) {
+		return // as versions of feature level 1 have it
+	}
+	if c.booleans(&q.Paused, &q.Behind, &named); named {
+		q.chosenRow.code(c)
+	}
+}
+
 // tableOf reads arguments that were checked when they came in.
 func tableOf(arguments []byte) message.Table {
 	t, _ := message.ParseTable(arguments)

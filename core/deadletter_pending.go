@@ -59,8 +59,8 @@ func (x Unread) Read(record []byte) *entry.LetterRead {
 
 func (x *delayed) isUnread() bool { return x.Died != 0 && x.Until == 0 && !x.gone }
 
-// consumerTimeoutMax is how long a dead letter without a way waits at most for its next try, in milliseconds; where a queue has very many, longer.
-const consumerTimeoutMax = 10_000
+// letterRetryMax is how long a dead letter without a way waits at most for its next try, in milliseconds; where a queue has very many, longer.
+const letterRetryMax = 10_000
 
 // keepLetter has a message that has died stay in its queue.
 func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
@@ -77,7 +77,7 @@ func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, missing missingPart) int
 	if missing == aBudget {
 		return m.nextTry(v)
 	}
-	limit := int64(consumerTimeoutMax)
+	limit := int64(letterRetryMax)
 	if q := v.queue[x.Queue]; q != nil {
 		limit += int64(len(q.delayed) / 10)
 	}

@@ -5,7 +5,75 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/core/message"
 )
+
+type channelRow struct {
+	Session   uint64
+	Number    uint16
+	Dead      bool // commands do nothing: it has failed, or is parked
+	Confirm   bool
+	Prefetch  uint32 // of new consumers
+	Limit     uint32 // of the whole channel, 0 for none
+	InFlight  uint32 // unsettled deliveries to consumers: what Limit limits
+	LastTag   uint64
+	Written   uint64 // deliveries up to this tag have reached the socket
+	Served    uint32 // consumer that got the newest delivery
+	PartBytes uint64
+	Parts     []message.Part // of a big message on its way in
+	Tx        bool
+	Pending   []pending // publishes that wait for a commit
+	Settled   []settled // settlements that do
+	Runs      []run     // when deliveries were made
+	Shortest  int64     // time-out of a delivery so far, 0 for the usual one
+	Checked   int64     // stamp until which no delivery is late
+	again               // of a named session's
+	grant
+}
+
+type channel struct {
+	meta
+	channelRow
+	timer       timer
+	publishes   bool // it has published
+	session     *session
+	flight      ledger.Ledger
+	consumers   []*consumer          // by number
+	byTag       map[string]*consumer // those that are no claims
+	resentTimes map[uint64]int       // counts Resent by tag; made when needed
+	gathered    gathered
+}
+
+func newChannel(s *session, row channelRow) *channel {
+	h := &channel{session: s, channelRow: row}
+	h.timer = timer{table: tableChannel, id: row.Session<<16 | uint64(row.Number), owner: h}
+	return h
+}
+
+func (h *channel) key(dst []byte) []byte {
+	return keyOf(dst, tableChannel, h.Session, uint64(h.Number))
+}
+
+func (h *channelRow) code(c *rowCoder) {
+	c.u64(&h.Session)
+	c.u16(&h.Number)
+	c.boolean(&h.Dead)
+	c.boolean(&h.Confirm)
+	c.u32(&h.Prefetch)
+	c.u32(&h.Limit)
+	c.u32(&h.InFlight)
+	c.u64(&h.LastTag)
+	c.u64(&h.Written)
+	c.u32(&h.Served)
+	c.u64(&h.PartBytes)
+	c.parts(&h.Parts)
+	h.codeTx(c)
+	h.again.code(c)
+	c.runs(&h.Runs, h.Resumed)
+	c.i64(&h.Shortest)
+	c.i64(&h.Checked)
+	h.grant.code(c)
+}
 
 // channel answers the session's channel with a number, nil if it has none.
 func (s *session) channel(number uint16) *channel {

@@ -8,6 +8,106 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
+type vhostRow struct {
+	Vhost                     uint32
+	ID, Name                  string
+	Messages                  uint64 // number of the last message
+	Queues                    uint32 // id of the last queue
+	Consumers                 uint32 // number of the last consumer
+	Delayed                   uint64 // id of the last delayed message
+	Deleted                   bool   // it goes in pieces
+	QueueType                 string // of queues that do not name theirs, "" for classic
+	MaxQueues, MaxConnections int64  // none for no limit
+	Remains                   []pendingPurgeRow
+	Busy                      int64 // Unix microseconds until which it has used its share of the group's time
+	rollout
+}
+
+type vhost struct {
+	meta
+	vhostRow
+	header                   *header // of the machine, which says the feature level
+	reached                  *Limits // of the machine
+	delayed                  series[*delayed]
+	pendingPurges            []*pendingPurge // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
+	drained                  []*pendingPurge // remains without messages, whose rows the next checkpoint deletes
+	unread                   []*delayed      // dead letters that wait for a reader, and some that did:
+	toRead                   int             // how many do
+	delaying                 int             // number of exchanges that delay
+	policies                 []*policy       // operator policies behind the others, each by name
+	ranking, operatorRanking ranking
+	change                   *policyChange     // that is under way
+	backlog                  []line            // by session
+	unbinding                *unbinding        // of the teardown that is under way
+	parameters               []*vhostParameter // by component and name
+	router                   *route.Router
+	exchanges                []*exchange // by name
+	exchange                 map[string]*exchange
+	queues                   []*queue // by id
+	queue                    map[uint32]*queue
+	queueByName              map[string]*queue
+	consumer                 map[uint32]*consumer
+	bindings                 []*binding // in no order
+	binding                  map[string]*binding
+	contents                 sideRows[*content]
+	annotations              sideRows[*annotations]
+	remarks                  sideRows[*remarks]
+	traced                   map[uint64]*traced // by message
+	sieve                    *sieve
+	sharing                  sharing   // of particulars
+	settings                 *settings // of the queue configured last
+	rejecting                int       // queues that refuse messages when they are full
+	deadLettering            int       // queues that dead-letter
+	argumentBytes            int       // of the queues that have large arguments
+	replies                  int       // queues of direct reply-to
+	byHeaders                int       // bindings of headers exchanges
+	lastQueue                *queue
+	lastConsumer             *consumer
+	lastExchange             *exchange
+	counted                  []*Counters // by node, in no order
+	deadLettered             [len(reasonNames)]uint64
+	arrived                  uint64                  // dead letters that came to a queue
+	fresh                    uint64                  // number of the newest message from before the command that freshIn tells
+	freshIn                  uint64                  // Machine.commands when fresh was set
+	ready                    uint64                  // messages in the queues
+	unacked                  uint64                  // deliveries in flight that await a settlement
+	sessions                 int                     // of any kind
+	detached                 int                     // of the named ones
+	byKey                    map[sessionKey]*session // the named ones
+	namedOf                  map[string]uint32       // named sessions per user
+	clients                  map[string]clientUse    // by client id
+	noLocal                  int                     // queues that skip their own client's messages
+}
+
+func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }
+func (v *vhostRow) code(c *rowCoder) {
+	c.u32(&v.Vhost)
+	c.str(&v.ID)
+	c.str(&v.Name)
+	c.u64(&v.Messages)
+	c.u32(&v.Queues)
+	c.u32(&v.Consumers)
+	c.u64(&v.Delayed)
+	c.boolean(&v.Deleted)
+	c.str(&v.QueueType)
+	c.i64(&v.MaxQueues)
+	c.i64(&v.MaxConnections)
+	n := uint64(len(v.Remains))
+	if c.count(&n); !c.encoding {
+		v.Remains = make([]pendingPurgeRow, n)
+	}
+	for i := range v.Remains {
+		v.Remains[i].code(c)
+	}
+	if n == 0 {
+		v.Remains = nil
+	}
+	if c.tail(v.Busy != 0 || v.rollout != rollout{}) {
+		c.i64(&v.Busy)
+		v.rollout.code(c)
+	}
+}
+
 // predeclared are the exchanges that every vhost has beside the default one.
 var predeclared = [...]exchangeRow{
 	{Name: "amq.direct", Type: route.Direct},

@@ -6,7 +6,7 @@ import (
 )
 
 // What may be very much is listed in portions: whoever reads a machine keeps its group from applying, and with it everybody who waits
-// for a confirm. What a group has few of (vhosts, policies, nodes) info.go lists whole.
+// for a confirm. What a group has few of (vhosts, policies, nodes) query.go lists whole.
 
 // Place is where a listing goes on. The zero Place is its beginning.
 //

@@ -10,6 +10,46 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
+type exchangeRow struct {
+	Vhost      uint32
+	Name       string
+	Type       route.Kind
+	Durable    bool
+	AutoDelete bool
+	Internal   bool
+	Delayed    bool // x-delayed-message, of type Type
+	Arguments  []byte
+	chosenRow
+}
+
+type exchange struct {
+	meta
+	exchangeRow
+	configured bool
+	chosen
+	counters ExchangeCounters
+	from     []*binding // it is the source; in no order
+	to       []*binding // it is the destination; in no order
+}
+
+func (x *exchange) key(dst []byte) []byte {
+	return append(keyOf(dst, tableExchange, uint64(x.Vhost)), x.Name...)
+}
+
+func (x *exchangeRow) code(c *rowCoder) {
+	c.u32(&x.Vhost)
+	c.str(&x.Name)
+	c.u8((*uint8)(&x.Type))
+	c.boolean(&x.Durable)
+	c.boolean(&x.AutoDelete)
+	c.boolean(&x.Internal)
+	c.boolean(&x.Delayed)
+	c.bytes(&x.Arguments)
+	if c.tail(x.chosenRow != chosenRow{}) {
+		x.chosenRow.code(c)
+	}
+}
+
 // Texts are RabbitMQ's: applications match on them.
 
 const textDefaultExchange = "operation not permitted on the default exchange"

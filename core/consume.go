@@ -1,0 +1,210 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+type consumerRow struct {
+	Vhost          uint32
+	Number         uint32
+	Queue          uint32
+	Session        uint64
+	Channel        uint16
+	Tag            string
+	NoAck          bool
+	Exclusive      bool
+	Priority       int64  // who has the highest is served first
+	Timeout        int64  // of its deliveries, none for the queue's
+	Limit          uint32 // of unsettled deliveries, 0 for the window
+	InFlight       uint32 // unsettled
+	Unwritten      uint32 // of a windowed consumer: deliveries not yet written to the socket
+	UnwrittenBytes uint64
+	Turn           uint64 // its place in the queue's service ring, 0 if it has none
+	Arguments      []byte
+	Claim          bool   // of a lost connection: it waits for its client, and gets nothing
+	Owed           uint32 // of its deliveries those that are to be sent again; it gets nothing new before
+	Cursor         uint64 // tag of the last one that was sent again
+	progress              // of a reader
+}
+
+type consumer struct {
+	meta
+	consumerRow
+	queue          *queue
+	channel        *channel
+	next, previous *consumer // in the service ring
+	owing          bool      // on Machine.owing
+}
+
+func (s *consumer) key(dst []byte) []byte {
+	return keyOf(dst, tableConsumer, uint64(s.Vhost), uint64(s.Number))
+}
+
+func (s *consumerRow) code(c *rowCoder) {
+	c.u32(&s.Vhost)
+	c.u32(&s.Number)
+	c.u32(&s.Queue)
+	c.u64(&s.Session)
+	c.u16(&s.Channel)
+	c.str(&s.Tag)
+	c.boolean(&s.NoAck)
+	c.boolean(&s.Exclusive)
+	c.i64(&s.Priority)
+	c.i64(&s.Timeout)
+	c.u32(&s.Limit)
+	c.u32(&s.InFlight)
+	c.u32(&s.Unwritten)
+	c.u64(&s.UnwrittenBytes)
+	c.u64(&s.Turn)
+	c.bytes(&s.Arguments)
+	c.boolean(&s.Claim)
+	c.u32(&s.Owed)
+	c.u64(&s.Cursor)
+	s.progress.code(c)
+}
+
+// Flags of a ready.Ref. The bits from priorityShift on are its lane, those from countShift on the number of failed
+// deliveries.
+const (
+	flagRedelivered = 1 << iota
+	flagFragmented  // content has parts: vhost.contents
+	flagNoAck       // of a delivery: it is settled when written
+	flagNoted       // the queue has a note on it: queue.notes
+	flagSideData    // something lies beside the message: sidetable.go
+	flagGathered    // of a delivery: a transaction has its settlement
+	flagOwed        // of a delivery: it is to be sent again
+	flagAgain       // of a delivery: channel.Written does not cover it, for it was sent again or on an earlier attachment
+	priorityShift   = 8
+	countShift      = 16
+	countOne        = 1 << countShift
+)
+
+func (v *vhost) consumerByNumber(number uint32) *consumer {
+	if c := v.lastConsumer; c != nil && c.Number == number {
+		return c
+	}
+	c := v.consumer[number]
+	if c != nil {
+		v.lastConsumer = c
+	}
+	return c
+}
+
+func (m *Machine) applyConsume(x *entry.Consume) {
+	h := m.channelOf(&x.Ref)
+	if h == nil {
+		return
+	}
+	q, claim, code, text := m.validateConsume(h, x)
+	if code != CodeOK {
+		m.refuse(h, entry.KindConsume, code, text)
+		return
+	}
+	c := m.newConsumer(h, q, claim, x)
+	m.touch(q)
+	m.touch(c)
+	m.replyNamed(h, entry.KindConsume, x.NoWait, x.Tag, 0, 0)
+	m.adopt(c)
+	served := q.Active
+	if active := q.vhost.consumer[q.Active]; active != nil && m.yields(active) {
+		q.leave(active)
+		m.touch(active)
+	}
+	if q.Active == served { // else it has been told
+		m.tellActive(c)
+	}
+	m.regain(c)
+	if q.stream != nil {
+		m.beginReading(c)
+	}
+}
+
+// validateConsume answers the queue of a new consumer and the claim that it adopts, which may be nil, or its refusal.
+func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim *consumer, code Code, text string) {
+	if h.byTag[x.Tag] != nil {
+		return nil, nil, CodeNotAllowed, fmt.Sprintf("attempt to reuse consumer tag '%s'", x.Tag)
+	}
+	if q, code, text = h.find(x.Queue); code != CodeOK {
+		return nil, nil, code, text
+	}
+	others := len(q.consumers)
+	if h.session.Adopt != 0 || h.session.named() && q.stream != nil {
+		m.steps += others * stepsVisit
+	}
+	if claim = h.claimFor(q, x); claim != nil {
+		others--
+	}
+	if code, text = checkConsumer(q, x.Arguments); code != CodeOK {
+		return nil, nil, code, text
+	}
+	if code, text = q.checkStreamArguments(x.Arguments); code != CodeOK {
+		return nil, nil, code, text
+	}
+	if q.stream != nil {
+		if code, text = q.checkReader(h, x); code != CodeOK {
+			return nil, nil, code, text
+		}
+	}
+	if q.exclusive != nil && q.exclusive != claim || m.alone(q, x) && (others > 0 || q.set.singleActive) {
+		return nil, nil, CodeAccessRefused, q.vhost.named("queue", q.Name) + " in exclusive use"
+	}
+	code, text = m.checkConsumers(h)
+	return q, claim, code, text
+}
+
+// alone says whether a new consumer is to be the queue's only one. Quorum queues and streams take no notice of the wish.
+func (m *Machine) alone(q *queue, x *entry.Consume) bool {
+	return x.Exclusive && !(q.set.quorum && m.header.Level >= 2) && q.stream == nil
+}
+
+// newConsumer makes a consumer, or of claim what it is now.
+func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Consume) *consumer {
+	v := h.session.vhost
+	row := consumerRow{Vhost: v.Vhost, Queue: q.ID, Session: h.Session, Channel: h.Number, Tag: x.Tag, NoAck: x.NoAck,
+		Exclusive: m.alone(q, x), Timeout: none, Limit: h.Prefetch, Arguments: clone(x.Arguments)}
+	if x.NoAck {
+		row.Limit = 0
+	}
+	row.Priority, _ = argumentInteger(x.Arguments, argumentPriority)
+	if limit, ok := argumentInteger(x.Arguments, argumentTimeout); ok {
+		row.Timeout = limit
+	}
+	if claim != nil {
+		m.revive(claim, h, row)
+		return claim
+	}
+	v.Consumers++
+	m.touch(v)
+	row.Number = v.Consumers
+	c := &consumer{consumerRow: row}
+	m.linkConsumer(c, q, h)
+	if q.set.singleActive && q.Active == 0 {
+		q.Active = c.Number
+	}
+	return c
+}
+
+func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
+	c.queue, c.channel = q, h
+	q.vhost.consumer[c.Number] = c
+	q.consumers = append(q.consumers, c)
+	h.consumers = append(h.consumers, c)
+	h.tag(c)
+	m.steps += stepsObject
+	if c.Exclusive {
+		q.exclusive = c
+	}
+}
+
+// tag has the channel find a consumer by its tag; a claim has none as long as nobody adopts it.
+func (h *channel) tag(c *consumer) {
+	if c.Claim {
+		return
+	}
+	if h.byTag == nil {
+		h.byTag = map[string]*consumer{}
+	}
+	h.byTag[c.Tag] = c
+}

@@ -1,0 +1,192 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+)
+
+// wait has a queue served at the end of the command, if there is anything to hand out and anyone to take it.
+func (m *Machine) wait(q *queue) {
+	if (q.first != nil || q.trims) && q.ready.len() > 0 {
+		m.await(q)
+	}
+}
+
+func (m *Machine) await(q *queue) {
+	if !q.waiting {
+		q.waiting = true
+		m.waiting = append(m.waiting, q)
+	}
+}
+
+// serve does for the waiting queues what the command has left to do: messages go to consumers with credit, and then those
+// that there is no room or time for go.
+func (m *Machine) serve() {
+	if len(m.owing) > 0 {
+		m.resendAll()
+	}
+	for i := 0; i < len(m.waiting); i++ {
+		q := m.waiting[i]
+		q.waiting = false
+		m.feed(q)
+		if q.trims {
+			m.trim(q)
+			m.feed(q) // where it had stopped at an expired message for want of budget, and that is gone now
+		}
+		m.expire(q)
+	}
+	clear(m.waiting)
+	m.waiting = m.waiting[:0]
+}
+
+// feed hands ready messages to consumers with credit, one each in turn.
+func (m *Machine) feed(q *queue) {
+	if m.fence.Holds() || q.Paused || q.vhost.tearingDown() {
+		return
+	}
+	for q.first != nil && q.ready.len() > 0 {
+		if m.commandSpent() {
+			m.leaveBehind(q)
+			return
+		}
+		if q.notes.Len() > 0 && !m.expireHead(q) {
+			return
+		}
+		c := q.first
+		q.leave(c)
+		m.touch(c)
+		if !c.credit() {
+			continue
+		}
+		m.deliver(q, c)
+		if c.credit() {
+			m.steps += q.join(c)
+		}
+	}
+}
+
+// takeReady takes the first ready message of a queue.
+func (m *Machine) takeReady(q *queue) ready.Ref { return m.takeFrom(q, q.ready.top()) }
+
+// takeFrom takes the first ready message of a lane.
+func (m *Machine) takeFrom(q *queue, lane *ready.List) ready.Ref {
+	r := q.ready.pop(&m.queuePool, lane)
+	m.taken(q, &r)
+	return r
+}
+
+// taken counts a message out that was ready.
+func (m *Machine) taken(q *queue, r *ready.Ref) {
+	q.vhost.ready--
+	m.steps += stepsVisit
+	m.fingerprint -= readyHash(q, r)
+	q.bytes -= q.vhost.sizeOf(r)
+	if q.set.maxBytes != none {
+		q.bodies -= q.bodyOf(r)
+	}
+	m.touch(q)
+}
+
+// fly enters a delivery of r into the channel's ledger. c is nil for a get.
+func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool) (tag uint64) {
+	m.countDelivery()
+	rec := ledger.Record{Ref: r, Queue: q.ID}
+	if c != nil {
+		rec.Consumer = c.Number
+	}
+	if noAck {
+		rec.Flags |= flagNoAck
+	} else {
+		q.Unacked++
+		q.vhost.unacked++
+		q.flying += q.vhost.sizeOf(&r)
+	}
+	tag = h.flight.Add(&m.tagPool, rec)
+	m.fingerprint += flightHash(h, tag, &rec)
+	h.LastTag = tag
+	if !noAck {
+		m.flown(h, q, c, tag)
+	}
+	m.touch(h)
+	return tag
+}
+
+func (m *Machine) deliver(q *queue, c *consumer) {
+	r := m.takeReady(q)
+	h := c.channel
+	tag := m.fly(h, q, c, r, c.NoAck)
+	h.session.counters().delivered(&q.counters, c.NoAck, r.Flags&flagRedelivered != 0)
+	m.tries(q, r.Number)
+	h.Served = c.Number
+	h.give()
+	if !c.NoAck {
+		c.InFlight++
+		h.InFlight++
+	}
+	if c.windowed() {
+		c.Unwritten++
+		c.UnwrittenBytes += uint64(r.Size)
+	}
+	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
+		e.Name, e.Tag, e.NoAck, e.Windowed = c.Tag, tag, c.NoAck, c.windowed()
+		m.describe(e, q, &r)
+	}
+}
+
+// describe fills in which message an effect is about.
+func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
+	e.Redelivered = r.Flags&flagRedelivered != 0
+	m.locate(&e.Content, q.vhost, r)
+	if r.Flags&^(flagRedelivered|flagFragmented) != 0 {
+		e.Extra = m.extraOf(q, r)
+	}
+	if m.follows() {
+		m.delivers(e, q, r.Number)
+	}
+}
+
+func (m *Machine) applyGet(x *entry.Get) {
+	h := m.channelOf(&x.Ref)
+	if h == nil {
+		return
+	}
+	q, code, text := h.find(x.Queue)
+	if code == CodeOK && q.stream != nil {
+		code, text = CodeNotImplemented, "basic.get not supported by stream queues "+q.vhost.named("queue", q.Name)
+	}
+	if code != CodeOK {
+		m.refuse(h, entry.KindGet, code, text)
+		return
+	}
+	m.use(q)
+	if h.OwedGets > 0 {
+		m.steps += h.flight.Len() * stepsVisit
+	}
+	if tag := h.reget(q); tag != 0 && !x.NoAck && !m.fence.Holds() {
+		m.sendAgain(h, tag)
+		m.got(h, q, tag, &h.flight.Get(tag).Ref, false)
+		return
+	}
+	some := !m.fence.Holds() && !q.Paused && m.expireHead(q)
+	m.wait(q) // for what was behind the expired ones
+	if !some {
+		h.session.counters().GotEmpty++
+		q.counters.GotEmpty++
+		if e := m.emit(h.session, EffectGetEmpty, h.Number); e != nil {
+			e.Command = entry.KindGet
+		}
+		return
+	}
+	r := m.takeReady(q)
+	m.got(h, q, m.fly(h, q, nil, r, x.NoAck), &r, x.NoAck)
+}
+
+func (m *Machine) got(h *channel, q *queue, tag uint64, r *ready.Ref, noAck bool) {
+	h.session.counters().got(&q.counters, noAck, r.Flags&flagRedelivered != 0)
+	m.tries(q, r.Number)
+	if e := m.emit(h.session, EffectGot, h.Number); e != nil {
+		e.Command, e.Tag, e.NoAck, e.Messages = entry.KindGet, tag, noAck, uint32(q.ready.len())
+		m.describe(e, q, r)
+	}
+}

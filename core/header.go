@@ -1,0 +1,47 @@
+package core
+
+type headerRow struct {
+	Stamp    int64  // newest stamp applied, Unix ms
+	Leader   uint64 // node that sent the last LeaderUp
+	Term     uint64
+	Vhosts   uint32 // number of the last vhost
+	Sessions uint64 // id of the last session
+
+	Generation uint64 // of the cluster: how often it was promoted
+	Chunks     uint64 // number of the last window
+	Level      uint64 // the feature level that may be needed to read the log
+}
+
+type header struct {
+	meta
+	headerRow
+}
+
+func (*header) key(dst []byte) []byte { return keyOf(dst, tableHeader) }
+func (h *headerRow) code(c *rowCoder) {
+	c.i64(&h.Stamp)
+	c.u64(&h.Leader)
+	c.u64(&h.Term)
+	c.u32(&h.Vhosts)
+	c.u64(&h.Sessions)
+	c.u64(&h.Generation)
+	c.u64(&h.Chunks)
+	c.u64(&h.Level)
+}
+
+// localRow is what this cluster alone knows.
+type localRow struct {
+	ClusterID string
+	Addresses []NodeAddress // by node
+}
+
+type local struct {
+	meta
+	localRow
+}
+
+func (*local) key(dst []byte) []byte { return keyOf(dst, tableLocal) }
+func (l *localRow) code(c *rowCoder) {
+	c.str(&l.ClusterID)
+	c.addresses(&l.Addresses)
+}

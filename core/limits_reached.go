@@ -1,0 +1,49 @@
+package core
+
+import "fmt"
+
+// Limits counts how often the machine has reached each limit at which it cannot refuse a client.
+// The Text of each names the object concerned. Like all of Work, it is not replicated state.
+type Limits struct {
+	PatternSteps Overrun // a policy's pattern gave up on a name
+	LikeSteps    Overrun // a binding's selector gave up on a message
+	Annotations  Overrun // a delivery was settled without its annotations
+	Cascades     Overrun // a dead letter of a dead letter was treated as unroutable
+	SessionIDs   Overrun // a session forgot deduplication ids as soon as it had recorded them
+	GroupIDs     Overrun // the group forgot deduplication ids to make room
+	Traces       Overrun // a message is no longer traced
+}
+
+// noteLimit counts a limit that an object of the vhost has reached.
+func (v *vhost) noteLimit(o *Overrun, kind, name string) {
+	*o = Overrun{o.Count + 1, v.header.Stamp, fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, v.Name)}
+}
+
+// noteQueueLimit is noteLimit for a queue that may have been deleted.
+func (v *vhost) noteQueueLimit(o *Overrun, kind string, id uint32) {
+	if q := v.queue[id]; q != nil {
+		v.noteLimit(o, kind, q.Name)
+	} else {
+		v.noteVhostLimit(o)
+	}
+}
+
+func (v *vhost) noteVhostLimit(o *Overrun) {
+	*o = Overrun{o.Count + 1, v.header.Stamp, "vhost '" + v.Name + "'"}
+}
+
+// slideWindow drops a session's oldest ids. That is normal, unless they are so new that the client
+// cannot have received their confirms.
+func (m *Machine) slideWindow(s *session) {
+	if s.windows[0].Stamp == m.header.Stamp {
+		s.vhost.noteLimit(&m.work.Limits.SessionIDs, "a session of user", s.User)
+	}
+	m.dropWindow(s.windows[0])
+}
+
+// evictWindow drops the group's oldest ids.
+func (m *Machine) evictWindow() {
+	w := m.dedup.windows.oldest()
+	w.session.vhost.noteLimit(&m.work.Limits.GroupIDs, "a session of user", w.session.User)
+	m.dropWindow(w)
+}

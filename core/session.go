@@ -1,0 +1,59 @@
+package core
+
+type sessionRow struct {
+	ID          uint64
+	Epoch       uint64
+	Vhost       uint32
+	Node        uint64
+	Incarnation uint64
+	User        string
+	Key         string
+	Connection  string
+	Failed      bool // a command was refused with a hard code
+	terms            // of a named one
+	client
+}
+
+type session struct {
+	meta
+	sessionRow
+	vhost      *vhost
+	timer      timer
+	channels   []*channel // by number
+	exclusive  []*queue   // by id
+	generated  []*queue   // that it had the server name; by id
+	windows    []*window  // by number
+	publishers []*publisher
+	lastUsed   *channel
+	lastEffect int // place of its newest effect in Effects.List
+	counted    *Counters
+}
+
+func (s *session) key(dst []byte) []byte { return keyOf(dst, tableSession, s.ID) }
+func (s *sessionRow) code(c *rowCoder) {
+	c.u64(&s.ID)
+	c.u64(&s.Epoch)
+	c.u32(&s.Vhost)
+	c.u64(&s.Node)
+	c.u64(&s.Incarnation)
+	c.str(&s.User)
+	c.str(&s.Key)
+	c.str(&s.Connection)
+	c.boolean(&s.Failed)
+	if s.Key != "" {
+		s.terms.code(c)
+	}
+	s.codeClient(c)
+}
+
+// emit appends an effect for the node that holds the session; nil if nobody asked for that node's effects.
+func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
+	if m.fx.Node != 0 && m.fx.Node != s.Node {
+		return nil
+	}
+	s.lastEffect = len(m.fx.List)
+	m.fx.List = append(m.fx.List, Effect{})
+	e := &m.fx.List[s.lastEffect] // filled in place: a literal would be made aside and copied
+	e.Kind, e.Channel, e.Session, e.Epoch, e.Node = kind, channel, s.ID, s.Epoch, s.Node
+	return e
+}
