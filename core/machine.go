@@ -201,10 +201,7 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 		m.touch(n)
 	}
 	m.steps = 0
-	for done, rest := 0, b.Commands; len(rest) > 0; done++ {
-		if done%lookAhead == lookAheadFrom {
-			fetch(rest, (len(b.Commands)-len(rest))/done)
-		}
+	for rest := b.Commands; len(rest) > 0; {
 		var err error
 		m.commandAt = len(b.Commands) - len(rest)
 		switch {
@@ -226,25 +223,6 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 		m.endCommand()
 	}
 	return nil
-}
-
-// An entry has mostly left the processor's cache by the time it is applied, and where a command begins is told by the one before it: each
-// would wait for memory by itself. But most are as long as their neighbours, so the heads of the next ones are fetched together.
-const (
-	lookAhead     = 32 // commands
-	lookAheadFrom = 4  // so many tell how long they are
-	headBytes     = 32 // of a publish are read, about
-)
-
-// fetch reads where the next commands begin if each is so long. What it answers only keeps the compiler from leaving that out.
-//
-//go:noinline
-func fetch(commands []byte, length int) (sum byte) {
-	commands = commands[:min(len(commands), (lookAhead+1)*length)]
-	for at := 0; at+headBytes < len(commands); at += length {
-		sum += commands[at] + commands[at+headBytes]
-	}
-	return sum
 }
 
 // begin is where a command begins, or something else after which queues are served: nothing has come with it yet.
