@@ -9,99 +9,115 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Machine is the state of one raft group's vhosts.
+// Machine is the state of one Raft group's vhosts. Its objects have their replicated fields in a
+// row struct, such as queueRow. All other fields are derived from rows, and Loaded rebuilds them.
 type Machine struct {
-	group  uint64
-	bounds bounds
-	budget budget
-	reads  uint64                       // the feature level
-	sides  []flagged                    // the side tables
-	skip   func(CommandID, []byte) bool // nil unless an operator has commands skipped
+	config
 
 	header        header
 	local         local
 	link          link
-	nodes         []*node // by id
-	vhosts        []*vhost
+	nodes         []*node  // by id
+	vhosts        []*vhost // by number
 	vhost         map[string]*vhost
 	sessions      series[*session]
 	session       map[uint64]*session
-	lastUsed      *session
-	queuePool     ready.Pool
-	tagPool       ledger.Pool
-	live          liveness
-	returns       timers   // of sessions and channels
-	timers        timers   // of all else
-	draining      []*vhost // deleted, or with remains; by number
-	behind        []*vhost // that have a backlog; by number
-	busy          int64    // no vhost's Busy is later
-	work          Work
+	lastUsed      *session // caches the last lookup in session
 	access        access
 	vhostRegistry vhostRegistry
 	parameters    []*parameter // by vhost and name
-	counts        SessionCounts
 	dedup         dedup
-	traced        series[*traced] // the messages of all vhosts
+	traced        series[*traced] // the traced messages of all vhosts
 
 	fingerprint uint64
-	touched     []object // changed in the entry at hand
 	dirty       []object // changed since the last checkpoint
-	coder       rowCoder
+	live        liveness
+	work        Work
+	counts      SessionCounts
 
-	// The entry at hand.
-	index      uint64
-	data       []byte
-	fx         *Effects
-	fence      *Fence   // of the cluster that made the entry
-	replaying  bool     // it is a source's
-	muted      Fence    // for a standby's own entries
-	nowhere    Effects  // of what was replayed, but for
-	replayed   *Effects // what a standby tells of that itself
+	agenda
+	current
+	scratch
+}
+
+// config does not change while entries are applied.
+type config struct {
+	group  uint64
+	bounds bounds
+	budget budget
+	reads  uint64                       // the highest feature level that this version reads
+	sides  []flagged                    // the side tables
+	skip   func(CommandID, []byte) bool // nil unless an operator has set commands to skip
+}
+
+// agenda indexes the work of future Ticks. It is derived from the rows.
+type agenda struct {
+	returns  timers   // of sessions and channels, which requeue deliveries
+	timers   timers   // of all other objects
+	draining []*vhost // deleted, or with pending purges; by number
+	behind   []*vhost // with a backlog; by number
+	busy     int64    // an upper bound of every vhost's Busy
+}
+
+// current describes the entry and the command that are being applied.
+type current struct {
+	index     uint64
+	data      []byte
+	fx        *Effects
+	fence     *Fence   // of the cluster that wrote the entry
+	replaying bool     // the entry was replicated from a primary
+	muted     Fence    // blocks a standby's own entries
+	nowhere   Effects  // discards the effects of replayed entries
+	replayed  *Effects // receives the trace steps of a replayed entry
+	touched   []object // changed by this entry
+	kept      []Kept   // this entry's changes to streams
+	dueLeft   int      // timers and expiries that this entry may still process
+	clearLeft int      // purged messages and objects that this entry may still free
+	wary      bool     // some vhost may be over its share, or has a backlog
+	reading   reading  // work on the dead letters whose records came with this entry
+
 	batch      entry.Batch
-	commandAt  int         // where the command at hand begins in the batch
-	kept       []Kept      // what streams get or lose
-	waiting    []*queue    // to be served at the end of the command
-	owing      []*consumer // that are owed deliveries and have credit, at the end of the command
-	doomed     []*exchange
-	dueLeft    int         // how much that is due may still be carried out
-	clearLeft  int         // how much may still be let go of
-	commands   uint64      // of this process: tells the command at hand from others
-	cascade    int         // dead letters of messages that came with the command at hand
-	steps      int         // of the command at hand
-	deliveries int         // that it has made
-	payer      *vhost      // that is charged for them; may be nil
-	wary       bool        // some vhost may be over its share, or has a backlog
-	resumed    *backlogged // the command at hand, if it has waited
-	unfinished bool        // it is to be resumed again
-	reading    reading     // dead letters whose records have come with the entry
-	cause      Trouble     // why deliveries go back that no client has settled
-	multiple   bool        // all up to a tag are settled
-	notBefore  int64       // when what the settlement at hand gives back is there again, where its client says so
+	commandAt  int         // the command's offset in batch
+	commands   uint64      // commands since the process started; identifies this command
+	waiting    []*queue    // to be served when the command ends
+	owing      []*consumer // have credit and owed deliveries; served when the command ends
+	doomed     []*exchange // auto-delete exchanges that have lost their last binding
+	cascade    int         // dead letters made from messages that this command enqueued
+	steps      int         // work of this command so far
+	deliveries int         // made by this command so far
+	payer      *vhost      // is charged for the steps; may be nil
+	resumed    *backlogged // the command's row, if it has waited in a backlog
+	unfinished bool        // resumed needs another slice
+	cause      Trouble     // why deliveries are requeued without a settlement, for traces
+	multiple   bool        // the settlement covers all tags up to its last one
+	notBefore  int64       // stamp before which requeued messages stay delayed; 0 for none
+}
 
-	// Scratch, so that nothing is allocated per message.
+// scratch is reused memory, so that a message needs no allocation.
+type scratch struct {
+	queuePool ready.Pool
+	tagPool   ledger.Pool
+	coder     rowCoder
+
 	publish          entry.Publish
-	marked           bool  // the publish at hand has a token
-	token            token // of the publish at hand
+	marked           bool  // publish has a deduplication token
+	token            token // of publish
 	hashing          []byte
 	settle           entry.Settle
 	written          entry.Written
 	record           message.Record
-	routes           []uint32
-	deadLetterRoutes []uint32 // routes of a dead letter
-	headers          func() message.Table
-	fields           func() message.Table
-	unread           bool // the headers of a dead letter were asked for, and nobody has read them:
-	noHeaders        func() message.Table
+	routes           []uint32 // queue ids
+	deadLetterRoutes []uint32
+	unread           bool // the router asked for a dead letter's headers, which are not read yet
+
+	// Method values for the router, bound once.
+	headers, fields, noHeaders func() message.Table
 }
 
-// New makes the empty state of a group.
+// New returns the empty state of a group.
 func New(group uint64) *Machine {
 	m := &Machine{
-		group:   group,
-		bounds:  ourBounds,
-		budget:  ourBudget,
-		reads:   entry.Level,
-		sides:   sideTables,
+		config:  config{group: group, bounds: ourBounds, budget: ourBudget, reads: entry.Level, sides: sideTables},
 		vhost:   make(map[string]*vhost),
 		session: make(map[uint64]*session),
 	}
