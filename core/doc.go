@@ -28,7 +28,6 @@
 //	counters     statistics, which are not replicated
 //	deadletter   dead-lettering
 //	delayed      messages that wait for a delay or a retry
-//	doc          this overview
 //	effect       the output of Apply
 //	exchange     exchanges
 //	fingerprint  the hash of the state, and change tracking

@@ -439,7 +439,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 		e := &fx.List[i]
 		switch e.Kind {
 		case core.EffectAttached:
-			g.attached(e)
+			g.attached(e.Attached())
 			continue
 		case core.EffectNode, core.EffectLink:
 			continue
@@ -537,21 +537,21 @@ func (g *group) detached(s *Session, e *Event) {
 	delete(g.sessions, s.id)
 }
 
-func (g *group) attached(e *Event) {
+func (g *group) attached(e core.Attached) {
 	if e.Node != g.node {
 		return
 	}
-	try := g.attaching[e.Request]
+	try := g.attaching[e.Attempt]
 	if try == nil { // the client did not wait for it
 		lost := entry.Detach{Ref: entry.Ref{Session: e.Session, Epoch: e.Epoch}}
 		go g.insist(g.registration, entry.Append(nil, &lost))
 		return
 	}
-	delete(g.attaching, e.Request)
+	delete(g.attaching, e.Attempt)
 	s := try.session
 	s.id, s.epoch = e.Session, e.Epoch
-	s.grant.State, s.grant.Address = e.State, e.Name
-	s.grant.InFlight, s.grant.Released = int(e.Messages), int(e.Count)
+	s.grant.State, s.grant.Address = e.State, e.Address
+	s.grant.InFlight, s.grant.Released = e.InFlight, e.Released
 	g.sessions[e.Session] = try.session
 	try.answer <- nil
 }

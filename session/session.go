@@ -308,7 +308,8 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 
 // Read begins to read a stream, as a core.EffectReading says.
 func (s *Session) Read(e *Event) Reader {
-	return filter(s.group.read(e.Tag, e.Number, int64(e.Request)), e.Record)
+	r := e.Reading()
+	return filter(s.group.read(r.Stream, r.Offset, r.NotBefore), r.Arguments)
 }
 
 // Grant is what the client got of what it asked for; the zero Grant is an anonymous session's.

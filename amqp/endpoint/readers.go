@@ -107,12 +107,13 @@ func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 
 // Change carries out a core.EffectReading. sent is the highest tag of a queue's delivery that the channel was sent so far; to may be nil.
 func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
-	if r.End(e.Channel, e.Name); e.Count == 0 {
+	c := e.Reading()
+	if r.End(c.Channel, c.Consumer); c.Ended {
 		return
 	}
-	x := &reader{from: s.Read(e), to: to, noAck: e.NoAck, channel: e.Channel, name: e.Name, credit: int(e.Count), next: e.Number, told: e.Number}
+	x := &reader{from: s.Read(e), to: to, noAck: c.NoAck, channel: c.Channel, name: c.Consumer, credit: c.Credit, next: c.Offset, told: c.Offset}
 	if r.lineage != nil {
-		if l, known := r.lineage(e.Tag); known {
+		if l, known := r.lineage(c.Stream); known {
 			x.lineage = &l
 		}
 	}
@@ -124,8 +125,8 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		r.channels, r.named = map[uint16]*shelf{}, map[readerKey]*reader{}
 	}
 	r.named[readerKey{x.channel, x.name}] = x
-	if r.channels[e.Channel] == nil {
-		r.channels[e.Channel] = &shelf{tag: tagsFrom(e.Incarnation), queues: sent}
+	if r.channels[c.Channel] == nil {
+		r.channels[c.Channel] = &shelf{tag: tagsFrom(uint64(c.Stamp)), queues: sent}
 	}
 	r.wake()
 }

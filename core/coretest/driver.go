@@ -209,12 +209,12 @@ func (d *Driver) audit(which string, m *core.Machine) {
 func (d *Driver) note(effects []core.Effect) {
 	d.t.Helper()
 	for i := range effects {
-		if e := &effects[i]; e.Kind == core.EffectNode && e.Incarnation != 0 {
+		if e := effects[i].NodeChange(); effects[i].Kind == core.EffectNode && e.Incarnation != 0 {
 			if incarnation, nonce, seq := d.Machine.Incarnation(e.Node); incarnation < e.Incarnation || incarnation == e.Incarnation && nonce != 0 && seq != 0 {
 				d.t.Fatalf("entry %d: node %d has registered anew, and its next batch is %d of incarnation %d", d.Index, e.Node, seq+1, incarnation)
 			}
 		}
-		if e := &effects[i]; e.Kind == core.EffectAttached {
+		if e := effects[i].Attached(); effects[i].Kind == core.EffectAttached {
 			d.LastSession = e.Session
 			d.homes[e.Session] = home{node: e.Node, epoch: e.Epoch}
 		}

@@ -198,7 +198,8 @@ func Format(e *core.Effect) string {
 	}
 	switch e.Kind {
 	case core.EffectNode:
-		return fmt.Sprintf("node %d incarnation %d nonce %d", e.Node, e.Incarnation, e.Request)
+		n := e.NodeChange()
+		return fmt.Sprintf("node %d incarnation %d nonce %d", n.Node, n.Incarnation, n.Nonce)
 	case core.EffectReply:
 		if e.Session == 0 {
 			where = fmt.Sprintf("request %d of node %d", e.Request, e.Node)
@@ -210,7 +211,8 @@ func Format(e *core.Effect) string {
 		}
 		return fmt.Sprintf("%s %s refused %s: %s", where, kindNames[e.Command], codeNames[e.Code], e.Text)
 	case core.EffectAttached:
-		return fmt.Sprintf("%s attached to node %d, epoch %s, request %d%s", where, e.Node, epochText(e.Epoch), e.Request, attachedText(e))
+		a := e.Attached()
+		return fmt.Sprintf("%s attached to node %d, epoch %s, request %d%s", where, a.Node, epochText(a.Epoch), a.Attempt, attachedText(a))
 	case core.EffectDetached:
 		if e.Command != entry.KindNone {
 			where += fmt.Sprintf(" of node %d, epoch %s,", e.Node, epochText(e.Epoch))
@@ -233,14 +235,7 @@ func Format(e *core.Effect) string {
 	case core.EffectActive:
 		return fmt.Sprintf("%s active %v, %d ready", where, e.Active, e.Messages)
 	case core.EffectReading:
-		if e.Count == 0 {
-			return fmt.Sprintf("%s reader %s is over", where, e.Name)
-		}
-		from := fmt.Sprintf("%s reader %s of stream %d begins with %d", where, e.Name, uint32(e.Tag), e.Number)
-		if e.Request != 0 {
-			from += fmt.Sprintf(", or what came at %d", e.Request)
-		}
-		return from
+		return where + readingText(e.Reading())
 	case core.EffectConsumerCancelled:
 		return fmt.Sprintf("%s consumer %s cancelled", where, e.Name)
 	}
@@ -280,16 +275,27 @@ func epochText(epoch uint64) string {
 	return strconv.FormatUint(epoch, 10)
 }
 
-func attachedText(e *core.Effect) string {
+func attachedText(a core.Attached) string {
 	text := ""
-	if e.State != core.StateNew {
-		text = fmt.Sprintf(", %s, in-flight %d", e.State, e.Messages)
+	if a.State != core.StateNew {
+		text = fmt.Sprintf(", %s, in-flight %d", a.State, a.InFlight)
 	}
-	if e.Count > 0 {
-		text += fmt.Sprintf(", released %d", e.Count)
+	if a.Released > 0 {
+		text += fmt.Sprintf(", released %d", a.Released)
 	}
-	if e.Name != "" {
-		text += ", address " + e.Name
+	if a.Address != "" {
+		text += ", address " + a.Address
+	}
+	return text
+}
+
+func readingText(r core.Reading) string {
+	if r.Ended {
+		return fmt.Sprintf(" reader %s is over", r.Consumer)
+	}
+	text := fmt.Sprintf(" reader %s of stream %d begins with %d", r.Consumer, uint32(r.Stream), r.Offset)
+	if r.NotBefore != 0 {
+		text += fmt.Sprintf(", or what came at %d", r.NotBefore)
 	}
 	return text
 }

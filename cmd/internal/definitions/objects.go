@@ -222,7 +222,8 @@ func newRehearsal(vhost string, level uint64) *rehearsal {
 	r.apply(0, &entry.VhostCreate{ID: rehearsalVhost, Name: vhost})
 	for _, e := range r.apply(rehearsalNode, &entry.Attach{Vhost: vhost, Connection: rehearsalVhost}) {
 		if e.Kind == core.EffectAttached {
-			r.session, r.epoch = e.Session, e.Epoch
+			a := e.Attached()
+			r.session, r.epoch = a.Session, a.Epoch
 		}
 	}
 	r.open()

@@ -1,0 +1,123 @@
+package tidy
+
+import (
+	"go/ast"
+	"go/types"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// listedPrefix matches a line of the file index in core/doc.go.
+var listedPrefix = regexp.MustCompile(`(?m)^//\t([a-z]+)  `)
+
+func TestTheIndexOfCoreListsEveryFilePrefix(t *testing.T) {
+	var listed, found []string
+	for _, f := range allSources(t) {
+		switch {
+		case f.path == "core/doc.go":
+			for _, m := range listedPrefix.FindAllStringSubmatch(f.text, -1) {
+				listed = append(listed, m[1])
+			}
+		case f.dir == "core" && !f.test:
+			prefix, _, _ := strings.Cut(strings.TrimSuffix(path.Base(f.path), ".go"), "_")
+			found = append(found, prefix)
+		}
+	}
+	slices.Sort(found)
+	for _, prefix := range slices.Compact(slices.Clone(found)) {
+		if !slices.Contains(listed, prefix) {
+			t.Errorf("core/doc.go does not list the file prefix %q: use a listed one, or add it", prefix)
+		}
+	}
+	for _, prefix := range listed {
+		if !slices.Contains(found, prefix) {
+			t.Errorf("core/doc.go lists the prefix %q, which no file has", prefix)
+		}
+	}
+}
+
+func TestTheStateMachineHasFewDirectFields(t *testing.T) {
+	const limit = 31
+	machine := typed(t, nil, "./core")[0].Types.Scope().Lookup("Machine")
+	if n := machine.Type().Underlying().(*types.Struct).NumFields(); n > limit {
+		t.Errorf("core.Machine has %d direct fields, the limit is %d: group them by lifetime", n, limit)
+	}
+}
+
+// viewedKinds are the effects that reuse fields of core.Effect, and therefore have views.
+var viewedKinds = []string{"EffectAttached", "EffectNode", "EffectReading"}
+
+// reusedFields are the fields of core.Effect that mean something else in those kinds.
+var reusedFields = []string{"Request", "Incarnation", "Tag", "Number", "Record", "Count", "Messages", "Name"}
+
+// A handler of such an effect is a case or an if that names the kind, or a function that calls a view.
+func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
+	var dirs []string
+	for _, f := range allSources(t) {
+		if !f.test && f.dir != "core" && !slices.Contains(dirs, "./"+f.dir) &&
+			slices.ContainsFunc(viewedKinds, func(k string) bool { return strings.Contains(f.text, "core."+k) }) {
+			dirs = append(dirs, "./"+f.dir)
+		}
+	}
+	views := 0
+	for _, p := range typed(t, nil, dirs...) {
+		forbid := func(in ast.Node, fields ...string) {
+			for _, use := range effectSelectors(p.TypesInfo, in, fields...) {
+				t.Errorf("%s: read %s through the effect's view", p.Fset.Position(use.Pos()), use.Sel.Name)
+			}
+		}
+		for _, file := range p.Syntax {
+			forbid(file, "Incarnation") // only those kinds have it
+			ast.Inspect(file, func(n ast.Node) bool {
+				switch n := n.(type) {
+				case *ast.CaseClause:
+					if slices.ContainsFunc(n.List, namesViewedKind) {
+						forbid(n, reusedFields...)
+					}
+				case *ast.IfStmt:
+					if namesViewedKind(n.Cond) {
+						forbid(n.Body, reusedFields...)
+					}
+				case *ast.FuncDecl:
+					calls := len(effectSelectors(p.TypesInfo, n, "Attached", "NodeChange", "Reading"))
+					if views += calls; calls > 0 && len(effectSelectors(p.TypesInfo, n, "Kind")) == 0 {
+						forbid(n, reusedFields...)
+					}
+				}
+				return true
+			})
+		}
+	}
+	if views == 0 {
+		t.Error("no use of a view was found")
+	}
+}
+
+func namesViewedKind(x ast.Expr) (found bool) {
+	ast.Inspect(x, func(n ast.Node) bool {
+		name, ok := n.(*ast.Ident)
+		found = found || ok && slices.Contains(viewedKinds, name.Name)
+		return true
+	})
+	return found
+}
+
+// effectSelectors returns the uses of some fields or methods of core.Effect within a node.
+func effectSelectors(info *types.Info, in ast.Node, names ...string) (uses []*ast.SelectorExpr) {
+	ast.Inspect(in, func(n ast.Node) bool {
+		if x, ok := n.(*ast.SelectorExpr); ok && slices.Contains(names, x.Sel.Name) {
+			of := info.TypeOf(x.X)
+			if pointer, ok := of.(*types.Pointer); ok {
+				of = pointer.Elem()
+			}
+			if of != nil && types.Unalias(of).String() == modulePath+"/core.Effect" {
+				uses = append(uses, x)
+			}
+		}
+		return true
+	})
+	return uses
+}

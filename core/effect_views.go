@@ -1,0 +1,55 @@
+package core
+
+// Effect is one flat type, so three kinds reuse its fields with meanings of their own. Code outside
+// this package reads those kinds through the views below.
+
+// Attached is the view of an EffectAttached.
+type Attached struct {
+	Node     uint64 // holds the session now
+	Attempt  uint64 // entry.Attach.Request of the connection that has the session
+	Session  uint64
+	Epoch    uint64
+	State    SessionState
+	Address  string // entry.Attach.Address of the session's first attachment
+	InFlight int    // deliveries that the session holds
+	Released int    // deliveries that the attach removed from the session
+}
+
+// Attached returns the view of an EffectAttached.
+func (e *Effect) Attached() Attached {
+	return Attached{Node: e.Node, Attempt: e.Request, Session: e.Session, Epoch: e.Epoch,
+		State: e.State, Address: e.Name, InFlight: int(e.Messages), Released: int(e.Count)}
+}
+
+// NodeChange is the view of an EffectNode.
+type NodeChange struct {
+	Node        uint64
+	Nonce       uint64 // of the process that registered, or was marked down
+	Incarnation uint64 // of the new registration; 0 if the node was marked down
+}
+
+// NodeChange returns the view of an EffectNode.
+func (e *Effect) NodeChange() NodeChange {
+	return NodeChange{Node: e.Node, Nonce: e.Request, Incarnation: e.Incarnation}
+}
+
+// Reading is the view of an EffectReading: a consumer of a stream starts or ends.
+type Reading struct {
+	Channel   uint16
+	Consumer  string // the consumer's tag
+	Ended     bool   // if set, the fields below are zero
+	Stream    uint64 // as in Kept.Stream
+	Offset    uint64 // of the first message to read
+	NotBefore int64  // Unix ms; messages that arrived earlier are skipped
+	Credit    int    // maximum of unsettled deliveries
+	NoAck     bool
+	Arguments []byte // the consumer's, an encoded table
+	Stamp     int64  // Unix ms at which the consumer started
+}
+
+// Reading returns the view of an EffectReading.
+func (e *Effect) Reading() Reading {
+	return Reading{Channel: e.Channel, Consumer: e.Name, Ended: e.Count == 0, Stream: e.Tag,
+		Offset: e.Number, NotBefore: int64(e.Request), Credit: int(e.Count), NoAck: e.NoAck,
+		Arguments: e.Record, Stamp: int64(e.Incarnation)}
+}
