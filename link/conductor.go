@@ -426,7 +426,7 @@ func (c *Conductor) fence() (wire.Fence, bool) {
 	if first.Role != Promoted || !first.Leads || !c.whole() {
 		return wire.Fence{}, false
 	}
-	f := wire.Fence{Generation: first.Generation, Cluster: first.Source, Hosts: c.cluster.Hosts()}
+	f := wire.Fence{Generation: first.Generation, Cluster: first.Source, Hosts: c.cluster.Hosts(), Planned: first.Accepted}
 	for _, g := range groups {
 		f.Cuts = append(f.Cuts, wire.Position{Group: g, Position: c.cluster.Standing(g).Position})
 	}

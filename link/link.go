@@ -38,6 +38,8 @@ type Options struct {
 	// Dial opens connections to source nodes; nil is net.Dialer's.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
+	// Alert returns this node's worst problem for the primary, or nil. May be nil.
+	Alert func() *wire.Alert
 }
 
 // Link is a standby node's side: it follows the source in every group that it is to read for, and tells the source how
@@ -73,13 +75,18 @@ type SourceNode struct {
 	Role       string
 	Fenced     bool
 	Generation entry.Generation
-	Hold       *wire.Hold // what it keeps of its log for this standby, by its newest answer
+	Hold       *wire.Hold  // what it keeps of its log for this standby, by its newest answer
+	Refused    bool        // Error is about credentials or identity, not about reaching the node
+	Alert      *wire.Alert // its worst problem, by its newest answer
 }
 
 // New makes a Link; Run makes it move.
 func New(o Options) *Link {
 	if o.Level == nil {
 		o.Level = func() uint64 { return 0 }
+	}
+	if o.Alert == nil {
+		o.Alert = func() *wire.Alert { return nil }
 	}
 	l := &Link{
 		o: o, followers: map[uint64]*follower{},
@@ -155,12 +162,13 @@ func (l *Link) beat(outer context.Context, i int, positions []wire.Position) err
 	var a wire.BeatAnswer
 	err := l.shared.client.call(ctx, l.o.Addresses[i], wire.PathBeat, wire.Beat{
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(), Positions: positions, Prove: l.toProve(i, positions),
+		Alert: l.o.Alert(),
 	}, &a)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := &l.sources[i]
 	if err != nil {
-		n.Error = err.Error()
+		n.Error, n.Refused = err.Error(), isRefusal(err)
 		if outer.Err() == nil {
 			l.tell(i)
 		}
@@ -168,9 +176,10 @@ func (l *Link) beat(outer context.Context, i int, positions []wire.Position) err
 	}
 	*n = SourceNode{
 		Address: n.Address, Answered: asked, Cluster: a.Cluster, Role: a.Role, Fenced: a.Fenced, Generation: a.Generation, Hold: a.Hold,
+		Alert: a.Alert,
 	}
 	if first.Source != "" && a.Cluster != first.Source {
-		n.Error = "this node belongs to cluster " + a.Cluster
+		n.Error, n.Refused = "this node belongs to cluster "+a.Cluster, true
 		l.tell(i)
 		return nil
 	}

@@ -163,10 +163,14 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		s.done(q.Reader)
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
 		s.note(q.Reader, q.Standby, q.Level, q.Positions)
+		s.contacts.noteAlert(time.Now(), &q)
 		proven = s.prove(r.Context(), q)
 	}
 	a := wire.BeatAnswer{Cluster: id.Cluster, Generation: id.Generation, Node: s.o.Node, Role: id.Role, Fenced: id.Fenced, Hold: s.o.Notes.Held(q.Reader),
 		Backups: true, Former: id.Former, Now: now}
+	if s.o.Alert != nil {
+		a.Alert = s.o.Alert()
+	}
 	for g, log := range s.o.Logs {
 		now := log.Status()
 		a.Groups = append(a.Groups, wire.GroupBeat{Group: g, Applied: now.Applied, Leads: now.Leader == s.o.Node, Committed: proven[g]})

@@ -65,13 +65,16 @@ type Options struct {
 	Fence  *Tokens // who may also fence
 	Open   bool    // the listener itself has proved who calls (a client certificate): no token is needed to read
 	Logger *slog.Logger
+	// Alert returns this node's worst problem for its standbys, or nil. May be nil.
+	Alert func() *wire.Alert
 }
 
 // Server answers the link's routes.
 type Server struct {
-	o       Options
-	mux     *http.ServeMux
-	buffers sync.Pool
+	o        Options
+	mux      *http.ServeMux
+	buffers  sync.Pool
+	contacts contacts
 
 	mu      sync.Mutex
 	readers map[string]*Reader
@@ -147,6 +150,7 @@ func bearer(r *http.Request) string {
 
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
 	s.o.Logger.Log(r.Context(), s.gravity(status), "link request refused", "path", r.URL.Path, "from", r.RemoteAddr, "status", status, "reason", reason)
+	s.contacts.noteRefusal(time.Now(), r, status)
 	wire.WriteJSON(w, status, wire.Refusal{Reason: reason})
 }
 

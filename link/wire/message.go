@@ -68,6 +68,8 @@ type Beat struct {
 	Done bool `json:"done,omitempty"`
 	// Restorable is the moment (Unix ms) up to which a whole backup of Cluster can be restored.
 	Restorable int64 `json:"restorable,omitempty"`
+	// Alert is the worst problem of the standby's node; nil for none.
+	Alert *Alert `json:"alert,omitempty"`
 }
 
 // BeatAnswer is how far the source node is.
@@ -85,6 +87,8 @@ type BeatAnswer struct {
 	Former string `json:"former,omitempty"`
 	// Now is what the node's clock read when the beat came (Unix ms).
 	Now int64 `json:"now,omitempty"`
+	// Alert is the worst problem of the answering node; nil for none.
+	Alert *Alert `json:"alert,omitempty"`
 }
 
 // Hold is what a source node's log keeps for a standby: replication.Hold, as the standby hears of it.
@@ -176,6 +180,8 @@ type Fence struct {
 	Cluster    string           `json:"cluster"` // the source that is to be fenced
 	Cuts       []Position       `json:"cuts"`
 	Hosts      []string         `json:"hosts,omitempty"`
+	// Planned is set after a switchover: the former primary has no unreplicated messages.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // FenceAnswer says whether the fence is committed in every group, or why not.

@@ -2,14 +2,15 @@ package api
 
 // Problem is one row of /api/problems.
 type Problem struct {
-	ID       string `json:"id"`       // one of the ids below; the manual has a heading for each
-	Severity string `json:"severity"` // critical: clients wait, or data is in danger; or warning
-	Since    int64  `json:"since"`    // Unix ms
-	Node     string `json:"node,omitempty"`
-	About    string `json:"about,omitempty"` // the group, certificate or standby that has it
-	What     string `json:"what"`
-	Why      string `json:"why"`
-	Remedy   string `json:"remedy"`
+	ID       string   `json:"id"`       // one of the ids below; the manual has a heading for each
+	Severity string   `json:"severity"` // critical: clients wait, or data is in danger; or warning
+	Since    int64    `json:"since"`    // Unix ms
+	Node     string   `json:"node,omitempty"`
+	About    string   `json:"about,omitempty"` // the group, certificate or standby that has it
+	Nodes    []string `json:"nodes,omitempty"` // all nodes concerned; Node is the first of them, or empty
+	What     string   `json:"what"`
+	Why      string   `json:"why"`
+	Remedy   string   `json:"remedy"`
 }
 
 // The ids of problems.

@@ -782,6 +782,40 @@ declare namespace api {
     expiry: number;
     expires_at: number | null;
   }
+  interface Status {
+    verdict: string;
+    summary: string;
+    node: string;
+    role: string;
+    ready: boolean;
+    active: boolean;
+    reason?: string;
+    quorum: Quorum;
+    nodes: NodeStatus[];
+    replication: Replication[];
+    problems: Problem[];
+    unknown: string[];
+  }
+  interface Quorum {
+    voters: number;
+    reachable: number;
+    tolerates: number;
+  }
+  interface NodeStatus {
+    id: number;
+    name: string;
+    state: string;
+    contact_age_seconds: number | null;
+    reason?: string;
+  }
+  interface Replication {
+    name: string;
+    role: string;
+    state: string;
+    lag_seconds: number | null;
+    lag_entries: number;
+    contact_age_seconds: number | null;
+  }
   interface Upgrade {
     level: number;
     next: number;
@@ -868,6 +902,7 @@ declare namespace api {
     since: number;
     node?: string;
     about?: string;
+    nodes?: string[];
     what: string;
     why: string;
     remedy: string;

@@ -1,0 +1,99 @@
+package api
+
+// Status is /api/status: the verdict of the health model, as one node sees its cluster. A user
+// without the monitoring tag gets only Verdict, Node, Role, Ready and Active.
+type Status struct {
+	Verdict string `json:"verdict"` // ok, warning, critical or unknown
+	Summary string `json:"summary"` // one line: the worst problem, the first unknown, or "All is well"
+	Node    string `json:"node"`    // the answering node
+	Role    string `json:"role"`    // primary (also after a promotion), standby or fenced
+	Ready   bool   `json:"ready"`   // as /health/ready
+	Active  bool   `json:"active"`  // as /health/active: this node serves clients now
+	// Reason says why the node is not active.
+	Reason string       `json:"reason,omitempty"`
+	Quorum Quorum       `json:"quorum"`
+	Nodes  []NodeStatus `json:"nodes"`
+	// Replication has one row per standby on a primary, and one row for the primary on a standby.
+	Replication []Replication `json:"replication"`
+	Problems    []Problem     `json:"problems"` // as /api/problems
+	// Unknown lists what the node cannot vouch for at present, a sentence each.
+	Unknown []string `json:"unknown"`
+}
+
+// The verdicts, beside Warning and Critical.
+const (
+	VerdictOK      = "ok"
+	VerdictUnknown = "unknown"
+)
+
+// The roles of a cluster in Status and Replication.
+const (
+	RolePrimary = "primary"
+	RoleStandby = "standby"
+	RoleFenced  = "fenced"
+)
+
+// Quorum counts the voters that the answering node reaches, itself included.
+type Quorum struct {
+	Voters    int `json:"voters"`
+	Reachable int `json:"reachable"`
+	// Tolerates is how many more voters may fail; negative if the quorum is lost or not known.
+	Tolerates int `json:"tolerates"`
+}
+
+// NodeStatus is a member as the answering node sees it.
+type NodeStatus struct {
+	ID    uint64 `json:"id"`
+	Name  string `json:"name"`
+	State string `json:"state"` // running, not-ready, excluded, unreachable or unknown
+	// ContactAge is the time since its last answer: 0 for the answering node, null if there was none.
+	ContactAge *float64 `json:"contact_age_seconds"`
+	Reason     string   `json:"reason,omitempty"` // why it is not ready or excluded
+}
+
+// The states of a node.
+const (
+	NodeRunning     = "running"
+	NodeNotReady    = "not-ready"
+	NodeExcluded    = "excluded"
+	NodeUnreachable = "unreachable"
+	NodeUnknown     = "unknown"
+)
+
+// Replication is the state of replication to or from another cluster.
+type Replication struct {
+	Name  string `json:"name"`  // of a standby as in /api/link; the cluster id of a primary
+	Role  string `json:"role"`  // of the other cluster: primary or standby
+	State string `json:"state"` // replicating, lagging, disconnected, refused, halted or unknown
+	// LagSeconds is the age of the oldest entry that the standby lacks; null if that is not known.
+	LagSeconds *float64 `json:"lag_seconds"`
+	LagEntries uint64   `json:"lag_entries"`
+	ContactAge *float64 `json:"contact_age_seconds"` // null if there was no contact
+}
+
+// The states of replication.
+const (
+	ReplicationOK           = "replicating"
+	ReplicationLagging      = "lagging"
+	ReplicationDisconnected = "disconnected"
+	ReplicationRefused      = "refused"
+	ReplicationHalted       = "halted"
+	ReplicationUnknown      = "unknown"
+)
+
+// Problems that interop/faults/health provokes.
+const (
+	ProblemNotReady           = "not-ready"
+	ProblemPartition          = "partition"
+	ProblemBackupStale        = "backup-stale"
+	ProblemStandbyAbsent      = "standby-absent"
+	ProblemPrimaryUnreachable = "primary-unreachable"
+	ProblemLinkRefused        = "link-refused"
+	ProblemStandbyLagging     = "standby-lagging"
+	ProblemStandbyUnhealthy   = "standby-unhealthy"
+	ProblemPrimaryUnhealthy   = "primary-unhealthy"
+	ProblemConfirmsBlocked    = "confirms-blocked"
+	ProblemConfirmsDegraded   = "confirms-degraded"
+	ProblemFenced             = "fenced"
+	ProblemLostTail           = "lost-tail"
+)

@@ -1,0 +1,45 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// ProbeFence returns nil if a node of the primary accepts this node's credentials for a switchover
+// or a fence. It changes nothing: it sends a drain that names no switchover, which every release
+// refuses with a conflict after it has checked the credentials.
+func (l *Link) ProbeFence(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	results := make(chan error, len(l.o.Addresses))
+	for _, address := range l.o.Addresses {
+		go func() {
+			results <- panics.Try(l.o.Logger, panics.Link, func() error {
+				return l.shared.client.call(ctx, address, wire.PathDrain, wire.Drain{}, new(wire.DrainAnswer))
+			})
+		}()
+	}
+	var failure error
+	for range l.o.Addresses {
+		err := <-results
+		if r := (*refusal)(nil); errors.As(err, &r) && r.status == http.StatusConflict {
+			return nil
+		}
+		if failure == nil || isRefusal(err) {
+			failure = err
+		}
+	}
+	return failure
+}
+
+// isRefusal reports whether an exchange reached a node, and failed on credentials or settings.
+func isRefusal(err error) bool {
+	if r := (*refusal)(nil); errors.As(err, &r) {
+		return r.status < http.StatusInternalServerError
+	}
+	return err != nil && remedy(err) != ""
+}

@@ -1,0 +1,10 @@
+package wire
+
+// Alert is the worst problem of a node, which beats carry to the other cluster. It is for operators
+// only, and no decision depends on it.
+type Alert struct {
+	Node   string `json:"node"`
+	ID     string `json:"id"`
+	What   string `json:"what"`
+	Remedy string `json:"remedy"`
+}
