@@ -31,6 +31,7 @@ import (
 const (
 	user, secret = "backups", "a-secret-of-the-tests"
 	bucket       = "backups"
+	place        = "s3://" + bucket + "/cluster"
 	messages     = 40 // of 1 MiB: the snapshot is a multipart upload
 )
 
@@ -121,14 +122,19 @@ func stallingProxy(t *testing.T, address string) string {
 	return s.Listener.Addr().String()
 }
 
-// understudy runs a command against the store at an address, and returns all that it printed.
-func understudy(t *testing.T, address string, args ...string) string {
-	t.Helper()
+// command returns a subcommand that uses the store at an address.
+func command(t *testing.T, address string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-	defer cancel()
+	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, harness.Binary(t), args...)
 	cmd.Env = []string{"AWS_ENDPOINT_URL=http://" + address, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=" + user, "AWS_SECRET_ACCESS_KEY=" + secret}
-	out, err := cmd.CombinedOutput()
+	return cmd
+}
+
+// understudy runs a subcommand, and returns all that it printed.
+func understudy(t *testing.T, address string, args ...string) string {
+	t.Helper()
+	out, err := command(t, address, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %v\n%s", args, err, out)
 	}
@@ -149,14 +155,14 @@ func channel(t *testing.T, n *harness.Node) *amqp.Channel {
 
 func TestBackupAndRestore(t *testing.T) {
 	t.Run("direct", func(t *testing.T) { backUpAndRestore(t, startMinIO(t), false) })
-	t.Run("behind a proxy that stalls", func(t *testing.T) { backUpAndRestore(t, stallingProxy(t, startMinIO(t)), true) })
+	t.Run("behind a proxy that stalls", func(t *testing.T) { backUpAndRestore(t, stallingProxy(t, startMinIO(t)), true) }) // two minutes
 }
 
-func backUpAndRestore(t *testing.T, store string, stalls bool) {
-	const place, timeout = "s3://" + bucket + "/cluster", "--s3-stall-timeout=3s"
+// startFilled starts a node with messages, and returns their bodies and the arguments of a backup.
+func startFilled(t *testing.T) (source *harness.Node, bodies [][]byte, run []string) {
 	token := filepath.Join(t.TempDir(), "token")
 	check(t, os.WriteFile(token, []byte("may read\n"), 0o600))
-	source := harness.Start(t, harness.Options{LinkTokens: token, Args: []string{"--groups", "1"}}).Node(1)
+	source = harness.Start(t, harness.Options{LinkTokens: token, Args: []string{"--groups", "1"}}).Node(1)
 	ch, bodies := channel(t, source), make([][]byte, messages)
 	for i := range bodies {
 		bodies[i] = make([]byte, 1<<20)
@@ -166,8 +172,11 @@ func backUpAndRestore(t *testing.T, store string, stalls bool) {
 			t.Fatalf("message %d is not confirmed: %v", i, err)
 		}
 	}
+	return source, bodies, []string{"backup", "run", "--source", source.Link, "--link-token-file", token, "--to", place, "--keep", "1"}
+}
 
-	run := []string{"backup", "run", "--source", source.Link, "--link-token-file", token, "--to", place, "--keep", "1", timeout}
+func backUpAndRestore(t *testing.T, store string, stalls bool) {
+	source, bodies, run := startFilled(t)
 	backedUp := understudy(t, store, run...)
 	if again := understudy(t, store, run...); strings.Contains(again, "could not be removed") {
 		t.Errorf("pruning: %s", again)
@@ -180,14 +189,14 @@ func backUpAndRestore(t *testing.T, store string, stalls bool) {
 	}
 
 	target := harness.New(t, harness.Options{Args: []string{"--groups", "1"}}).Node(1)
-	restored := understudy(t, store, "restore", "--from", place, "--data", target.Data, timeout)
+	restored := understudy(t, store, "restore", "--from", place, "--data", target.Data)
 	if stalls && (!strings.Contains(backedUp, "has stalled") || !strings.Contains(restored, "has stalled")) {
 		t.Errorf("a stall is not logged:\n%s\n%s", backedUp, restored)
 	}
 	understudy(t, store, "backup", "verify", "--from", place)
 	check(t, target.Start())
 	check(t, target.WaitReady(t.Context()))
-	ch = channel(t, target)
+	ch := channel(t, target)
 	for i, want := range bodies {
 		if d, _, err := ch.Get("q", true); err != nil || !bytes.Equal(d.Body, want) {
 			t.Fatalf("restored message %d has %d bytes: %v", i, len(d.Body), err)
