@@ -190,6 +190,11 @@ func FuzzParseRequest(f *testing.F) {
 		if len(r.Key) > SessionIDMax+1+connectionNameMax || len(r.Incarnation) > SessionIncarnationMax {
 			t.Fatalf("unbounded: %+v", r)
 		}
+		b, tableErr := message.ParseTable(message.AppendTable(nil, a))
+		again, errAgain := ParseRequest(b, "", core.SessionPolicy{Session: by, Expiry: -1})
+		if tableErr != nil || (err == nil) != (errAgain == nil) || err == nil && !reflect.DeepEqual(r, again) {
+			t.Fatalf("%+v (%v) is %+v (%v, %v) after encoding again", r, err, again, tableErr, errAgain)
+		}
 	})
 }
 

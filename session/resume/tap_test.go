@@ -2,6 +2,7 @@ package resume
 
 import (
 	"encoding/binary"
+	"reflect"
 	"slices"
 	"testing"
 )
@@ -51,6 +52,13 @@ func FuzzTap(f *testing.F) {
 		x.listen(b)
 		if len(x.head) > frameHeader+listenBytes {
 			t.Fatalf("%d octets are kept", len(x.head))
+		}
+		var split tap // the tap has no encoder; the same bytes in other reads give the same result
+		for i := range b {
+			split.listen(b[i : i+1])
+		}
+		if !reflect.DeepEqual(x.hosts, split.hosts) || !reflect.DeepEqual(x.refusal, split.refusal) || x.channel != split.channel {
+			t.Fatalf("in one read: %+v; byte by byte: %+v", &x, &split)
 		}
 	})
 }
