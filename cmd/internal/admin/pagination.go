@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core/pattern"
@@ -60,7 +61,8 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		answerRows(w, rows(keys), q.Get("columns"))
 		return
 	}
-	match, err := matcher(q)
+	var gaveUp atomic.Bool
+	match, err := matcher(q, &gaveUp)
 	if err != nil {
 		fail(w, http.StatusBadRequest, "invalid_regex", err.Error())
 		return
@@ -71,6 +73,11 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		return
 	}
 	keys, matching, total := pick(match, from+reach.ItemCount)
+	if gaveUp.Load() {
+		fail(w, http.StatusBadRequest, "invalid_regex", "the name filter reaches the limit of backtracking on a name: "+
+			"use a pattern without lookaround, atomic groups and back references")
+		return
+	}
 	page, from, err := cut(matching, q)
 	if err != nil {
 		fail(w, http.StatusBadRequest, "page_out_of_range", err.Error())
@@ -116,8 +123,9 @@ func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], columns st
 	_ = out.Flush()
 }
 
-// matcher is the filter that name and use_regex ask for.
-func matcher(q url.Values) (func(string) bool, error) {
+// matcher returns the filter that name and use_regex ask for. If the pattern cannot decide on a
+// name, the filter sets gaveUp and matches nothing more.
+func matcher(q url.Values, gaveUp *atomic.Bool) (func(string) bool, error) {
 	name := q.Get("name")
 	switch {
 	case name == "":
@@ -129,7 +137,16 @@ func matcher(q url.Values) (func(string) bool, error) {
 		if err != nil {
 			return nil, err
 		}
-		return re.MatchString, nil
+		return func(name string) bool {
+			if gaveUp.Load() {
+				return false
+			}
+			matches, steps := re.Evaluate(name, math.MaxInt32)
+			if re.GaveUp(steps) {
+				gaveUp.Store(true)
+			}
+			return matches
+		}, nil
 	}
 	return containing(name), nil
 }

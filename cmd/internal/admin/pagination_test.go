@@ -3,6 +3,7 @@ package admin
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -150,6 +151,15 @@ func TestPagesThatAreNotThereAreRefused(t *testing.T) {
 		if w.Code != 400 {
 			t.Errorf("%s: %d, want 400", query, w.Code)
 		}
+	}
+}
+
+func TestAFilterThatGivesUpOnANameIsRefused(t *testing.T) {
+	f := &fake{queues: queues(1)}
+	f.queues[0].Name = strings.Repeat("a", 100) + "!"
+	w := f.call("GET", "/api/queues?page=1&use_regex=true&name="+url.QueryEscape(`^(a*)*\1$`), "")
+	if w.Code != 400 || !strings.Contains(w.Body.String(), "limit of backtracking") {
+		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
 
