@@ -100,7 +100,7 @@ leisurely:
 
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code
-	$(GO) test -count=1 -p 1 -run TestTheManualHas ./cmd/understudy ./cmd/internal/admin ./cmd/internal/telemetry -args -manual
+	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config ./cmd/internal/admin ./cmd/internal/telemetry -args -manual
 
 .PHONY: surface
 surface: ## add new exported names, flags, settings, routes, JSON fields and metrics to their records; removes none
@@ -189,7 +189,7 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)
-NEEDS_all := strace:strace
+NEEDS_all := strace:strace openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)

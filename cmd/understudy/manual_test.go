@@ -15,14 +15,14 @@ import (
 
 // chapters are the titles of the settings, each before its first one.
 var chapters = map[string]string{
-	"data": "The node", "cluster": "Its cluster", "tls-cert": "TLS", "link": "The standby link", "default-user": "Users and definitions",
-	"max-message-bytes": "Limits", "log-level": "Log and file", "otlp-endpoint": "Traces",
+	"data": "Node", "cluster": "Cluster", "tls-cert": "TLS", "link": "Replication", "default-user": "Users and definitions",
+	"max-message-bytes": "Limits", "log-level": "Logging and settings file", "otlp-endpoint": "Tracing",
 }
 
 func TestTheManualHasEverySetting(t *testing.T) {
 	var text strings.Builder
 	var rows [][]string
-	titles := []string{"flag and key", "default", "what"}
+	titles := []string{"Setting", "Default", "Meaning"}
 	flags := serveCommand().Flags()
 	flags.SortFlags = false
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -96,7 +96,7 @@ func TestTheManualHasEveryCommand(t *testing.T) {
 		rows = append(rows, []string{"`" + use + "`", cmd.Short, flagsOf(cmd)})
 	}
 	walk(root())
-	manual.Check(t, manual.Reference, "commands", manual.Table([]string{"command", "what", "flags of its own"}, rows))
+	manual.Check(t, manual.Reference, "commands", manual.Table([]string{"Command", "Purpose", "Flags"}, rows))
 }
 
 func flagsOf(cmd *cobra.Command) string {

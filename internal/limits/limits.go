@@ -68,7 +68,7 @@ var (
 		Remedy: "Lower src-prefetch-count or prefetch-count in its definition.",
 	}
 	Holds = &Limit{
-		Name: "standbys and backups for which log is held", Value: "16",
+		Name: "standbys and backups with retained log", Value: "16",
 		Effect: "Log is no longer held for the longest silent one, which may need a new seed.",
 		Remedy: "Run fewer standbys and backups, and keep their names when they restart.",
 	}

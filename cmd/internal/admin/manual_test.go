@@ -14,59 +14,59 @@ import (
 
 // told is what the manual says of routes that RabbitMQ does not have.
 var told = map[string]string{
-	"/":                                 "the web page",
-	"/health/live":                      "the process answers",
-	"/health/ready":                     "200 while clients are served, 503 with the reason otherwise",
-	"/health/may-stop":                  "200 while every group keeps its majority without this node",
+	"/":                                 "the web UI",
+	"/health/live":                      "200 while the process responds",
+	"/health/ready":                     "200 while the node is [ready](monitoring.md#health-checks), otherwise 503 with the reason",
+	"/health/may-stop":                  "200 while every Raft group keeps its quorum without this node",
 	"/metrics":                          "[metrics](#metrics) for Prometheus",
-	"/metrics/per-object":               "the same with each queue's and connection's own numbers",
-	"/metrics/detailed":                 "some of them, by `?family=`, `?vhost=` and `?queue=PATTERN`",
+	"/metrics/per-object":               "metrics for each queue, channel and connection",
+	"/metrics/detailed":                 "a selection of those, by `?family=`, `?vhost=` and `?queue=PATTERN`",
 	"/api/cluster":                      "the cluster as this node sees it",
 	"/api/cluster/members":              "the nodes; `POST {\"id\",\"address\"}` adds one as a learner",
-	"/api/cluster/members/{id}":         "takes a node out",
+	"/api/cluster/members/{id}":         "removes a node",
 	"/api/cluster/members/{id}/promote": "makes a learner a voter",
 	"/api/cluster/transfer-leader":      "`{\"group\",\"id\"}`: makes a node the leader of a group",
-	"/api/groups":                       "who leads each group, how far it is, its fingerprint",
-	"/api/upgrade":                      "each node's version, and until when it can go back",
-	"/api/upgrade/finish":               "ends the time in which nodes can go back",
+	"/api/groups":                       "each Raft group's leader, progress and fingerprint",
+	"/api/upgrade":                      "each node's version, and the deadline for a downgrade",
+	"/api/upgrade/finish":               "finalizes the upgrade",
 	"/api/sessions":                     "named sessions",
-	"/api/sessions/{vhost}":             "those of a vhost",
+	"/api/sessions/{vhost}":             "a vhost's named sessions",
 	"/api/sessions/{vhost}/{id}":        "one session; `DELETE` ends it",
-	"/api/link":                         "the cluster's part in the standby link: lag, readers, holds",
+	"/api/link":                         "replication status: role, lag, readers and log retention",
 	"/api/link/promotion":               "the report of the last promotion",
-	"/api/link/publishes":               "whether this promoted cluster has taken publishes of a lost tail too",
-	"/api/link/promote":                 "the source is lost: this standby takes over",
-	"/api/link/switchover":              "a planned take-over by this standby; `DELETE` cancels it. With `?wait=false` it and `promote` answer 202 at once",
-	"/api/link/plan":                    "whether this standby can take over, what it lacks for that, and what would be lost",
+	"/api/link/publishes":               "whether unreplicated publishes were repeated to this promoted cluster",
+	"/api/link/promote":                 "failover: promotes this standby",
+	"/api/link/switchover":              "switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",
+	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
-	"/api/login":                                       "a login by cookie, [for browsers](security.md#in-a-browser)",
-	"/api/problems":                                    "[what is wrong](operate.md#problems)",
-	"/api/audit":                                       "who did what, the newest first, of all nodes; `?count=&before=MS&changes=true`",
-	"/api/exchanges/{vhost}/{name}/route":              "where a message would go: its body is a publish's, and nothing is published",
+	"/api/login":                                       "a [cookie login](security.md#browser-logins)",
+	"/api/problems":                                    "current [problems](troubleshooting.md#problems)",
+	"/api/audit":                                       "the audit log of all nodes, newest first; `?count=&before=MS&changes=true`",
+	"/api/exchanges/{vhost}/{name}/route":              "tests routing: takes the body of a publish, and publishes nothing",
 	"/api/queues/{vhost}/{name}/move":                  "moves ready messages: `{\"to\"}` to another queue, `{\"back\":true}` dead letters to where they died. `?dry-run=true` counts them",
-	"/api/queues/{vhost}/{name}/pause":                 "the queue hands out nothing",
-	"/api/queues/{vhost}/{name}/resume":                "it does again",
+	"/api/queues/{vhost}/{name}/pause":                 "pauses deliveries",
+	"/api/queues/{vhost}/{name}/resume":                "resumes deliveries",
 	"/api/history":                                     "totals of each node: every 5 s for an hour, every minute for a day; `?from=`",
-	"/api/queues/{vhost}/{name}/messages":              "ready messages by place, left as they are; `?from=&count=&truncate=`, up to 100 or 1 MiB. Wants permission to read the queue",
-	"/api/queues/{vhost}/{name}/unacked":               "unacknowledged deliveries, the oldest first, with who holds them; `?count=`",
-	"/api/sessions/{vhost}/{id}/deliveries":            "what a session's client holds unacknowledged, the oldest first; `?count=`",
-	"/api/version":                                     "the version of RabbitMQ that tools may take this for",
-	"/api/auth":                                        "that logins are by user and password",
+	"/api/queues/{vhost}/{name}/messages":              "ready messages, without consuming them; `?from=&count=&truncate=`, up to 100 or 1 MiB. Needs read permission",
+	"/api/queues/{vhost}/{name}/unacked":               "unacknowledged deliveries and their consumers, oldest first; `?count=`",
+	"/api/sessions/{vhost}/{id}/deliveries":            "a session's unacknowledged deliveries, oldest first; `?count=`",
+	"/api/version":                                     "the RabbitMQ version that is reported to tools",
+	"/api/auth":                                        "the login method: user and password",
 	"/api/policies":                                    "policies of all vhosts",
-	"/api/shovels":                                     "[shovels](bridges.md), and how each is",
-	"/api/shovels/{vhost}":                             "those of a vhost",
+	"/api/shovels":                                     "[shovels](bridges.md) and their status",
+	"/api/shovels/{vhost}":                             "a vhost's shovels",
 	"/api/shovels/vhost/{vhost}/{name}":                "one shovel; `DELETE` removes it",
-	"/api/shovels/vhost/{vhost}/{name}/restart":        "has a shovel connect anew",
-	"/api/feature-flags/{name}/enable":                 "those of RabbitMQ that tools ask for are enabled",
-	"/api/exchanges/{vhost}/{name}/bindings/{end}":     "bindings of which it is the `source` or `destination`",
-	"/api/topic-permissions/{vhost}/{user}/{exchange}": "takes away a user's for one exchange",
+	"/api/shovels/vhost/{vhost}/{name}/restart":        "restarts a shovel",
+	"/api/feature-flags/{name}/enable":                 "succeeds for RabbitMQ's feature flags, which are always enabled",
+	"/api/exchanges/{vhost}/{name}/bindings/{end}":     "bindings that have the exchange as `source` or `destination`",
+	"/api/topic-permissions/{vhost}/{user}/{exchange}": "revokes a user's topic permission for one exchange",
 	"/api/bindings/{vhost}/e/{source}/e/{destination}/{properties}":       "one binding between exchanges",
-	"/api/aliveness-test/{vhost}":                                         "a message goes through a queue of its own",
-	"/api/healthchecks/node":                                              "no alarm is on, as older tools ask it",
-	"/api/healthchecks/node/{name}":                                       "likewise",
+	"/api/aliveness-test/{vhost}":                                         "publishes and consumes a test message",
+	"/api/healthchecks/node":                                              "200 while there is no alarm; for older tools",
+	"/api/healthchecks/node/{name}":                                       "the same",
 	"/api/health/checks/metadata-store/initialized":                       "as `/health/ready`",
-	"/api/health/checks/metadata-store/initialized/with-data":             "likewise",
-	"/api/health/checks/node-is-mirror-sync-critical":                     "200 while the others are a majority without this node",
+	"/api/health/checks/metadata-store/initialized/with-data":             "the same",
+	"/api/health/checks/node-is-mirror-sync-critical":                     "200 while the other nodes are a quorum without this one",
 	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "200 while every group has a leader",
 }
 
@@ -105,12 +105,12 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 			t.Errorf("%s is in told, and no route", path)
 		}
 	}
-	manual.Check(t, manual.Reference, "own routes", manual.Table([]string{"route", "methods", "who", "what"}, rows))
+	manual.Check(t, manual.Reference, "own routes", manual.Table([]string{"Route", "Methods", "Access", "Purpose"}, rows))
 	rows = nil
 	for _, path := range slices.Sorted(maps.Keys(known)) {
 		rows = append(rows, []string{"`" + path + "`", methods(known[path]), whoMay(known[path])})
 	}
-	manual.Check(t, manual.Reference, "routes of RabbitMQ", manual.Table([]string{"route", "methods", "who"}, rows))
+	manual.Check(t, manual.Reference, "routes of RabbitMQ", manual.Table([]string{"Route", "Methods", "Access"}, rows))
 }
 
 var variable = regexp.MustCompile(`\{[^}]*\}`)

@@ -1,11 +1,12 @@
 package config
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/understudy-mq/understudy/cmd/internal/manual"
 )
 
 func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {
@@ -34,10 +35,7 @@ func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {
 
 // Each row names a setting that there is, and stands in the manual.
 func TestTheManualHasTheTableOfEquivalents(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/rabbitmq.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	var rows [][]string
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	Flags(flags)
 	for _, e := range equivalents {
@@ -48,8 +46,7 @@ func TestTheManualHasTheTableOfEquivalents(t *testing.T) {
 			}
 			ours = "`" + ours + "`"
 		}
-		if row := "| `" + e.theirs + "` | " + ours + " |"; !strings.Contains(string(manual), row) {
-			t.Errorf("docs/rabbitmq.md lacks\n%s", row)
-		}
+		rows = append(rows, []string{"`" + e.theirs + "`", ours})
 	}
+	manual.Check(t, manual.Reference, "equivalents", manual.Table([]string{"rabbitmq.conf", "Understudy"}, rows))
 }

@@ -121,7 +121,7 @@ func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
 		t.Errorf("there are %d problems, and tests of %d", len(all), len(provocations)+len(elsewhere))
 	}
 	for _, found := range all {
-		if id := found[1]; !strings.Contains(read("../../../docs/operate.md"), "\n### "+id+"\n") || provocations[id] == nil && !elsewhere[id] {
+		if id := found[1]; !strings.Contains(read("../../../docs/troubleshooting.md"), "\n### "+id+"\n") || provocations[id] == nil && !elsewhere[id] {
 			t.Errorf("%s has no heading in the manual, or no test", id)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 var wordingOf = flag.String("wording", "", "check the wording of only these files or directories, with commas")
 
-// retiredWord is a word that the project once used in a private sense.
-type retiredWord struct {
+// houseWord is a word that the project once used in a private sense.
+type houseWord struct {
 	private  string // matches the private sense
 	standard string // the word to use
 	unless   string // if this matches the same passage, the word has its standard sense there
@@ -22,7 +22,7 @@ type retiredWord struct {
 
 // The word "group" is missing because "Raft group" is standard, and the glossary defines the short
 // form. "Frozen" is missing because it is the standard word for a process after SIGSTOP.
-var retiredWords = []retiredWord{
+var houseWords = []houseWord{
 	{`sources?`, "primary", `shovel|bridge|upstream|federat|binding|exchange|terminus|target|destination|AMQP 1\.0|source (code|file|tree|address)|(open|data|from|only) source|built|build`},
 	{`take-overs?`, "failover", ``},
 	{`(can|cannot|may|can't) go back|going back|^#* ?go back$|go back to (the|an) (older|earlier) (version|release)`, "failback, downgrade", ``},
@@ -77,7 +77,7 @@ var wordingExceptions = []struct{ path, word, reason string }{
 }
 
 // unconverted are the directories whose texts are still being rewritten.
-var unconverted = []string{"README.md", "amqp", "cmd", "core", "deploy", "docs", "internal", "interop", "link", "replication", "session"}
+var unconverted = []string{"amqp", "cmd", "core", "deploy", "docs/architecture.md", "docs/reference.md", "docs/backup.md", "docs/standby.md", "internal", "interop", "link", "replication", "session"}
 
 // names matches text that keeps its spelling: code spans of one word, subcommands, URLs, link
 // targets, flags, paths, qualified and hyphenated names, and terms that contain a retired word.
@@ -85,13 +85,13 @@ var names = regexp.MustCompile("`[^`\\s]+`" + `|\]\([^)]*\)|\{\w+\}|(^|\s)--?[a-
 	`(?i:migrate follow|(state|virtual)[\s-]machines?|certificate\sauthorit\w+)`)
 
 type wordRule struct {
-	retiredWord
+	houseWord
 	match, exempt *regexp.Regexp
 }
 
 func wordRules() (all []wordRule) {
-	for _, w := range retiredWords {
-		r := wordRule{retiredWord: w, match: regexp.MustCompile(`(?i)(?:^|\b)(?:` + w.private + `)(?:\b|\s|$)`)}
+	for _, w := range houseWords {
+		r := wordRule{houseWord: w, match: regexp.MustCompile(`(?i)(?:^|\b)(?:` + w.private + `)(?:\b|\s|$)`)}
 		if w.unless != "" {
 			r.exempt = regexp.MustCompile("(?i)" + w.unless)
 		}
@@ -100,8 +100,8 @@ func wordRules() (all []wordRule) {
 	return all
 }
 
-// retiredIn returns one complaint for each use of a retired word in a file.
-func retiredIn(t *testing.T, rules []wordRule, name, text string) (complaints []string) {
+// houseWordsIn returns one complaint for each use of a retired word in a file.
+func houseWordsIn(t *testing.T, rules []wordRule, name, text string) (complaints []string) {
 	for _, p := range passagesOf(t, name, text) {
 		prose := names.ReplaceAllStringFunc(p.text, func(s string) string {
 			if strings.HasPrefix(strings.ToLower(s), "take-over") {
@@ -154,7 +154,7 @@ func TestUserFacingTextUsesTheStandardWords(t *testing.T) {
 			return nil
 		}
 		text, err := fs.ReadFile(root, name)
-		complaints = append(complaints, retiredIn(t, rules, name, string(text))...)
+		complaints = append(complaints, houseWordsIn(t, rules, name, string(text))...)
 		return err
 	})
 	if err != nil {
@@ -184,7 +184,7 @@ func TestTheWordingCheckSeparatesPrivateFromStandardSenses(t *testing.T) {
 		{"cmd/internal/page/a.js", "// a folder\nconst folder = html`<b title=\"a folder\">${source ? \"Look\" : `the seed`} Mend it</b>`", 4},
 		{"deploy/files/a.yaml", "# for this machine alone\nlink-seed: 1", 1},
 	} {
-		if got := retiredIn(t, rules, c.name, c.text); len(got) != c.want {
+		if got := houseWordsIn(t, rules, c.name, c.text); len(got) != c.want {
 			t.Errorf("%s: %q has %d retired words, want %d: %q", c.name, c.text, len(got), c.want, got)
 		}
 	}

@@ -3,47 +3,98 @@ package manual
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 )
+
+// page is README or a page of the manual.
+type page struct {
+	path   string
+	lines  []string
+	blocks []*block
+}
 
 // block is a fenced part of a page.
 type block struct {
 	language string
 	text     string
+	section  string // the heading above it
+	indent   string
+	from, to int    // the lines between the fences are lines[from:to]
+	output   *block // the expected output, if the page shows it
 }
 
-// first is its first line, by which the lists of the tests name it.
-func (b block) first() string {
-	line, _, _ := strings.Cut(b.text, "\n")
-	return line
+// first returns the block's first line that is no comment, by which the tests' lists name it.
+func (b *block) first() string {
+	for line := range strings.Lines(b.text) {
+		if !strings.HasPrefix(line, "#") {
+			return strings.TrimSpace(line)
+		}
+	}
+	return ""
 }
 
-// pages are README and the manual, from this package's folder.
-func pages() (map[string][]block, error) {
+// pages reads README and the manual. The keys are the file names without ".md".
+func pages() (map[string]*page, error) {
 	paths, err := filepath.Glob("../../../docs/*.md")
 	if err != nil {
 		return nil, err
 	}
-	all := map[string][]block{}
+	all := map[string]*page{}
 	for _, path := range append(paths, "../../../README.md") {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, err
 		}
-		all[strings.TrimSuffix(filepath.Base(path), ".md")] = blocksOf(string(text))
+		all[strings.TrimSuffix(filepath.Base(path), ".md")] = parsePage(path, string(text))
 	}
 	return all, nil
 }
 
-func blocksOf(text string) (all []block) {
-	for {
-		_, rest, ok := strings.Cut(text, "\n```")
-		if !ok {
-			return all
+var fence = regexp.MustCompile("^( *)```(\\w*)$")
+
+func parsePage(path, text string) *page {
+	p := &page{path: path, lines: strings.Split(text, "\n")}
+	var section string
+	var open *block
+	for i, line := range p.lines {
+		switch m := fence.FindStringSubmatch(line); {
+		case m != nil && open == nil:
+			open = &block{language: m[2], section: section, indent: m[1], from: i + 1}
+		case m != nil:
+			open.to = i
+			p.add(open)
+			open = nil
+		case open != nil:
+			open.text += strings.TrimPrefix(line, open.indent) + "\n"
+		case strings.HasPrefix(line, "#"):
+			section = strings.TrimLeft(line, "# ")
 		}
-		language, rest, _ := strings.Cut(rest, "\n")
-		body, after, _ := strings.Cut(rest, "\n```")
-		all = append(all, block{language, body + "\n"})
-		text = after
 	}
+	return p
+}
+
+func (p *page) add(b *block) {
+	if n := len(p.blocks); b.language == "text" && n > 0 && p.blocks[n-1].to+2 == b.from {
+		p.blocks[n-1].output = b
+		return
+	}
+	p.blocks = append(p.blocks, b)
+}
+
+// render returns the page with the present text of its expected outputs.
+func (p *page) render() string {
+	lines := slices.Clone(p.lines)
+	for _, b := range slices.Backward(p.blocks) {
+		if b.output == nil {
+			continue
+		}
+		var shown []string
+		for line := range strings.Lines(b.output.text) {
+			shown = append(shown, strings.TrimRight(b.output.indent+line, " \n"))
+		}
+		lines = slices.Replace(lines, b.output.from, b.output.to, shown...)
+	}
+	return strings.Join(lines, "\n")
 }

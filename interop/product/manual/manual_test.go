@@ -1,74 +1,69 @@
 package manual
 
 import (
+	"context"
+	"errors"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
+var rewrite = flag.Bool("rewrite", false, "update the expected output in the pages")
+
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// elsewhere are blocks that are not run here, by their first lines, each with the reason. Their flags are tried.
+// elsewhere lists the blocks that do not run here, by a prefix of their first command, with the test
+// that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
-	`understudy backup run --source 10.0.0.1:7500,10.0.0.2:7500,10.0.0.3:7500 --link-token-file link-read.token --link-tls-ca ca.crt \`: "it takes a link with certificates; cmd/internal/backup backs up and restores",
-	`# /etc/systemd/system/understudy-backup.service`: "it takes a link with certificates; cmd/internal/backup backs up and restores",
-	`sudo -u understudy understudy restore --from /mnt/backups/understudy --at 2027-03-01T11:59:59Z --data /var/lib/understudy/data`: "it takes a link with certificates; cmd/internal/backup backs up and restores",
-	"make demo":       "cmd/understudy has the demo run",
-	"understudy demo": "cmd/understudy has the demo run",
-	"go install github.com/understudy-mq/understudy/cmd/understudy@latest":                                                         "interop/product/release installs the module from a folder and from a repository",
-	"understudy status --admin-url https://mq1.example.com:15672 --admin-ca /etc/understudy/ca.crt":                                "it is about another machine; cmd/internal/node speaks HTTPS",
-	"sudo apt install ./understudy_*_amd64.deb":                                                                                    "interop/product/release installs the package in a root of its own",
-	"echo 'PASSWORD' | sudo install -m 640 -g understudy /dev/stdin /etc/understudy/first-password":                                "likewise",
-	"export UNDERSTUDY_USER=admin:PASSWORD UNDERSTUDY_AMQP_URL=amqp://admin:PASSWORD@localhost/":                                   "likewise",
-	"sudo dnf install ./understudy-*.x86_64.rpm":                                                                                   "likewise",
-	"docker load -i understudy_*_linux_amd64_image.tar":                                                                            "it needs an engine; interop/product/release runs the image without one",
-	"UNDERSTUDY_VERSION=VERSION UNDERSTUDY_PASSWORD=PASSWORD docker compose up -d":                                                 "it needs an engine; interop/product/compose starts the file's nodes without one",
-	"kubectl create secret generic understudy --from-literal=password=PASSWORD":                                                    "it needs Kubernetes; interop/product/compose starts the chart's nodes without it",
-	"understudy migrate check http://rabbit.example:15672 --user admin:PASSWORD":                                                   "it is about another machine; cmd/internal/migrate checks one",
-	"docker run -d --name jaeger -p 4318:4318 -p 16686:16686 jaegertracing/jaeger":                                                 "it needs an engine; interop/faults/tracing builds Jaeger",
-	"ssh -N -L 15672:localhost:15672 10.0.0.1":                                                                                     "it is about another machine",
-	"make release VERSION=0.2.0":                                                                                                   "interop/product/release makes one",
-	"understudy members remove 3":                                                                                                  "it is about several machines; interop/faults/long replaces a node",
-	"understudy migrate follow --from amqp://USER:PASSWORD@rabbit.example.com":                                                     "it needs RabbitMQ; interop/rabbitmq/bridges follows one",
-	"understudy migrate follow --from amqp://USER:PASSWORD@rabbit.example.com --finish":                                            "likewise",
-	`understudy parameters set federation-upstream paris '{"uri": "amqp://USER:PASSWORD@paris.example.com"}'`:                      "it is about another machine; cmd/internal/node federates two brokers",
-	"rabbitmqadmin export definitions.json":                                                                                        "it needs RabbitMQ, which interop/rabbitmq/tools starts",
-	"understudy link plan          # can it take over now, and what would be lost?":                                                "it takes two clusters; interop/faults/standby has them",
-	`understudy link rejoin --data /var/lib/understudy/data --source 10.0.1.1:7500 --link-token-file /etc/understudy/link.token \`: "likewise",
-	"understudy link lost-tail --data /var/lib/understudy/data.former-20270301T120000 --admin-url http://10.0.1.1:15672":           "likewise",
+	"make demo":                   "cmd/understudy runs the demo",
+	"make release":                "interop/product/release makes a release",
+	"sudo apt install":            "interop/product/release installs the package",
+	"echo 'PASSWORD' | sudo":      "interop/product/release installs the package",
+	"docker load":                 "interop/product/release runs the image without an engine",
+	"UNDERSTUDY_VERSION=":         "interop/product/compose starts the file's nodes without an engine",
+	"kubectl create":              "interop/product/compose starts the chart's nodes without Kubernetes",
+	"docker run -d --name jaeger": "interop/faults/tracing builds Jaeger",
+	"rabbitmqadmin export":        "interop/rabbitmq/tools starts RabbitMQ",
+	"understudy migrate":          "interop/rabbitmq/bridges migrates from RabbitMQ",
+	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 }
 
-// says is what a block has to print for its page to be true, by its first line.
-var says = map[string]string{
-	"bin/understudy queues add hello": "Hello World!\n",
-	"understudy queues add hello":     "Hello World!\n",
-	"understudy queues add orders":    "one book\n",
-	`understudy queues add events --arguments '{"x-queue-type": "stream", "x-max-age": "7D"}'`: "one\ntwo\ntwo\n",
-	"import pika":            "Hello World!",
-	"understudy link status": "primary",
-	"understudy recover --data /var/lib/understudy/data --force-new-cluster": "by itself",
-}
-
-// instead are commands that do here what a block's do in a clone.
-var instead = map[string]string{"make run": "understudy serve"}
-
-// before are commands that bring about what a block is for.
+// before lists commands that prepare the state that a block needs, by a prefix of its first command.
 var before = map[string]string{
-	"understudy queues move dead --back --dry-run":                           "understudy queues add dead",
-	"understudy queues pause orders":                                         "understudy queues add orders",
-	"understudy recover --data /var/lib/understudy/data --force-new-cluster": "kill $(jobs -p); wait; mkdir var; mv understudy-data var/data",
+	"understudy queues move dead":           "understudy queues add dead",
+	"understudy queues messages orders":     "understudy queues add orders",
+	"sudo -u understudy understudy recover": "kill $(jobs -p); wait; mkdir -p /var/lib/understudy; mv understudy-data /var/lib/understudy/data",
 }
 
+// samples lists the surroundings of the Go fragments, by a prefix of their first line.
 var samples = map[string]sample{
-	`s, err := resume.Dial(ctx, resume.Options{URLs: []string{"amqp://10.0.0.1", "amqp://10.0.0.2", "amqp://10.0.0.3"}})`: {
+	"s, err := resume.Dial": {
 		imports: []string{`"context"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/session/resume"`},
 		given:   "ctx, order := context.Background(), []byte{}",
 	},
-	"ctx := context.Background()": {imports: []string{`"context"`, `"fmt"`, `"github.com/Azure/go-amqp"`}, runs: true},
+	"conn, err := amqp.Dial": {
+		imports: []string{`"context"`, `"fmt"`, `"github.com/Azure/go-amqp"`},
+		given:   "ctx := context.Background()",
+		runs:    true,
+	},
+}
+
+// lookup returns the entry of a list for a block.
+func lookup[T any](list map[string]T, b *block) (entry T) {
+	for prefix, entry := range list {
+		if strings.HasPrefix(b.first(), prefix) {
+			return entry
+		}
+	}
+	return entry
 }
 
 func TestEveryPageDoesWhatItSays(t *testing.T) {
@@ -76,26 +71,37 @@ func TestEveryPageDoesWhatItSays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	met := map[string]bool{}
-	for page, blocks := range all {
-		t.Run(page, func(t *testing.T) { follow(t, blocks, met) })
+	var blocks []*block
+	for name, p := range all {
+		blocks = append(blocks, p.blocks...)
+		t.Cleanup(func() { save(t, p) })
+		if !slices.Contains(deploymentPages, name) {
+			t.Run(name, func(t *testing.T) { t.Parallel(); follow(t, p) })
+		}
 	}
-	for _, list := range []map[string]string{elsewhere, says, instead, before} {
-		for first := range list {
-			if !met[first] {
-				t.Errorf("no page has a block that begins with %q", first)
+	t.Run("deployment", func(t *testing.T) { t.Parallel(); deploy(t, all) })
+	for _, list := range []map[string]string{elsewhere, before} {
+		for prefix := range list {
+			if !slices.ContainsFunc(blocks, func(b *block) bool { return strings.HasPrefix(b.first(), prefix) }) {
+				t.Errorf("no page has a block that begins with %q", prefix)
 			}
 		}
 	}
 }
 
-// follow does what a page says, from its top.
-func follow(t *testing.T, blocks []block, met map[string]bool) {
+func save(t *testing.T, p *page) {
+	if text := p.render(); *rewrite && text != strings.Join(p.lines, "\n") {
+		if err := os.WriteFile(p.path, []byte(text), 0o644); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// follow carries out a page from its top, on one host.
+func follow(t *testing.T, p *page) {
 	var s *shell
-	for _, b := range blocks {
-		first := b.first()
-		met[first] = true
-		if elsewhere[first] != "" {
+	for _, b := range p.blocks {
+		if lookup(elsewhere, b) != "" {
 			tryFlags(t, b.text)
 			continue
 		}
@@ -103,35 +109,71 @@ func follow(t *testing.T, blocks []block, met map[string]bool) {
 			tryFile(t, b.text)
 			continue
 		}
-		text := b.text
-		if other := instead[first]; other != "" {
-			text = other + "\n"
-		}
 		if s == nil {
-			s = newShell(t)
-			if !strings.Contains(text, "understudy serve") {
-				s.run("understudy serve\n")
-			}
+			s = newShell(t, 2*harness.Patience)
+		}
+		text := b.text
+		if strings.HasPrefix(text, "make run") {
+			text = "understudy serve\n"
+		}
+		if strings.Contains(text, "understudy serve") {
+			s.serve(text)
+			continue
+		}
+		if !s.serving {
+			s.serve("understudy serve\n")
 		}
 		switch b.language {
 		case "sh":
 		case "python":
 			text = s.python(text)
 		case "go":
-			text = s.program(samples[first], text)
+			text = s.program(lookup(samples, b), text)
 		default:
 			t.Fatalf("nothing runs a block in %q", b.language)
 		}
-		if line := before[first]; line != "" {
-			s.tell(line)
-		}
-		if out := s.run(text); !strings.Contains(out, says[first]) {
-			t.Errorf("%s\nprinted no %q:\n%s", text, says[first], out)
-		}
+		s.run(lookup(before, b), localhost)
+		compare(t, b, func(suffix string) string { return s.run(strings.TrimSpace(text)+suffix, localhost) })
 	}
 }
 
-// tryFlags looks whether the program knows the flags of a block's commands.
+// query matches the blocks that only report a state, and may have to wait for it.
+var query = regexp.MustCompile(`^(export .*\n)?understudy (status|problems|members list|link status|link plan)\b.*\n$`)
+
+// compare runs a block and compares its output with the page's. A query is repeated until it
+// matches. The function run appends its argument to the block's last command.
+func compare(t *testing.T, b *block, run func(suffix string) string) {
+	t.Helper()
+	if b.output == nil {
+		run("")
+		return
+	}
+	var output string
+	if query.MatchString(b.text) {
+		timeout := harness.Patience
+		if *rewrite {
+			timeout = 15 * time.Second // long enough for the state to settle
+		}
+		_ = harness.Await(timeout, func(context.Context) error {
+			if output = run(" 2>&1 || true"); matches(b.output.text, output) {
+				return nil
+			}
+			time.Sleep(200 * time.Millisecond)
+			return errors.New("the output differs")
+		})
+	} else {
+		output = run("")
+	}
+	switch {
+	case matches(b.output.text, output):
+	case *rewrite:
+		b.output.text = rewritten(b.output.text, output)
+	default:
+		t.Errorf("%s\nprinted\n%s\nand the page shows (-args -rewrite updates it)\n%s", b.text, output, b.output.text)
+	}
+}
+
+// tryFlags checks that the program knows the flags of a block's commands.
 func tryFlags(t *testing.T, text string) {
 	t.Helper()
 	text = strings.ReplaceAll(text, "\\\n", " ")
@@ -153,7 +195,7 @@ func TestTheSettingsOfPackagesAreTaken(t *testing.T) {
 	tryFile(t, string(text))
 }
 
-// tryFile has the program read a file of settings.
+// tryFile checks that the program accepts a settings file.
 func tryFile(t *testing.T, text string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "understudy.yaml")

@@ -11,25 +11,24 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// sample is what a part of a program in Go needs around it.
+// sample is the code that a Go fragment needs around it.
 type sample struct {
 	imports []string
 	given   string
-	runs    bool // against a node of this machine
+	runs    bool // whether to run it against a node, or only to compile it
 }
 
-// python answers the command that runs a program with pika.
+// python returns the command that runs a program with pika.
 func (s *shell) python(text string) string {
 	s.t.Helper()
 	interpreter := programs.Python(s.t, "pika-"+pikaVersion, "pika=="+pikaVersion)("").Path
-	_, port, _ := strings.Cut(s.own.Replace("127.0.0.1:5672"), ":")
-	return interpreter + " " + s.file("sample.py", strings.Replace(text, `"localhost"`, `"127.0.0.1", `+port, 1)) + "\n"
+	return interpreter + " " + s.file("sample.py", strings.Replace(text, `"localhost"`, `"127.0.0.1", `+s.ports["5672"], 1)) + "\n"
 }
 
 // pikaVersion is the one that interop/clients/pika has installed.
 const pikaVersion = "1.4.4"
 
-// program builds a part of a program in Go and answers the command that runs it, if it can be run.
+// program builds a Go fragment and returns the command that runs it, if it can be run.
 func (s *shell) program(x sample, text string) string {
 	s.t.Helper()
 	var all strings.Builder
@@ -37,7 +36,7 @@ func (s *shell) program(x sample, text string) string {
 	for _, line := range x.imports {
 		all.WriteString("\t" + line + "\n")
 	}
-	text = strings.Replace(text, "@localhost", "@"+s.own.Replace("127.0.0.1:5672"), 1)
+	text = strings.Replace(text, "@localhost", "@127.0.0.1:"+s.ports["5672"], 1)
 	fmt.Fprintf(&all, ")\n\nfunc main() {\n%s\n%s\nif err != nil {\npanic(err)\n}\n}\n", x.given, text)
 	here, err := os.Getwd()
 	if err != nil {
@@ -55,13 +54,4 @@ func (s *shell) program(x sample, text string) string {
 		return "true\n"
 	}
 	return built + "\n"
-}
-
-func (s *shell) file(name, text string) string {
-	s.t.Helper()
-	path := filepath.Join(s.dir, name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	return path
 }

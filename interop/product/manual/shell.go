@@ -2,8 +2,8 @@ package manual
 
 import (
 	"bufio"
-	"bytes"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,128 +22,174 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// ports are those that the manual names. A page has its own in their place.
-var ports = []string{"5672", "5673", "5674", "15672", "15673", "15674", "7401", "7402", "7403"}
+// ports are the ports that the manual names. Each shell substitutes its own.
+var ports = []string{"5671", "5672", "5673", "5674", "15672", "15673", "15674", "15692", "7400", "7401", "7402", "7403", "7500"}
 
-// shell is what a reader of a page has: a folder, a prompt, the program.
+//go:embed prelude.sh
+var prelude string
+
+// shell is a reader's terminal: a directory, a prompt and the program.
 type shell struct {
 	t       testing.TB
 	dir     string
-	own     *strings.Replacer // ports and folders of the manual to those of the test
-	admin   string
+	ports   map[string]string // from the manual's to the shell's
 	in      io.Writer
 	out     *bufio.Reader
-	blocks  int
 	serving bool
 }
 
-func newShell(t testing.TB) *shell {
-	s := &shell{t: t, dir: t.TempDir()}
-	held := loopback.Addresses(t, len(ports))
-	s.admin = held[3]
-	replace := []string{"/var/lib/understudy", filepath.Join(s.dir, "var"), "http://localhost:15672", "http://" + s.admin, "localhost:15672", s.admin}
-	for i, port := range ports {
-		_, own, _ := strings.Cut(held[i], ":")
-		replace = append(replace, "127.0.0.1:"+port, "127.0.0.1:"+own, " :"+port, " 127.0.0.1:"+own)
+func newShell(t testing.TB, limit time.Duration) *shell {
+	s := &shell{t: t, dir: t.TempDir(), ports: map[string]string{}}
+	for i, address := range loopback.Addresses(t, len(ports)) {
+		_, s.ports[ports[i]], _ = strings.Cut(address, ":")
 	}
-	s.own = strings.NewReplacer(replace...)
 	binary, err := filepath.Abs(harness.Binary(t))
-	bin := filepath.Join(s.dir, "bin")
-	if err := errors.Join(err, os.Mkdir(bin, 0o755), os.Symlink(binary, filepath.Join(bin, "understudy"))); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("bash", "-e")
 	cmd.Dir = s.dir
-	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "HOME="+s.dir,
-		"UNDERSTUDY_AMQP="+held[0], "UNDERSTUDY_ADMIN="+s.admin, "UNDERSTUDY_PEER="+held[6], "UNDERSTUDY_DISK_FREE_MIN=0",
-		"UNDERSTUDY_ADMIN_URL=http://"+s.admin, "UNDERSTUDY_AMQP_URL=amqp://guest:guest@"+held[0]+"/")
+	cmd.Env = append(os.Environ(), "binary="+binary, "HOME="+s.dir, "TZ=UTC", "UNDERSTUDY_DISK_FREE_MIN=0")
+	for _, v := range []string{"AMQP=127.0.0.1:5672", "ADMIN=127.0.0.1:15672", "PEER=127.0.0.1:7400",
+		"ADMIN_URL=http://127.0.0.1:15672", "AMQP_URL=amqp://guest:guest@127.0.0.1:5672/"} {
+		cmd.Env = append(cmd.Env, "UNDERSTUDY_"+s.localize(v, localhost))
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	if s.in, err = cmd.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	in, err := cmd.StdinPipe()
+	out, err2 := cmd.StdoutPipe()
 	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
+	if err := errors.Join(err, err2, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
-	s.out = bufio.NewReader(out)
-	if _, err := io.WriteString(s.in, "trap 'kill $(jobs -p)' EXIT\n"); err != nil { // nodes would keep its output open
-		t.Fatal(err)
-	}
+	s.in, s.out = in, bufio.NewReader(out)
 	var ended sync.Once
 	end := func() { ended.Do(func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); _ = cmd.Wait() }) }
-	limit := time.AfterFunc(harness.Patience, end) // a block that hangs has its output end
-	t.Cleanup(func() { limit.Stop(); end() })
+	timer := time.AfterFunc(limit, end) // ends the output of a block that hangs
+	t.Cleanup(func() { timer.Stop(); end(); s.showLogs() })
+	s.send(prelude)
 	return s
 }
 
-// run does what a block says and answers what it printed. What begins with a node in the foreground goes on beside it, as a second
-// terminal would.
-func (s *shell) run(text string) string {
-	s.t.Helper()
-	text = s.own.Replace(text)
-	serves := strings.Contains(text, "understudy serve")
-	if serves && s.serving {
-		s.tell("kill $(jobs -p); wait")
+// showLogs prints the end of each node's log if the test has failed.
+func (s *shell) showLogs() {
+	logs, _ := filepath.Glob(filepath.Join(s.dir, "*.log"))
+	for _, path := range logs {
+		if text, err := os.ReadFile(path); err == nil && s.t.Failed() {
+			s.t.Logf("%s:\n%s", filepath.Base(path), text[max(0, len(text)-1500):])
+		}
 	}
-	if serves && !strings.Contains(text, "&") {
+}
+
+// localhost is the host of the blocks that name none.
+const localhost = "127.0.0.1"
+
+var portNumber = regexp.MustCompile(`:\d{4,5}\b`)
+
+// localize replaces the manual's addresses, ports and directories by those of the shell. The
+// manual's network 10.0.0.0/16 becomes 127.0.0.0/16, so that nothing leaves the loopback interface.
+func (s *shell) localize(text, host string) string {
+	text = strings.NewReplacer(
+		"/etc/understudy", filepath.Join(s.dir, host, "etc"), "/var/lib/understudy", filepath.Join(s.dir, host, "var"),
+		"/mnt/backups/mq", filepath.Join(s.dir, "backups"), " -g understudy", "", "10.0.", "127.0.",
+	).Replace(text)
+	text = regexp.MustCompile(` (:\d{4})`).ReplaceAllString(text, " "+host+"$1")
+	return portNumber.ReplaceAllStringFunc(text, func(port string) string {
+		if own, ok := s.ports[port[1:]]; ok {
+			return ":" + own
+		}
+		return port
+	})
+}
+
+// generalize undoes localize for the ports and directories in a command's output.
+func (s *shell) generalize(text, host string) string {
+	pairs := []string{filepath.Join(s.dir, host, "etc"), "/etc/understudy", filepath.Join(s.dir, host, "var"), "/var/lib/understudy",
+		filepath.Join(s.dir, "backups"), "/mnt/backups/mq"}
+	for port, own := range s.ports {
+		pairs = append(pairs, ":"+own, ":"+port)
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
+}
+
+// run runs commands on a host and returns their standard output. A failure ends the test.
+func (s *shell) run(text, host string) string {
+	s.t.Helper()
+	if strings.Contains(text, "example.com") {
+		s.t.Fatalf("this block is about another host; list it in elsewhere:\n%s", text)
+	}
+	script, output := s.file("block.sh", s.localize(text, host)), filepath.Join(s.dir, "output")
+	s.send(fmt.Sprintf("host=%s; source %s </dev/null >%s; cd", host, script, output))
+	printed, err := os.ReadFile(output)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return s.generalize(string(printed), host)
+}
+
+// serve runs commands that start nodes, in place of the running ones. A node in the foreground
+// moves to the background, as if the reader opened a second terminal.
+func (s *shell) serve(text string) {
+	s.t.Helper()
+	if s.serving {
+		s.send("kill $(jobs -p); wait")
+	}
+	if !strings.Contains(text, "&") {
 		text = strings.TrimSuffix(text, "\n") + " &\n"
 	}
-	s.blocks++
-	file := filepath.Join(s.dir, fmt.Sprintf("block%d", s.blocks))
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
-	out := s.tell("source " + file + " </dev/null")
-	if serves {
-		s.serving = true
-		s.await()
-	}
-	return out
+	s.run(text, localhost)
+	s.serving = true
+	s.awaitReady(localhost + ":" + s.ports["15672"])
 }
 
-// tell has the shell do a line, and fails the test if that ends it.
-func (s *shell) tell(line string) string {
+// send passes lines to the shell and waits for them. It fails the test if they end the shell.
+func (s *shell) send(lines string) {
 	s.t.Helper()
-	const end = "\x04 done"
-	if _, err := fmt.Fprintf(s.in, "%s\necho $'\\x04' done\n", line); err != nil {
+	if _, err := fmt.Fprintf(s.in, "%s\necho $'\\x04' done\n", lines); err != nil {
 		s.t.Fatal(err)
 	}
-	var said bytes.Buffer
+	var printed strings.Builder
 	for {
-		text, err := s.out.ReadString('\n')
-		if strings.HasPrefix(text, end) {
-			return said.String()
+		line, err := s.out.ReadString('\n')
+		if strings.HasSuffix(line, "\x04 done\n") {
+			return
 		}
-		said.WriteString(text)
+		printed.WriteString(line)
 		if err != nil {
-			s.t.Fatalf("the shell ended:\n%s", &said)
+			script, _ := os.ReadFile(filepath.Join(s.dir, "block.sh"))
+			s.t.Fatalf("the shell ended in\n%s\n%s", script, &printed)
 		}
 	}
 }
 
-// await waits until the node at the usual port serves.
-func (s *shell) await() {
+// awaitReady waits until the node with the given plain HTTP address is ready.
+func (s *shell) awaitReady(address string) {
 	s.t.Helper()
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.admin+"/health/ready", http.NoBody)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/health/ready", http.NoBody)
 		if err != nil {
 			return err
 		}
-		answer, err := http.DefaultClient.Do(r)
+		response, err := http.DefaultClient.Do(r)
 		if err != nil {
 			return err
 		}
-		defer answer.Body.Close()
-		if answer.StatusCode != http.StatusOK {
-			return errors.New(answer.Status)
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return errors.New(response.Status)
 		}
 		return nil
 	})
 	if err != nil {
+		s.t.Fatalf("%s is not ready: %v", address, err)
+	}
+}
+
+// file writes a file in the shell's directory and returns its path.
+func (s *shell) file(name, text string) string {
+	s.t.Helper()
+	path := filepath.Join(s.dir, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 		s.t.Fatal(err)
 	}
+	return path
 }
