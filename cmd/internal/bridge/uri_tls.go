@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 // pemBytesMax is the size limit for a certificate or key file that a URI names.
@@ -74,5 +76,5 @@ func readPEM(name string) []byte {
 	}
 	defer f.Close() //nolint:errcheck // it is read only
 	content, _ := io.ReadAll(io.LimitReader(f, pemBytesMax))
-	return content
+	return textfile.DecodePEM(content)
 }

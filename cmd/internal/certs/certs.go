@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -10,6 +11,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 // Files names the PEM files of one side.
@@ -144,7 +147,7 @@ func (s *source) current() *loaded {
 
 // Leaf answers the certificate of a PEM file that its key is for: the first. Errors name the file.
 func Leaf(file string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, err
 	}
@@ -165,18 +168,27 @@ func (f Files) stamps() (seen [3]stamp) {
 	return seen
 }
 
+func loadPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := textfile.ReadPEM(certFile)
+	key, keyErr := textfile.ReadPEM(keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 func read(f Files) (*loaded, error) {
 	l := &loaded{seen: f.stamps()}
 	var err error
 	if f.Cert != "" {
-		if l.pair, err = tls.LoadX509KeyPair(f.Cert, f.Key); err != nil {
+		if l.pair, err = loadPair(f.Cert, f.Key); err != nil {
 			return nil, fmt.Errorf("certificate %s with key %s: %w", f.Cert, f.Key, err)
 		}
 	}
 	if f.CA == "" {
 		return l, nil
 	}
-	pem, err := os.ReadFile(f.CA)
+	pem, err := textfile.ReadPEM(f.CA)
 	if err != nil {
 		return nil, fmt.Errorf("authority: %w", err)
 	}

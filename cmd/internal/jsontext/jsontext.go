@@ -2,15 +2,15 @@ package jsontext
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 // depthMax bounds how deep lists and objects may lie in each other.
@@ -31,7 +31,7 @@ func Line(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n"))
 
 // Read makes JSON of a file's text. An error is a Fault.
 func Read(text []byte) ([]byte, error) {
-	s := scanner{text: unicoded(text)}
+	s := scanner{text: textfile.Decode(text)}
 	s.space()
 	s.value(0)
 	if s.space(); s.fault == nil && s.at < len(s.text) {
@@ -41,25 +41,6 @@ func Read(text []byte) ([]byte, error) {
 		return nil, s.fault
 	}
 	return s.text, nil
-}
-
-// unicoded is a text in UTF-8, to be changed. What begins with a byte-order mark of UTF-16, or has every other byte 0 as that has, is taken
-// for it.
-func unicoded(text []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(text, []byte{0xff, 0xfe}), len(text) > 1 && text[0] != 0 && text[1] == 0:
-		order = binary.LittleEndian
-	case bytes.HasPrefix(text, []byte{0xfe, 0xff}), len(text) > 1 && text[0] == 0 && text[1] != 0:
-		order = binary.BigEndian
-	default:
-		return slices.Clone(text)
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
-	}
-	return []byte(string(utf16.Decode(units)))
 }
 
 // secretName matches the names of members whose values a fault must not quote.

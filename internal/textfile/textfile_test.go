@@ -1,0 +1,31 @@
+package textfile
+
+import (
+	"bytes"
+	"testing"
+)
+
+func TestEveryEncodingAndLineEndDecodesToTheSameText(t *testing.T) {
+	const want = "a\n\nü\n"
+	for name, raw := range map[string]string{
+		"clean": want, "CRLF": "a\r\n\r\nü\r\n", "CR": "a\r\rü\r", "CRLF twice": "a\r\r\n\r\r\nü\r\r\n", "mixed": "a\n\r\nü\r",
+		"UTF-8 mark":    "\ufeff" + want,
+		"UTF-16LE":      "\xff\xfea\x00\r\x00\n\x00\n\x00\xfc\x00\n\x00",
+		"UTF-16BE":      "\xfe\xff\x00a\x00\n\x00\n\x00\xfc\x00\n",
+		"UTF-16LE bare": "a\x00\n\x00\n\x00\xfc\x00\n\x00",
+		"UTF-32LE":      "\xff\xfe\x00\x00a\x00\x00\x00\n\x00\x00\x00\n\x00\x00\x00\xfc\x00\x00\x00\n\x00\x00\x00",
+		"UTF-32BE":      "\x00\x00\xfe\xff\x00\x00\x00a\x00\x00\x00\n\x00\x00\x00\n\x00\x00\x00\xfc\x00\x00\x00\n",
+	} {
+		if got := string(Decode([]byte(raw))); got != want {
+			t.Errorf("%s: %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestOtherEncodingsPassThroughAsACopy(t *testing.T) {
+	raw := []byte("J\xfcrgen")
+	got := Decode(raw)
+	if !bytes.Equal(got, raw) || &got[0] == &raw[0] {
+		t.Errorf("got %q, want a copy of %q", got, raw)
+	}
+}
