@@ -28,9 +28,6 @@ type Held struct {
 // Hold keeps n addresses that nothing listens on now, until Release or the end of the process.
 func Hold(n int) (*Held, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("understudy-ports-%d", os.Getuid()))
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("a folder for the locks of ports: %w", err)
-	}
 	h := &Held{}
 	for _, i := range rand.Perm(portCount) {
 		if len(h.Addresses) == n {
@@ -63,18 +60,38 @@ func Addresses(t TB, n int) []string {
 	return h.Addresses
 }
 
-// Release gives the addresses back.
+// Release gives the addresses back. The last holder removes the directory of lock files.
 func (h *Held) Release() {
 	h.once.Do(func() {
 		for _, l := range h.locks {
-			_ = l.Close()
+			unlock(l)
 		}
 	})
 }
 
+// unlock removes a lock file while it is still locked, and its directory if that is then empty.
+func unlock(lock *os.File) {
+	_ = os.Remove(lock.Name())
+	_ = lock.Close()
+	_ = os.Remove(filepath.Dir(lock.Name()))
+}
+
+// isLinked reports whether an open file is still the one that its path names.
+func isLinked(f *os.File) bool {
+	open, err := f.Stat()
+	named, err2 := os.Stat(f.Name())
+	return err == nil && err2 == nil && os.SameFile(open, named)
+}
+
 // add takes a port if nobody holds it or listens on it.
 func (h *Held) add(dir string, port int) error {
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("create the directory for port locks: %w", err)
+	}
 	lock, err := os.OpenFile(filepath.Join(dir, strconv.Itoa(port)), os.O_RDWR|os.O_CREATE, 0o600)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil // another process has just removed the directory: the next port creates it again
+	}
 	if err != nil {
 		return fmt.Errorf("the lock of a port: %w", err)
 	}
@@ -85,9 +102,13 @@ func (h *Held) add(dir string, port int) error {
 		}
 		return fmt.Errorf("locking a port: %w", err)
 	}
+	if !isLinked(lock) {
+		return lock.Close() // its last holder has removed it, so the lock excludes nobody
+	}
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
-		return lock.Close() // somebody listens
+		unlock(lock) // the port is in use
+		return nil
 	}
 	h.Addresses, h.locks = append(h.Addresses, l.Addr().String()), append(h.locks, lock)
 	return l.Close()
