@@ -154,14 +154,18 @@ func (p *preview) dropUnchanged(w *definitions.Within) {
 
 func (p *preview) within(w *definitions.Within) {
 	p.dropUnchanged(w)
-	there := map[string]bool{}
+	there := map[[4]string]bool{}
 	for _, b := range p.bindings(newPace(), w.Vhost) {
-		there["binding "+bindingText(&b)] = true
+		there[bindingID(&b)] = true
 	}
 	p.out.Left += w.Present
 	for _, cmd := range w.Objects {
-		kind, name := objectOf(cmd)
-		p.note(kind, w.Vhost, name, there[kind+" "+name], true)
+		if b := bindingOfCommand(cmd); b != nil {
+			p.note("binding", w.Vhost, bindingText(b), there[bindingID(b)], true)
+		} else {
+			kind, name := objectOf(cmd)
+			p.note(kind, w.Vhost, name, false, true)
+		}
 	}
 	if limits, ok := p.limitsOf(w.Vhost); ok || len(w.Limits) > 0 {
 		had := map[string]int64{"max-queues": -1, "max-connections": -1}
@@ -186,19 +190,38 @@ func objectOf(cmd entry.Addressed) (kind, name string) {
 		return "exchange", x.Name
 	case *entry.QueueDeclare:
 		return "queue", x.Name
-	case *entry.QueueBind:
-		return "binding", bindingText(&core.BindingInfo{Source: x.Source, Destination: x.Destination, ToQueue: true, Key: x.Key, Arguments: x.Arguments})
-	case *entry.ExchangeBind:
-		return "binding", bindingText(&core.BindingInfo{Source: x.Source, Destination: x.Destination, Key: x.Key, Arguments: x.Arguments})
 	}
-	return "thing", fmt.Sprint(cmd.Kind())
+	return "object", fmt.Sprint(cmd.Kind())
 }
 
-// bindingText tells bindings apart, for people too.
-func bindingText(b *core.BindingInfo) string {
-	to := "exchange"
-	if b.ToQueue {
-		to = "queue"
+// bindingOfCommand returns the binding that a command creates, or nil.
+func bindingOfCommand(cmd entry.Addressed) *core.BindingInfo {
+	switch x := cmd.(type) {
+	case *entry.QueueBind:
+		return &core.BindingInfo{Source: x.Source, Destination: x.Destination, ToQueue: true, Key: x.Key, Arguments: x.Arguments}
+	case *entry.ExchangeBind:
+		return &core.BindingInfo{Source: x.Source, Destination: x.Destination, Key: x.Key, Arguments: x.Arguments}
 	}
-	return fmt.Sprintf("%s to %s %s by %s", b.Source, to, b.Destination, propertiesKeyOf(b.Key, jsontable.Sorted(b.Arguments)))
+	return nil
+}
+
+// bindingID identifies a binding within its vhost.
+func bindingID(b *core.BindingInfo) [4]string {
+	return [4]string{b.Source, fmt.Sprint(b.ToQueue), b.Destination, propertiesKeyOf(b.Key, jsontable.Sorted(b.Arguments))}
+}
+
+// bindingText describes a binding for people, with its routing key and arguments as they were written.
+func bindingText(b *core.BindingInfo) string {
+	text := b.Source + " to exchange " + b.Destination
+	if b.ToQueue {
+		text = b.Source + " to queue " + b.Destination
+	}
+	if b.Key != "" {
+		text += " by " + b.Key
+	}
+	if len(b.Arguments) > 0 {
+		arguments, _ := json.Marshal(jsontable.Decode(b.Arguments)) // they were read from JSON
+		text += " with " + string(arguments)
+	}
+	return text
 }
