@@ -31,75 +31,75 @@ const NoLoopbackUsers = "none"
 // linkDefault is where the link is served when --link is not given.
 const linkDefault = ":7500"
 
-// Config is what `serve` runs with. Every key is a flag, an UNDERSTUDY_ variable and a key of the YAML file by the same
-// name.
+// Config holds the settings of `serve`. Each is a flag, an UNDERSTUDY_ variable and a key of the YAML
+// file. The tag "as" names the forms that a setting takes (see kinds).
 type Config struct {
-	Data   string `yaml:"data"`
+	Data   string `yaml:"data" as:"path"`
 	NodeID uint64 `yaml:"node-id"`
 
-	AMQP  string `yaml:"amqp"`
-	AMQPS string `yaml:"amqps"` // "" is off
-	Admin string `yaml:"admin"`
-	Peer  string `yaml:"peer"`
+	AMQP  string `yaml:"amqp" as:"listener"`
+	AMQPS string `yaml:"amqps" as:"optional"` // "" is off
+	Admin string `yaml:"admin" as:"listener"`
+	Peer  string `yaml:"peer" as:"listener"`
 
-	Metrics string `yaml:"metrics"` // "" is off
+	Metrics string `yaml:"metrics" as:"optional"` // "" is off
 
-	Cluster string `yaml:"cluster"` // 1=HOST:PORT,2=...; "" is this node alone
-	Join    string `yaml:"join"`    // URL,...; "" is none
-	Groups  int    `yaml:"groups"`  // data groups, beside the system group
+	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
+	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
+	Groups  int    `yaml:"groups"`               // data groups, beside the system group
 
-	TLSCert      string `yaml:"tls-cert"`
-	TLSKey       string `yaml:"tls-key"`
-	TLSCA        string `yaml:"tls-ca"`
-	TLSLoginFrom string `yaml:"tls-login-from"` // certs.CommonName or certs.DistinguishedName
-	AdminTLSCert string `yaml:"admin-tls-cert"` // "" is a plain admin port
-	AdminTLSKey  string `yaml:"admin-tls-key"`
-	AdminCA      string `yaml:"admin-ca"` // "" is the system's authorities
-	PeerTLSCert  string `yaml:"peer-tls-cert"`
-	PeerTLSKey   string `yaml:"peer-tls-key"`
-	PeerTLSCA    string `yaml:"peer-tls-ca"`
+	TLSCert      string `yaml:"tls-cert" as:"path"`
+	TLSKey       string `yaml:"tls-key" as:"path"`
+	TLSCA        string `yaml:"tls-ca" as:"path"`
+	TLSLoginFrom string `yaml:"tls-login-from" as:"choice"` // certs.CommonName or certs.DistinguishedName
+	AdminTLSCert string `yaml:"admin-tls-cert" as:"path"`   // "" is a plain admin port
+	AdminTLSKey  string `yaml:"admin-tls-key" as:"path"`
+	AdminCA      string `yaml:"admin-ca" as:"path"` // "" is the system's CAs
+	PeerTLSCert  string `yaml:"peer-tls-cert" as:"path"`
+	PeerTLSKey   string `yaml:"peer-tls-key" as:"path"`
+	PeerTLSCA    string `yaml:"peer-tls-ca" as:"path"`
 
-	Link           string `yaml:"link"`        // the source's side; "" is :7500 once there is a token or an authority
-	LinkSource     string `yaml:"link-source"` // HOST:LINKPORT,... of the source; "" for no standby
-	LinkTokenFile  string `yaml:"link-token-file"`
+	Link           string `yaml:"link" as:"listener"`         // the primary's side; "" is :7500 once there is a token or a CA
+	LinkSource     string `yaml:"link-source" as:"addresses"` // HOST:LINKPORT,... of the primary; "" for no standby
+	LinkTokenFile  string `yaml:"link-token-file" as:"tokens"`
 	Standby        bool   `yaml:"standby"`
 	LinkSeed       uint64 `yaml:"link-seed"` // node id, 0 for none
-	StandbyClients string `yaml:"standby-clients"`
+	StandbyClients string `yaml:"standby-clients" as:"choice"`
 
-	LinkServeTokenFile  string  `yaml:"link-serve-token-file"`
-	LinkFenceTokenFile  string  `yaml:"link-fence-token-file"`
-	LinkHoldSeconds     float64 `yaml:"link-hold-seconds"`
-	LinkHoldDiskPercent int     `yaml:"link-hold-disk-percent"`
-	LinkTLSCert         string  `yaml:"link-tls-cert"`
-	LinkTLSKey          string  `yaml:"link-tls-key"`
-	LinkTLSCA           string  `yaml:"link-tls-ca"`
+	LinkServeTokenFile  string  `yaml:"link-serve-token-file" as:"tokens"`
+	LinkFenceTokenFile  string  `yaml:"link-fence-token-file" as:"tokens"`
+	LinkHoldSeconds     float64 `yaml:"link-hold-seconds" as:"seconds"`
+	LinkHoldDiskPercent int     `yaml:"link-hold-disk-percent" as:"percent"`
+	LinkTLSCert         string  `yaml:"link-tls-cert" as:"path"`
+	LinkTLSKey          string  `yaml:"link-tls-key" as:"path"`
+	LinkTLSCA           string  `yaml:"link-tls-ca" as:"path"`
 
 	DefaultUser     string `yaml:"default-user"`
 	DefaultPass     string `yaml:"default-pass"` // "" is none, which only guest may have
-	DefaultPassFile string `yaml:"default-pass-file"`
-	Loopback        string `yaml:"loopback-users"` // USER,... or NoLoopbackUsers
+	DefaultPassFile string `yaml:"default-pass-file" as:"path"`
+	Loopback        string `yaml:"loopback-users" as:"names"` // USER,... or NoLoopbackUsers
 
-	LoadDefinitions string `yaml:"load-definitions"` // a file or folder; "" is none
+	LoadDefinitions string `yaml:"load-definitions" as:"path"` // a file or directory; "" is none
 	SkipRefused     bool   `yaml:"skip-refused"`
 
-	BridgeHosts string `yaml:"bridge-hosts"` // "" is everywhere
+	BridgeHosts string `yaml:"bridge-hosts" as:"hosts"` // "" is everywhere
 
-	MaxMessageBytes int64   `yaml:"max-message-bytes"`
-	MemoryHigh      float64 `yaml:"memory-high"`   // share; 0 is off
-	DiskFreeMin     string  `yaml:"disk-free-min"` // alarm.ParseFloors
-	DrainSeconds    float64 `yaml:"drain-seconds"`
+	MaxMessageBytes int64   `yaml:"max-message-bytes" as:"size"`
+	MemoryHigh      float64 `yaml:"memory-high" as:"share"`    // share; 0 is off
+	DiskFreeMin     string  `yaml:"disk-free-min" as:"floors"` // alarm.ParseFloors
+	DrainSeconds    float64 `yaml:"drain-seconds" as:"seconds"`
 
-	AMQPAdvertise      string `yaml:"amqp-advertise"` // HOST:PORT; "" is the peer address's host and the AMQP port
-	SessionExpiryMax   int64  `yaml:"session-expiry-max"`
+	AMQPAdvertise      string `yaml:"amqp-advertise" as:"address"` // HOST:PORT; "" is the peer address's host and the AMQP port
+	SessionExpiryMax   int64  `yaml:"session-expiry-max" as:"whole-seconds"`
 	SessionsPerUserMax int64  `yaml:"sessions-per-user-max"`
 
-	OTLPEndpoint       string `yaml:"otlp-endpoint"` // URL; "" is off, or what OTEL_EXPORTER_OTLP_ENDPOINT says
-	Trace              string `yaml:"trace"`         // core.ParseSampling; "" is follow, or what OTEL_TRACES_SAMPLER says
+	OTLPEndpoint       string `yaml:"otlp-endpoint" as:"url"` // URL; "" is off, or what OTEL_EXPORTER_OTLP_ENDPOINT says
+	Trace              string `yaml:"trace" as:"sampling"`    // core.ParseSampling; "" is follow, or what OTEL_TRACES_SAMPLER says
 	TracesPerSecondMax int64  `yaml:"traces-per-second-max"`
 	TraceInject        bool   `yaml:"trace-inject"`
 
-	LogLevel  string `yaml:"log-level"`
-	LogFormat string `yaml:"log-format"`
+	LogLevel  string `yaml:"log-level" as:"choice"`
+	LogFormat string `yaml:"log-format" as:"choice"`
 }
 
 // Default is a node alone, with no set-up.
@@ -134,12 +134,6 @@ func Default() Config {
 	}
 }
 
-// Flags declares the flags of `serve` with their defaults.
-func Flags(f *pflag.FlagSet) {
-	c := Default()
-	c.bind(f)
-}
-
 // former are names that settings had once, and still go by.
 var former = map[string]string{"prometheus": "metrics"}
 
@@ -148,59 +142,59 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(cmp.Or(former[name], name))
 	})
-	f.StringVar(&c.Data, "data", c.Data, "folder for everything that the node keeps")
-	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "this node's number, unique in the cluster")
-	f.StringVar(&c.AMQP, "amqp", c.AMQP, "address for clients, AMQP 0-9-1 and 1.0")
-	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "address for clients over TLS (off unless set; needs --tls-cert and --tls-key)")
-	f.StringVar(&c.Admin, "admin", c.Admin, "address for HTTP: admin API, /metrics, /health")
-	f.StringVar(&c.Metrics, "metrics", c.Metrics, "address for /metrics, its /per-object and /detailed, and /health, without TLS and passwords, :15692 as in RabbitMQ (off unless set)")
-	f.StringVar(&c.Peer, "peer", c.Peer, "address for the other nodes")
-	f.StringVar(&c.Cluster, "cluster", c.Cluster, "the first members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default this node alone)")
-	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster, URL,...; the node joins it as a learner, asking as --default-user; it waits two minutes for one that is not up yet. Beside --cluster: only a node that is no first member, or was removed, joins, and it becomes a voter by itself")
-	f.IntVar(&c.Groups, "groups", c.Groups, "data groups, 1 to 64, fixed at the first start")
-	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "certificate for --amqps (PEM; read again when it changes)")
-	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "key of --tls-cert (PEM)")
-	f.StringVar(&c.TLSCA, "tls-ca", c.TLSCA, "authorities by which clients' certificates are checked, if they show one (PEM)")
-	f.StringVar(&c.TLSLoginFrom, "tls-login-from", c.TLSLoginFrom, "what of a client's certificate is the user's name with EXTERNAL: distinguished_name (as CN=bob,O=org) or common_name")
-	f.StringVar(&c.AdminTLSCert, "admin-tls-cert", c.AdminTLSCert, "certificate of the admin port, which speaks HTTPS alone then (PEM; read again when it changes)")
-	f.StringVar(&c.AdminTLSKey, "admin-tls-key", c.AdminTLSKey, "key of --admin-tls-cert (PEM)")
-	f.StringVar(&c.AdminCA, "admin-ca", c.AdminCA, "authority by which the admin ports of --join are checked (PEM; default the system's authorities)")
-	f.StringVar(&c.PeerTLSCert, "peer-tls-cert", c.PeerTLSCert, "certificate between nodes (PEM; read again when it changes)")
-	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "key of --peer-tls-cert (PEM)")
-	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "authority by which nodes check each other (PEM)")
-	f.StringVar(&c.Link, "link", c.Link, "address for standbys that follow this cluster (default :7500 once a link token or authority is set; without TLS on loopback only)")
-	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "link addresses of the cluster to follow, HOST:LINKPORT,...")
-	f.StringVar(&c.LinkTokenFile, "link-token-file", c.LinkTokenFile, "file with the token that is shown to the source (read again when it changes)")
-	f.BoolVar(&c.Standby, "standby", c.Standby, "an empty cluster becomes the standby of --link-source; of no effect on any other")
-	f.Uint64Var(&c.LinkSeed, "link-seed", c.LinkSeed, "id of the node that begins with a snapshot of the source; of no effect once it has data")
-	f.StringVar(&c.StandbyClients, "standby-clients", c.StandbyClients, "what a standby does with AMQP clients: refuse or park")
-	f.StringVar(&c.LinkServeTokenFile, "link-serve-token-file", c.LinkServeTokenFile, "file with the tokens that may read this cluster's log, one a line, two at most")
-	f.StringVar(&c.LinkFenceTokenFile, "link-fence-token-file", c.LinkFenceTokenFile, "file with the tokens that may also drain and fence this cluster")
-	f.Float64Var(&c.LinkHoldSeconds, "link-hold-seconds", c.LinkHoldSeconds, "how long the log is kept for a standby that is silent")
-	f.IntVar(&c.LinkHoldDiskPercent, "link-hold-disk-percent", c.LinkHoldDiskPercent, "how full the volume may be before nothing is kept for standbys, and little for members that are far behind")
-	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert, "certificate of the link, on either side (PEM; read again when it changes)")
-	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "key of --link-tls-cert (PEM)")
-	f.StringVar(&c.LinkTLSCA, "link-tls-ca", c.LinkTLSCA, "authority by which the other side of the link is checked (PEM)")
-	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser, "the administrator that a new cluster has; another one than guest needs a password")
-	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user, which others of this machine can see in a flag (default guest for guest)")
-	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file that holds the password of --default-user")
-	f.StringVar(&c.Loopback, "loopback-users", c.Loopback, "users that may connect from the node's own machine only, USER,..., or none")
-	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions, "RabbitMQ definitions (JSON), a file or a folder of them, loaded at the first start, where their users take the place of --default-user, and at later ones when they have changed")
-	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "leave out what is refused of --load-definitions, with a line in the log, and load the rest")
-	f.StringVar(&c.BridgeHosts, "bridge-hosts", c.BridgeHosts, "where shovels may connect, HOST,...: names, *.DOMAIN, addresses and networks such as 10.0.0.0/8 (default everywhere but link-local addresses, which are never allowed)")
-	f.Int64Var(&c.MaxMessageBytes, "max-message-bytes", c.MaxMessageBytes, "largest message body taken, in bytes (at most 134217728)")
-	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh, "share of the machine's or control group's memory from which publishers have to wait (0: no limit)")
-	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin, "free disk space below which publishers have to wait: sizes and percentages of the disk, of which the lowest counts (0: no limit)")
-	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds, "how long a node that was told to stop may take to hand over")
-	f.StringVar(&c.AMQPAdvertise, "amqp-advertise", c.AMQPAdvertise, "HOST:PORT that clients are told to find this node at (default the host of --peer and the port of --amqp)")
-	f.Int64Var(&c.SessionExpiryMax, "session-expiry-max", c.SessionExpiryMax, "longest that a session outlives its connection, in seconds")
-	f.Int64Var(&c.SessionsPerUserMax, "sessions-per-user-max", c.SessionsPerUserMax, "named sessions that a user may have in a vhost, attached or not")
-	f.StringVar(&c.OTLPEndpoint, "otlp-endpoint", c.OTLPEndpoint, "URL of an OpenTelemetry collector that gets spans of traced messages, http://HOST:4318 or, with gRPC, http://HOST:4317 (default $OTEL_EXPORTER_OTLP_ENDPOINT, else off)")
-	f.StringVar(&c.Trace, "trace", c.Trace, "which messages are traced: follow (what their publishers have sampled), off, or a share such as 0.01, which is of those without a traceparent (default $OTEL_TRACES_SAMPLER, else follow)")
-	f.Int64Var(&c.TracesPerSecondMax, "traces-per-second-max", c.TracesPerSecondMax, "messages that the node begins to trace in a second")
-	f.BoolVar(&c.TraceInject, "trace-inject", c.TraceInject, "give traced messages that have no traceparent one of their delivery's, so that consumers go on in its trace")
-	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "debug, info, warn or error")
-	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "text or json, on standard error")
+	f.StringVar(&c.Data, "data", c.Data, "data directory of this node")
+	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "ID of this node, unique in the cluster")
+	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients")
+	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
+	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
+	f.StringVar(&c.Metrics, "metrics", c.Metrics, "listen address for /metrics and /health without TLS or authentication, such as :15692 (off by default)")
+	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
+	f.StringVar(&c.Cluster, "cluster", c.Cluster, "initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")
+	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
+	f.IntVar(&c.Groups, "groups", c.Groups, "number of Raft groups for vhosts, 1 to 64; fixed at the first start")
+	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "server certificate for --amqps (PEM; reloaded when it changes)")
+	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "private key of --tls-cert (PEM)")
+	f.StringVar(&c.TLSCA, "tls-ca", c.TLSCA, "CA that verifies client certificates, if clients present one (PEM)")
+	f.StringVar(&c.TLSLoginFrom, "tls-login-from", c.TLSLoginFrom, "certificate field that is the user name for EXTERNAL: distinguished_name (such as CN=bob,O=org) or common_name")
+	f.StringVar(&c.AdminTLSCert, "admin-tls-cert", c.AdminTLSCert, "server certificate for the admin port, which then accepts only HTTPS (PEM; reloaded when it changes)")
+	f.StringVar(&c.AdminTLSKey, "admin-tls-key", c.AdminTLSKey, "private key of --admin-tls-cert (PEM)")
+	f.StringVar(&c.AdminCA, "admin-ca", c.AdminCA, "CA that verifies the admin ports of --join (PEM; default: the system's CAs)")
+	f.StringVar(&c.PeerTLSCert, "peer-tls-cert", c.PeerTLSCert, "certificate for mTLS between the nodes (PEM; reloaded when it changes)")
+	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "private key of --peer-tls-cert (PEM)")
+	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "CA that verifies the other nodes (PEM)")
+	f.StringVar(&c.Link, "link", c.Link, "listen address for replication to standbys and backups (default :7500 once a link token or CA is set; loopback only without TLS)")
+	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "link addresses of the primary, HOST:LINKPORT,...")
+	f.StringVar(&c.LinkTokenFile, "link-token-file", c.LinkTokenFile, "file with the token to present to the primary (reloaded when it changes)")
+	f.BoolVar(&c.Standby, "standby", c.Standby, "start an empty cluster as the standby of --link-source; ignored if the cluster has data")
+	f.Uint64Var(&c.LinkSeed, "link-seed", c.LinkSeed, "ID of the node that loads the initial snapshot from the primary; ignored once it has data")
+	f.StringVar(&c.StandbyClients, "standby-clients", c.StandbyClients, "how a standby treats AMQP clients: refuse, or park them until a promotion")
+	f.StringVar(&c.LinkServeTokenFile, "link-serve-token-file", c.LinkServeTokenFile, "file with the tokens that may read this cluster's log: one per line, at most two")
+	f.StringVar(&c.LinkFenceTokenFile, "link-fence-token-file", c.LinkFenceTokenFile, "file with the tokens that may also drain and fence this cluster, as a switchover does")
+	f.Float64Var(&c.LinkHoldSeconds, "link-hold-seconds", c.LinkHoldSeconds, "log retention for an unreachable standby, in seconds or as a duration such as 6h")
+	f.IntVar(&c.LinkHoldDiskPercent, "link-hold-disk-percent", c.LinkHoldDiskPercent, "disk usage above which no log is retained for standbys, and little for lagging members")
+	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert, "certificate for replication: the primary's server certificate or a standby's client certificate (PEM; reloaded when it changes)")
+	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "private key of --link-tls-cert (PEM)")
+	f.StringVar(&c.LinkTLSCA, "link-tls-ca", c.LinkTLSCA, "CA that verifies the other cluster; on a primary it makes client certificates mandatory (PEM)")
+	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser, "administrator created with a new cluster; any name but guest requires a password")
+	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
+	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
+	f.StringVar(&c.Loopback, "loopback-users", c.Loopback, "users that may connect only from the node's own host, USER,..., or none")
+	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions, "file or directory of RabbitMQ definitions (JSON), imported at the first start and at each start after a change; at the first start its users replace --default-user")
+	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "skip and log the invalid entries of --load-definitions, and import the rest")
+	f.StringVar(&c.BridgeHosts, "bridge-hosts", c.BridgeHosts, "hosts that shovels and federation may connect to, HOST,...: names, *.DOMAIN, addresses and networks such as 10.0.0.0/8 (default: any; link-local addresses are never allowed)")
+	f.Int64Var(&c.MaxMessageBytes, "max-message-bytes", c.MaxMessageBytes, "maximum size of a message body, in bytes or such as 16MiB (at most 128MiB)")
+	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh, "share of the host's or cgroup's memory above which publishers are blocked, such as 0.6 or 60% (0: no limit)")
+	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin, "free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
+	f.Float64Var(&c.DrainSeconds, "drain-seconds", c.DrainSeconds, "time limit for a graceful shutdown, in seconds or as a duration such as 1m")
+	f.StringVar(&c.AMQPAdvertise, "amqp-advertise", c.AMQPAdvertise, "HOST:PORT that is advertised to clients for this node (default: the host of --peer and the port of --amqp)")
+	f.Int64Var(&c.SessionExpiryMax, "session-expiry-max", c.SessionExpiryMax, "maximum time that a session outlives its connection, in seconds or as a duration such as 12h")
+	f.Int64Var(&c.SessionsPerUserMax, "sessions-per-user-max", c.SessionsPerUserMax, "maximum number of named sessions per user and vhost, attached or not")
+	f.StringVar(&c.OTLPEndpoint, "otlp-endpoint", c.OTLPEndpoint, "URL of an OpenTelemetry collector for the spans of traced messages: http://HOST:4318, or http://HOST:4317 for gRPC (default: $OTEL_EXPORTER_OTLP_ENDPOINT, else off)")
+	f.StringVar(&c.Trace, "trace", c.Trace, "messages to trace: follow (those that their publishers sampled), off, or also a share such as 1% of those without a traceparent (default: $OTEL_TRACES_SAMPLER, else follow)")
+	f.Int64Var(&c.TracesPerSecondMax, "traces-per-second-max", c.TracesPerSecondMax, "maximum number of traces that this node starts per second")
+	f.BoolVar(&c.TraceInject, "trace-inject", c.TraceInject, "add a traceparent to traced messages that have none, so that consumers continue the trace")
+	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "log level: debug, info, warn or error")
+	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "format of the log on standard error: text or json")
 }
 
 // Files returns the settings that name files to read.
@@ -268,7 +262,7 @@ func (c Config) Members() (map[uint64]string, error) {
 			return nil, err
 		}
 		if _, twice := members[id]; twice {
-			return nil, fmt.Errorf("node %d is named twice", id)
+			return nil, fmt.Errorf("node %d is listed twice: give each node its own ID", id)
 		}
 		members[id] = address
 	}
@@ -290,11 +284,11 @@ func ParseAddresses(text string) ([]string, error) {
 func ParseMember(s string) (id uint64, address string, err error) {
 	left, address, ok := strings.Cut(s, "=")
 	if !ok {
-		return 0, "", fmt.Errorf("%q is not ID=HOST:PORT", s)
+		return 0, "", fmt.Errorf("%q is not ID=HOST:PORT, such as 2=10.0.0.2:7400", s)
 	}
 	id, err = strconv.ParseUint(left, 10, 64)
 	if err != nil || id == 0 {
-		return 0, "", fmt.Errorf("%q does not begin with a node id (1 or more)", s)
+		return 0, "", fmt.Errorf("%q does not begin with a node ID of 1 or more, as in 2=10.0.0.2:7400", s)
 	}
 	if err := checkAddress(address, true); err != nil {
 		return 0, "", fmt.Errorf("%q: %w", s, err)

@@ -16,6 +16,12 @@ import (
 // load reads settings from flags, a file's text ("" for none) and an environment.
 func load(t *testing.T, args []string, file string, environ ...string) (Config, error) {
 	t.Helper()
+	s, err := loadSettings(t, args, file, environ...)
+	return s.Config, err
+}
+
+func loadSettings(t *testing.T, args []string, file string, environ ...string) (Settings, error) {
+	t.Helper()
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 	Flags(flags)
 	if err := flags.Parse(args); err != nil {
@@ -151,7 +157,8 @@ func TestTextIsTakenAsItIsWrittenWhateverYAMLMakesOfIt(t *testing.T) {
 	}
 	for _, key := range keys {
 		for _, text := range []string{"0123456", "1e5", "1_000", "0x1F", "+7", "true", "No", "2026-01-31", "12:30", ".inf", "1.10", `"~"`, `""`} {
-			if (key == "disk-free-min" || key == passKey) && text == `""` {
+			keywords := slices.Contains([]string{"choice", "sampling", "optional"}, kindName(allSettings()[key]))
+			if (key == "disk-free-min" || key == passKey) && text == `""` || keywords && (text == "No" || text == "0x1F") {
 				continue
 			}
 			c, err := load(t, nil, key+": "+text+"\n")
@@ -194,7 +201,7 @@ func TestNumbersAreTakenAsYAMLWritesThemOrRefused(t *testing.T) {
 		{"max-message-bytes", "1e6", int64(1_000_000)}, {"max-message-bytes", "1_000", int64(1000)}, {"max-message-bytes", "0x10", int64(16)},
 		{"max-message-bytes", "1.5", nil}, {"max-message-bytes", "[1]", nil}, {"groups", "4.7", nil}, {"groups", "true", nil},
 		{"link-hold-disk-percent", "0.8", nil}, {"node-id", "-1", nil}, {"node-id", "1e30", nil}, {"link-hold-seconds", "3_600", 3600.0},
-		{"drain-seconds", ".5", 0.5}, {"memory-high", "60%", nil}, {"standby", "2", nil}, {"standby", "TRUE", true}, {"standby", "1", true},
+		{"drain-seconds", ".5", 0.5}, {"memory-high", "60%", 0.6}, {"standby", "2", nil}, {"standby", "TRUE", true}, {"standby", "1", true},
 	} {
 		got, err := load(t, nil, c.key+": "+c.text+"\n")
 		if c.want == nil && err == nil || c.want != nil && (err != nil || valueOf(t, got, c.key) != c.want) {
@@ -236,12 +243,14 @@ func TestUnknownVariablesAreLeftAlone(t *testing.T) {
 }
 
 func TestValuesOfAWrongTypeAndMissingFilesAreFaults(t *testing.T) {
-	want := "--memory-high: \"much\" is not a number\n--node-id: \"two\" is not a whole number\n--standby: \"perhaps\" is not true or false"
+	want := `--memory-high: "much" is not a percentage or a fraction, such as 60% (understudy.yaml, line 1)
+--node-id: "two" is not a positive whole number, such as 2 (UNDERSTUDY_NODE_ID)
+--standby: "perhaps" is not a boolean, such as true (UNDERSTUDY_STANDBY)`
 	_, err := load(t, nil, "memory-high: much\n", "UNDERSTUDY_NODE_ID=two", "UNDERSTUDY_STANDBY=perhaps")
 	if err == nil {
 		t.Fatal("values of a wrong type were taken")
 	}
-	lines := strings.Split(err.Error(), "\n")
+	lines := strings.Split(regexp.MustCompile(`/\S*/`).ReplaceAllString(err.Error(), ""), "\n")
 	slices.Sort(lines)
 	if got := strings.Join(lines, "\n"); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -270,7 +279,7 @@ func TestValidateListsEveryFaultAtOnce(t *testing.T) {
 			t.Errorf("no fault of --%s in:\n%v", key, f)
 		}
 	}
-	if c.Cluster = ""; !strings.Contains(c.Validate().Error(), "\n--standby: goes without --join") {
+	if c.Cluster = ""; !strings.Contains(c.Validate().Error(), "\n--standby: cannot be combined with --join") {
 		t.Errorf("no fault of --standby in:\n%v", c.Validate())
 	}
 }

@@ -1,10 +1,14 @@
-// Package config is a node's settings: where they come from, what they mean, and whether they make sense.
+// Package config loads, parses and validates a node's settings.
 //
-// Guarantees: defaults < YAML file < environment (UNDERSTUDY_*) < flags. A key of the file that nobody knows is a fault, not
-// ignored. Text is kept as it is written, and an empty value never stands for 0. Validate lists every fault at once. What YAML
-// prints with its secrets, a file reads back as the same settings. A flag that is here does something.
+// Guarantees: flags override the environment (UNDERSTUDY_*), which overrides the YAML file, which
+// overrides the defaults. All three sources take the same forms, which depend only on the setting's
+// kind (kinds.go). Passwords, names and paths are kept verbatim, and an empty value never means 0. An
+// unknown key in the file is an error. An error names the setting, its file and line or its variable,
+// and the expected form; it never quotes a parser. Validate lists all faults at once. The output of
+// YAML with secrets loads as the same settings.
 //
-// Not guaranteed: that an address can be bound or that a certificate matches its key; the start finds that out.
+// Not guaranteed: that an address can be bound or that a certificate matches its key. The node checks
+// both when it starts.
 //
-// Concurrency: a Config is a value; it does not change after Load.
+// Concurrency: a Config is a value, and does not change after Load.
 package config

@@ -1,16 +1,15 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
-	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
 
-// guest may go without a password of its own: everybody knows the one that it has then, so it comes from the node's own machine alone.
+// guest is the only user with a default password. That password is public, so by default guest may
+// connect only from the node's own host.
 const guest = "guest"
 
 // passKey is the setting that is a password.
@@ -19,7 +18,8 @@ const passKey = "default-pass"
 // passwordBytesMax bounds what a file with a password holds.
 const passwordBytesMax = 1024
 
-// Password is that of --default-user: as it was given, or as --default-pass-file has it now. An error is a Faults.
+// Password returns the password of --default-user, reading --default-pass-file if it is set. An error
+// is a Faults.
 func (c Config) Password() (string, error) {
 	var f Faults
 	switch {
@@ -34,36 +34,31 @@ func (c Config) Password() (string, error) {
 	case c.DefaultUser == guest:
 		return guest, nil
 	default:
-		f.add("default-user", "%s needs a password: name a file that holds it by --default-pass-file, or set %s", c.DefaultUser, Variable(passKey))
+		f.add("default-user", "%s needs a password: set --default-pass-file or %s", c.DefaultUser, Variable(passKey))
 	}
 	return "", f
 }
 
-// passwordIn reads a file that holds a password and nothing else but the line break that editors write.
+// passwordIn reads a file that holds only a password. Blank lines are ignored; spaces in the
+// password's own line are part of it.
 func passwordIn(path string) (string, error) {
-	file, err := os.Open(path)
+	text, err := readLimited(path, passwordBytesMax)
 	if err != nil {
 		return "", err
 	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, passwordBytesMax+1))
-	if err != nil {
-		return "", err
+	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' })
+	if len(lines) > 1 {
+		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" })
 	}
-	password := strings.TrimRight(string(bytes.TrimPrefix(text, []byte("\xef\xbb\xbf"))), "\r\n")
 	switch {
-	case len(text) > passwordBytesMax:
-		err = fmt.Errorf("has more than %d bytes: it is to hold the password alone", passwordBytesMax)
-	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")):
-		err = errors.New("is UTF-16, as some programs on Windows write it: save it as UTF-8")
-	case !utf8.ValidString(password):
+	case !utf8.ValidString(text):
 		err = errors.New("is not UTF-8: save it with that encoding")
-	case strings.ContainsAny(password, "\r\n"):
-		err = errors.New("has several lines: it is to hold the password alone")
-	case password == "":
-		err = errors.New("is empty: it is to hold the password")
+	case len(lines) > 1:
+		err = errors.New("has several lines: it must hold only the password, without comments")
+	case len(lines) == 0:
+		err = errors.New("is empty: write the password into it")
 	default:
-		return password, nil
+		return lines[0], nil
 	}
 	return "", fmt.Errorf("%s %w", path, err)
 }

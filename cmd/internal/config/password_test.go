@@ -28,6 +28,7 @@ func TestAFileHoldsThePasswordAsEditorsWriteIt(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "password")
 	for text, want := range map[string]string{
 		"secret": "secret", "secret\n": "secret", "secret\r\n": "secret", "\xef\xbb\xbfsecret\r\n": "secret", " p\u00e4ss #: \n": " p\u00e4ss #: ",
+		"\xff\xfes\x00\r\x00\n\x00": "s", "\nsecret\n  \n": "secret",
 		strings.Repeat("x", passwordBytesMax): strings.Repeat("x", passwordBytesMax),
 	} {
 		c := fileWith(t, path, text)
@@ -36,7 +37,7 @@ func TestAFileHoldsThePasswordAsEditorsWriteIt(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "is empty", "\r\n": "is empty", "one\ntwo\n": "has several lines", "\xff\xfes\x00\r\x00\n\x00": "is UTF-16", "p\xe4ss\n": "is not UTF-8",
+		"": "is empty", "\r\n": "is empty", "one\ntwo\n": "has several lines", "p\xe4ss\n": "is not UTF-8",
 		strings.Repeat("x", passwordBytesMax+1): "more than 1024 bytes",
 	} {
 		c := fileWith(t, path, text)

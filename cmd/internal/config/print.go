@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 )
 
-// YAML is c as a file that --config reads back. Without secrets it says in their place how to see them.
+// YAML returns c as a file for --config. Unless secrets is true, passwords are left out or masked.
 func (c Config) YAML(secrets bool) ([]byte, error) {
 	var settings yaml.Node // keys and values in turn
 	if err := settings.Encode(c); err != nil {
@@ -22,7 +22,7 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 		case key.Value == passKey && c.DefaultPass == "":
 			continue
 		case key.Value == passKey && !secrets:
-			note = "# " + passKey + " is set and not shown here: --show-secrets shows it"
+			note = "# " + passKey + " is set but hidden: --show-secrets prints it"
 			continue
 		case !secrets:
 			value.Value = safetext.Redact(value.Value)

@@ -79,7 +79,7 @@ func ofRabbitMQ(text string) string {
 		return ""
 	}
 	var b strings.Builder
-	b.WriteString("this is RabbitMQ's file (KEY = VALUE). A file for this broker is YAML (KEY: VALUE); the equivalents are")
+	b.WriteString("this is RabbitMQ's file format (KEY = VALUE), but Understudy reads YAML (KEY: VALUE). The equivalent settings are")
 	for _, line := range lines {
 		if strings.Contains(line[1], "pass") {
 			line[2] = "..." // it may go to a log

@@ -24,12 +24,30 @@ func (f Faults) Error() string { return errors.Join(f...).Error() }
 func (f Faults) Unwrap() []error { return f }
 
 func (f *Faults) add(key, format string, args ...any) {
-	*f = append(*f, fmt.Errorf("--%s: %s", key, fmt.Sprintf(format, args...)))
+	*f = append(*f, fault{key: key, text: fmt.Sprintf(format, args...)})
 }
 
-// Validate answers every fault at once (a Faults), or nil.
-func (c Config) Validate() error {
-	var f Faults
+func (f Faults) orNil() error {
+	if len(f) == 0 {
+		return nil
+	}
+	return f
+}
+
+// fault is an error in one setting. origin is as in given.
+type fault struct{ key, text, origin string }
+
+func (f fault) Error() string {
+	if f.origin == "" {
+		return fmt.Sprintf("--%s: %s", f.key, f.text)
+	}
+	return fmt.Sprintf("--%s: %s (%s)", f.key, f.text, f.origin)
+}
+
+// Validate returns Faults with everything that is wrong, or nil.
+func (c Config) Validate() error { return c.faults().orNil() }
+
+func (c Config) faults() (f Faults) {
 	c.checkNode(&f)
 	c.checkAddresses(&f)
 	c.checkMembers(&f)
@@ -37,34 +55,31 @@ func (c Config) Validate() error {
 	c.checkLink(&f)
 	c.checkLimits(&f)
 	c.checkTracing(&f)
-	if len(f) == 0 {
-		return nil
-	}
 	return f
 }
 
 func (c Config) checkNode(f *Faults) {
 	if c.Data == "" {
-		f.add("data", "names no folder")
+		f.add("data", "is empty: name a directory, such as /var/lib/understudy")
 	}
 	if c.NodeID == 0 {
 		f.add("node-id", "must be 1 or more")
 	}
 	if c.Groups < 1 || c.Groups > GroupsMax {
-		f.add("groups", "%d is not from 1 to %d", c.Groups, GroupsMax)
+		f.add("groups", "%d is out of range: expected 1 to %d", c.Groups, GroupsMax)
 	}
 	if c.DefaultUser == "" {
 		f.add("default-user", "must not be empty")
 	}
 	if c.DefaultPass != "" && c.DefaultPassFile != "" {
-		f.add("default-pass-file", "goes without --default-pass: one of them is the password")
+		f.add("default-pass-file", "cannot be combined with --default-pass: remove one of them")
 	}
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(c.LogLevel)); err != nil {
-		f.add("log-level", "%q is none of debug, info, warn, error", c.LogLevel)
+		f.add("log-level", "%q is not a log level: expected debug, info, warn or error", c.LogLevel)
 	}
 	if c.LogFormat != "text" && c.LogFormat != "json" {
-		f.add("log-format", "%q is neither text nor json", c.LogFormat)
+		f.add("log-format", "%q is not a log format: expected text or json", c.LogFormat)
 	}
 }
 
@@ -95,17 +110,17 @@ func (c Config) checkAddresses(f *Faults) {
 func checkAddress(address string, dialled bool) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return fmt.Errorf("%q is not HOST:PORT", address)
+		return fmt.Errorf("%q is not HOST:PORT, such as 10.0.0.1:5672", address)
 	}
 	if dialled && host == "" {
-		return fmt.Errorf("%q names no host for others to dial", address)
+		return fmt.Errorf("%q has no host: expected HOST:PORT, such as 10.0.0.1:7400", address)
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
-		return fmt.Errorf("%q has no port number from 0 to 65535", address)
+		return fmt.Errorf("%q has an invalid port: expected a number from 0 to 65535", address)
 	}
 	if dialled && n == 0 {
-		return fmt.Errorf("%q has port 0, which nobody can dial", address)
+		return fmt.Errorf("%q has port 0, which cannot be connected to: expected 1 to 65535", address)
 	}
 	return nil
 }
@@ -117,32 +132,32 @@ func (c Config) checkMembers(f *Faults) {
 		case err != nil:
 			f.add("cluster", "%v", err)
 		case members[c.NodeID] == "" && c.Join == "":
-			f.add("cluster", "does not name this node (--node-id %d)", c.NodeID)
+			f.add("cluster", "does not list this node (--node-id %d): add it, or set --join", c.NodeID)
 		}
 	}
 	for _, u := range c.JoinURLs() {
 		p, err := url.Parse(u)
 		if err != nil || p.Host == "" || p.Scheme != "http" && p.Scheme != "https" {
-			f.add("join", "%q is not an http:// or https:// URL of an admin port", u)
+			f.add("join", "%q is not the URL of an admin port, such as http://10.0.0.1:15672", u)
 		}
 	}
 	if c.Join != "" && checkAddress(c.Peer, true) != nil {
-		f.add("peer", "%q cannot be dialled by the cluster to join", c.Peer)
+		f.add("peer", "%q cannot be reached by the other nodes: --join requires a host and a port, such as 10.0.0.2:7400", c.Peer)
 	}
 }
 
 func (c Config) checkTLS(f *Faults) {
 	if c.AMQPS != "" && (c.TLSCert == "" || c.TLSKey == "") {
-		f.add("amqps", "needs --tls-cert and --tls-key")
+		f.add("amqps", "requires --tls-cert and --tls-key")
 	}
 	if c.AMQPS == "" && (c.TLSCert != "" || c.TLSKey != "" || c.TLSCA != "") {
-		f.add("tls-cert", "and its key and authority are used by --amqps only, which is off")
+		f.add("tls-cert", "has no effect without --amqps, nor have --tls-key and --tls-ca: set --amqps, such as :5671")
 	}
 	if c.TLSLoginFrom != certs.DistinguishedName && c.TLSLoginFrom != certs.CommonName {
-		f.add("tls-login-from", "%q is neither %s nor %s", c.TLSLoginFrom, certs.DistinguishedName, certs.CommonName)
+		f.add("tls-login-from", "%q is not a certificate field: expected %s or %s", c.TLSLoginFrom, certs.DistinguishedName, certs.CommonName)
 	}
 	if (c.AdminTLSCert == "") != (c.AdminTLSKey == "") {
-		f.add("admin-tls-cert", "goes with --admin-tls-key")
+		f.add("admin-tls-cert", "must be set together with --admin-tls-key")
 	}
 	peer := 0
 	for _, s := range []string{c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA} {
@@ -151,7 +166,7 @@ func (c Config) checkTLS(f *Faults) {
 		}
 	}
 	if peer != 0 && peer != 3 {
-		f.add("peer-tls-cert", "goes with --peer-tls-key and --peer-tls-ca: all three or none")
+		f.add("peer-tls-cert", "must be set together with --peer-tls-key and --peer-tls-ca")
 	}
 }
 
@@ -162,34 +177,34 @@ func (c Config) checkLink(f *Faults) {
 		}
 	}
 	if c.LinkSource == "" && (c.Standby || c.LinkSeed != 0) {
-		f.add("link-source", "must name the cluster to follow: --standby and --link-seed are set")
+		f.add("link-source", "is required by --standby and --link-seed: list the primary's link addresses, such as 10.0.0.1:7500")
 	}
 	if c.Standby && c.Join != "" && c.Cluster == "" {
-		f.add("standby", "goes without --join: a node that joins is what its cluster is")
+		f.add("standby", "cannot be combined with --join: a joining node takes its cluster's role, so remove --standby")
 	}
 	if c.LoadDefinitions != "" && (c.Standby || c.LinkSeed != 0) {
-		f.add("load-definitions", "goes without --standby and --link-seed: a standby has what its source has")
+		f.add("load-definitions", "cannot be combined with --standby or --link-seed: a standby gets its definitions from the primary")
 	}
 	if c.StandbyClients != ClientsRefuse && c.StandbyClients != ClientsPark {
-		f.add("standby-clients", "%q is neither %s nor %s", c.StandbyClients, ClientsRefuse, ClientsPark)
+		f.add("standby-clients", "%q is not a mode: expected %s or %s", c.StandbyClients, ClientsRefuse, ClientsPark)
 	}
 	if (c.LinkTLSCert == "") != (c.LinkTLSKey == "") {
-		f.add("link-tls-cert", "goes with --link-tls-key")
+		f.add("link-tls-cert", "must be set together with --link-tls-key")
 	}
 	if address := c.LinkAddress(); address != "" {
 		if err := checkAddress(address, false); err != nil {
 			f.add("link", "%v", err)
 		} else if c.LinkTLSCert == "" && !loopback(address) {
-			f.add("link", "%q is open to other machines: it needs --link-tls-cert and --link-tls-key, or a loopback address", address)
+			f.add("link", "%q is reachable from other hosts: set --link-tls-cert and --link-tls-key, or use a loopback address", address)
 		}
 	} else if c.Link != "" {
-		f.add("link", "serves nobody without --link-serve-token-file, --link-fence-token-file or --link-tls-ca")
+		f.add("link", "requires --link-serve-token-file, --link-fence-token-file or --link-tls-ca")
 	}
 	if !(c.LinkHoldSeconds >= 1 && c.LinkHoldSeconds <= 30*24*3600) {
-		f.add("link-hold-seconds", "%v is not from 1 to 2592000", c.LinkHoldSeconds)
+		f.add("link-hold-seconds", "%v seconds is out of range: expected 1s to 30d", c.LinkHoldSeconds)
 	}
 	if c.LinkHoldDiskPercent < 1 || c.LinkHoldDiskPercent > 100 {
-		f.add("link-hold-disk-percent", "%d is not from 1 to 100", c.LinkHoldDiskPercent)
+		f.add("link-hold-disk-percent", "%d is out of range: expected 1%% to 100%%", c.LinkHoldDiskPercent)
 	}
 }
 
@@ -215,27 +230,27 @@ func (c Config) checkTracing(f *Faults) {
 		}
 	}
 	if c.TracesPerSecondMax < 1 || c.TracesPerSecondMax > 1_000_000 {
-		f.add("traces-per-second-max", "%d is not from 1 to 1000000 (--trace off traces nothing)", c.TracesPerSecondMax)
+		f.add("traces-per-second-max", "%d is out of range: expected 1 to 1000000 (--trace off disables tracing)", c.TracesPerSecondMax)
 	}
 }
 
 func (c Config) checkLimits(f *Faults) {
 	if c.MaxMessageBytes < 1 || c.MaxMessageBytes > MessageBytesMax {
-		f.add("max-message-bytes", "%d is not from 1 to %d", c.MaxMessageBytes, int64(MessageBytesMax))
+		f.add("max-message-bytes", "%d is out of range: expected 1 to %d bytes (%dMiB)", c.MaxMessageBytes, MessageBytesMax, MessageBytesMax>>20)
 	}
 	if !(c.MemoryHigh >= 0 && c.MemoryHigh <= 1) {
-		f.add("memory-high", "%v is not from 0 to 1", c.MemoryHigh)
+		f.add("memory-high", "%v is out of range: expected 0 to 1, or a percentage such as 60%%", c.MemoryHigh)
 	}
 	if _, err := alarm.ParseFloors(c.DiskFreeMin); err != nil {
 		f.add("disk-free-min", "%v", err)
 	}
 	if c.SessionExpiryMax < 1 || c.SessionExpiryMax > math.MaxUint32 {
-		f.add("session-expiry-max", "%d is not from 1 to %d", c.SessionExpiryMax, uint32(math.MaxUint32))
+		f.add("session-expiry-max", "%d is out of range: expected 1 to %d seconds", c.SessionExpiryMax, uint32(math.MaxUint32))
 	}
 	if c.SessionsPerUserMax < 1 || c.SessionsPerUserMax > math.MaxUint32 {
-		f.add("sessions-per-user-max", "%d is not from 1 to %d", c.SessionsPerUserMax, uint32(math.MaxUint32))
+		f.add("sessions-per-user-max", "%d is out of range: expected 1 to %d", c.SessionsPerUserMax, uint32(math.MaxUint32))
 	}
 	if !(c.DrainSeconds >= 0 && c.DrainSeconds <= 3600) {
-		f.add("drain-seconds", "%v is not from 0 to 3600", c.DrainSeconds)
+		f.add("drain-seconds", "%v seconds is out of range: expected 0 to 1h", c.DrainSeconds)
 	}
 }

@@ -1,0 +1,112 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+var (
+	placeholder = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}|\$\([A-Za-z_]\w*\)|^\$[A-Z_][A-Z0-9_]*$`)
+	bareName    = regexp.MustCompile(`^\$[{(]?\w+[)}]?$`)
+	quoted      = regexp.MustCompile(`^(".*"|'.*')$`)
+	octal       = regexp.MustCompile(`^0+[1-7][0-7]+$`)
+	comment     = regexp.MustCompile(`^#\s|\s#`)
+)
+
+// unexpanded returns a note if a text looks like a variable that was meant to be expanded. Of a
+// secret it quotes nothing but a variable's name that is the whole text.
+func unexpanded(text string, secret bool) string {
+	name := placeholder.FindString(text)
+	if name == "" {
+		return ""
+	}
+	if secret && (name[1] != '{' || !bareName.MatchString(text)) {
+		name = "a part that looks like a variable"
+	}
+	return name + " is used literally, because variables are not expanded"
+}
+
+// doubts returns the reasons to think that an accepted text is not what its writer meant.
+func doubts(text string, secret bool) (all []string) {
+	if note := unexpanded(text, secret); note != "" {
+		all = append(all, note)
+	}
+	if strings.TrimRight(text, " \t\r\n\u00a0") != text {
+		all = append(all, "the value has a trailing space or line end, which is part of it")
+	}
+	if strings.TrimLeft(text, " \t\u00a0") != text {
+		all = append(all, "the value has a leading space, which is part of it")
+	}
+	if quoted.MatchString(text) {
+		all = append(all, "the value is in quotes, which are part of it")
+	}
+	return all
+}
+
+// doubtsOf returns the doubts about the text of a setting.
+func doubtsOf(f *pflag.Flag, text string) []string {
+	switch {
+	case strings.Contains(f.Value.Type(), "int") && octal.MatchString(text):
+		return []string{fmt.Sprintf("%s is read as the octal number %s: remove the leading 0", text, f.Value)}
+	case kindOf(f).canonical != nil:
+		return doubts(strings.TrimSpace(text), strings.Contains(text, "@"))
+	case strings.HasPrefix(text, "~/") && kindName(f) != "string":
+		return append(doubts(text, false), "~ is not expanded: write the full path")
+	}
+	return doubts(text, f.Name == passKey)
+}
+
+// Warnings returns a line for each setting, password file or token file that is valid but probably
+// not what its writer meant. No line holds a password or a token.
+func (s Settings) Warnings() []string {
+	all := append([]string(nil), s.warnings...)
+	if regular(s.DefaultPassFile) {
+		password, _ := passwordIn(s.DefaultPassFile) // Password reports the error
+		for _, note := range SecretWarnings(password) {
+			all = append(all, fmt.Sprintf("--default-pass-file: %s (%s)", note, s.DefaultPassFile))
+		}
+	}
+	known := pflag.NewFlagSet("", pflag.ContinueOnError)
+	s.bind(known)
+	known.VisitAll(func(f *pflag.Flag) {
+		if kindName(f) == "tokens" {
+			all = append(all, TokenWarnings(f.Name, f.Value.String())...)
+		}
+	})
+	return all
+}
+
+// regular reports whether a path names a file that can be read without taking its content away.
+func regular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// SecretWarnings returns the doubts about a password or token that was read from a line of a file.
+func SecretWarnings(secret string) []string {
+	all := doubts(secret, true)
+	if comment.MatchString(secret) {
+		all = append(all, "the value has a # that looks like a comment, but is part of it")
+	}
+	return all
+}
+
+// TokenWarnings returns the doubts about the tokens in the file that a flag names.
+func TokenWarnings(flag, path string) (all []string) {
+	if !regular(path) {
+		return nil
+	}
+	text, _ := readLimited(path, fileBytesMax) // the link reports the error
+	for i, line := range strings.Split(text, "\n") {
+		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "#") {
+			for _, note := range SecretWarnings(line) {
+				all = append(all, fmt.Sprintf("--%s: %s (%s, line %d)", flag, note, path, i+1))
+			}
+		}
+	}
+	return all
+}
