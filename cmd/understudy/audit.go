@@ -11,12 +11,12 @@ import (
 func auditCommand() *cobra.Command {
 	var count int
 	var changes bool
-	cmd := verb("audit", "Show who did what, the newest first: logins, refusals and changes, of all nodes", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("audit", "Show the audit log of all nodes, newest first: logins, denials and changes", cobra.NoArgs, func(c *client, _ []string) error {
 		return list(c, fmt.Sprintf("/api/audit?count=%d&changes=%v", count, changes), []string{"TIME", "NODE", "EVENT", "BY", "ABOUT", "VHOST", "FROM", "TEXT"}, func(x api.AuditLine) []any {
 			return []any{moment(x.Time.UnixMilli()), x.Node, x.Event, orDash(x.By), orDash(x.User), orDash(x.Vhost), orDash(x.Peer), orDash(x.Text)}
 		})
 	})
-	cmd.Flags().IntVar(&count, "count", 100, "how many lines, at most 1000")
-	cmd.Flags().BoolVar(&changes, "changes", false, "only what has changed something")
+	cmd.Flags().IntVar(&count, "count", 100, "number of entries, at most 1000")
+	cmd.Flags().BoolVar(&changes, "changes", false, "show only changes")
 	return cmd
 }

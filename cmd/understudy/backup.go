@@ -22,7 +22,7 @@ import (
 )
 
 func backupCommand() *cobra.Command {
-	return group("backup", "Take backups of a cluster, list and check them", backupRunCommand(), backupListCommand(), backupVerifyCommand())
+	return group("backup", "Take, list and verify backups", backupRunCommand(), backupListCommand(), backupVerifyCommand())
 }
 
 // interruptible is a context that a signal ends.
@@ -34,41 +34,42 @@ func backupRunCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run --source HOST:LINKPORT,... --link-token-file FILE --to PLACE",
 		Short: "Take a backup of a running cluster",
-		Long: `Take a backup of a running cluster through its standby link: a snapshot, and what was committed while that came. The source
-goes on serving; it needs --link-serve-token-file, whose tokens may only read. Name several of its nodes: one that answers is
-enough.
+		Long: `Take a backup of a running cluster through its link port: a snapshot, and the log committed while the
+snapshot was transferred. The cluster keeps serving clients. It needs --link-serve-token-file, whose
+tokens are read-only. List several nodes in --source; one reachable node is enough.
 
-With --follow it goes on until it is stopped: what is committed is in the backup ten seconds later, and every moment since its
-beginning can be restored. Started again, it goes on where it was while the source has its log (--link-hold-seconds there); else,
-and once a week, it begins another backup.
+With --follow the backup is continuous and runs until it is stopped. A commit is in the backup within
+ten seconds, and any point in time since the backup began can be restored. After a restart it resumes
+if the cluster still has the log (its --link-hold-seconds). Otherwise, and once a week, it starts a
+new backup.
 
-An S3 store is found by AWS' own variables: AWS_ENDPOINT_URL for one that is not Amazon's, AWS_REGION, and AWS_ACCESS_KEY_ID with
-AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials.
+S3 is configured by the standard AWS variables: AWS_ENDPOINT_URL for a store other than Amazon's,
+AWS_REGION, and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials.
 
-The files hold messages and hashes of passwords as they are: keep them as you keep the data folders.`,
+The files hold messages and password hashes unencrypted. Protect them like the data directories.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	o, files, asJSON := backup.RunOptions{Version: version()}, certs.Files{}, false
 	f := cmd.Flags()
 	sources := f.String("source", "", "link addresses of the cluster's nodes")
-	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token that is shown to it")
-	to := f.String("to", "", "folder that takes the backups, or s3://BUCKET/PATH")
-	f.BoolVar(&o.Follow, "follow", false, "go on with what is committed, until stopped")
-	f.IntVar(&o.Keep, "keep", 0, "once a backup is whole, remove older ones of the cluster beyond so many; 0 keeps all")
+	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
+	to := f.String("to", "", "destination directory, or s3://BUCKET/PATH")
+	f.BoolVar(&o.Follow, "follow", false, "back up continuously, until stopped")
+	f.IntVar(&o.Keep, "keep", 0, "number of the cluster's backups to keep once a new one is complete; 0 keeps all")
 	linkTLSFlags(cmd, &files)
 	open := placeFlags(cmd)
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if o.Sources, err = config.ParseAddresses(*sources); err == nil && len(o.Sources) == 0 {
-			err = errors.New("it must name the cluster's nodes")
+			err = errors.New("it must name the cluster's link addresses, such as 10.0.0.1:7500")
 		}
 		switch {
 		case err != nil:
 			return usageError{fmt.Errorf("--source: %w", err)}
 		case *to == "":
-			return usageError{errors.New("--to must name the folder that takes the backup, or s3://BUCKET/PATH")}
+			return usageError{errors.New("--to must name the destination directory, or s3://BUCKET/PATH")}
 		case o.Keep < 0:
-			return usageError{errors.New("--keep is a number of backups, or 0 for all")}
+			return usageError{errors.New("--keep: expected a number of backups, or 0 to keep all")}
 		}
 		ctx, stop := interruptible(cmd)
 		defer stop()
@@ -93,7 +94,7 @@ The files hold messages and hashes of passwords as they are: keep them as you ke
 		if asJSON {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(b)
 		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Backup %s of cluster %s is in %s: %s, with all that was committed at %s.\n",
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Backup %s of cluster %s is in %s: %s, recovery point %s.\n",
 			b.ID, b.Cluster, o.To, inBytes(b.Bytes), instant(b.Until))
 		return err
 	}
@@ -102,15 +103,15 @@ The files hold messages and hashes of passwords as they are: keep them as you ke
 
 func linkTLSFlags(cmd *cobra.Command, files *certs.Files) {
 	f := cmd.Flags()
-	f.StringVar(&files.CA, "link-tls-ca", "", "authority by which the source is checked (PEM)")
-	f.StringVar(&files.Cert, "link-tls-cert", "", "certificate to show it (PEM)")
-	f.StringVar(&files.Key, "link-tls-key", "", "key of --link-tls-cert (PEM)")
+	f.StringVar(&files.CA, "link-tls-ca", "", "CA that verifies the cluster's link certificate (PEM)")
+	f.StringVar(&files.Cert, "link-tls-cert", "", "client certificate (PEM)")
+	f.StringVar(&files.Key, "link-tls-key", "", "private key of --link-tls-cert (PEM)")
 }
 
 // placeFlags adds the flags for S3 stores, and returns the function that opens a place with them.
 func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (backup.Place, error) {
 	var o backup.PlaceOptions
-	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout, "retry an S3 request that moves no byte for this long")
+	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout, "retry an S3 request that transfers no data for this long")
 	return func(ctx context.Context, where string) (_ backup.Place, err error) {
 		if o.StallTimeout <= 0 || o.StallTimeout > stallTimeoutMax {
 			return nil, fmt.Errorf("--s3-stall-timeout must be above 0 and at most %v", stallTimeoutMax)
@@ -136,11 +137,11 @@ func backupAge(seconds *float64) string {
 
 // fromFlag is where backups are read. It answers those that are there.
 func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
-	from := cmd.Flags().String("from", "", "folder that has the backups, or s3://BUCKET/PATH")
+	from := cmd.Flags().String("from", "", "directory with the backups, or s3://BUCKET/PATH")
 	open := placeFlags(cmd)
 	return func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
 		if *from == "" {
-			return nil, nil, usageError{errors.New("--from must name the folder that has the backups, or s3://BUCKET/PATH")}
+			return nil, nil, usageError{errors.New("--from must name the directory with the backups, or s3://BUCKET/PATH")}
 		}
 		p, err := open(ctx, *from)
 		if err != nil {
@@ -153,7 +154,7 @@ func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*ba
 
 func backupListCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "list --from PLACE", Short: "List backups, with the moments that each can be restored to", Args: arguments(cobra.NoArgs),
+		Use: "list --from PLACE", Short: "List backups and the time range that each can restore", Args: arguments(cobra.NoArgs),
 	}
 	from, asJSON := fromFlag(cmd), cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -178,14 +179,14 @@ func backupListCommand() *cobra.Command {
 func backupVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify --from PLACE",
-		Short: "Read backups and name every file that is not what was written",
-		Long: `Read backups whole, compare every file with its SHA-256 and every entry of the log with its place there, and name what does not
-fit. With --replay each is restored to a folder for the time being (below TMPDIR, which needs the room), and its state compared with what the source
-had. The exit code is 1 if anything is wrong.`,
+		Short: "Verify backups, and list the damaged or missing files",
+		Long: `Read each backup completely, check every file against its SHA-256 and the log for gaps, and list the
+faults. With --replay each backup is also restored to a temporary directory (under TMPDIR, which
+needs the space) and its state is compared with the cluster's. The exit code is 1 if there are faults.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	from, f := fromFlag(cmd), cmd.Flags()
-	id, replay, asJSON := f.String("backup", "", "only this one"), f.Bool("replay", false, "apply everything too"), f.Bool("json", false, "print JSON")
+	id, replay, asJSON := f.String("backup", "", "ID of the backup to verify (default: all)"), f.Bool("replay", false, "also restore each backup to a temporary directory"), f.Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interruptible(cmd)
 		defer stop()
@@ -194,7 +195,7 @@ had. The exit code is 1 if anything is wrong.`,
 			return err
 		}
 		if list = slices.DeleteFunc(list, func(b *backup.Backup) bool { return *id != "" && b.ID != *id || b.State == backup.Unfinished }); len(list) == 0 {
-			return fmt.Errorf("%s has no such backup", p)
+			return fmt.Errorf("%s has no such backup: understudy backup list shows the IDs", p)
 		}
 		return verify(ctx, cmd.OutOrStdout(), list, *replay, *asJSON)
 	}
@@ -228,7 +229,7 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 			fmt.Fprintf(out, "%s: %s\n", cell(x.File), cell(x.What))
 		}
 		if len(faults) == 0 {
-			fmt.Fprintf(out, "%s is as it was written: %s, %d files.\n", b.ID, inBytes(b.Bytes), b.Files)
+			fmt.Fprintf(out, "%s is intact: %s, %d files.\n", b.ID, inBytes(b.Bytes), b.Files)
 		}
 	}
 	if asJSON {
@@ -237,7 +238,7 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 		}
 	}
 	if wrong > 0 {
-		return fmt.Errorf("%d faults", wrong)
+		return fmt.Errorf("verification found %s: take a new backup", counted(wrong, "fault"))
 	}
 	return nil
 }

@@ -34,25 +34,27 @@ const (
 // client asks a node's admin API.
 type client struct {
 	url, user string
-	ca        string // file with the authority of an admin port's certificate
-	hint      string // for who gets no answer; "" for that of --admin-url
+	ca        string // file with the CA of the admin port's certificate
+	hint      string // added to a connection error; "" for the default
 	json      bool
 	out       io.Writer
 	progress  io.Writer     // of long work, where somebody may read along
 	timeout   time.Duration // for an answer
+	status    reporter      // of slow requests
+	activity  string        // describes a request that is expected to take long
 	web       *http.Client  // made at the first request
 }
 
 // flags declares the flags of every verb that asks the admin API.
 func (c *client) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.url, "admin-url", "http://127.0.0.1:15672", "admin API of a running node (or UNDERSTUDY_ADMIN_URL)")
+	cmd.Flags().StringVar(&c.url, "admin-url", "http://127.0.0.1:15672", "URL of a running node's admin API (or UNDERSTUDY_ADMIN_URL)")
 	c.credentials(cmd)
-	cmd.Flags().BoolVar(&c.json, "json", false, "print the admin API's JSON")
+	cmd.Flags().BoolVar(&c.json, "json", false, "print JSON")
 }
 
 func (c *client) credentials(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.user, "user", "guest:guest", "USER:PASSWORD (or UNDERSTUDY_USER, which others of this machine cannot see)")
-	cmd.Flags().StringVar(&c.ca, "admin-ca", "", "file with the authority of an https:// --admin-url (PEM; default the system's authorities; or UNDERSTUDY_ADMIN_CA)")
+	cmd.Flags().StringVar(&c.user, "user", "guest:guest", "USER:PASSWORD (or UNDERSTUDY_USER, which other users of this host cannot see)")
+	cmd.Flags().StringVar(&c.ca, "admin-ca", "", "CA that verifies an https:// --admin-url (PEM; or UNDERSTUDY_ADMIN_CA; default: the system's CAs)")
 }
 
 // fromEnvironment gives flags of the verbs that were not given the values of their variables: --admin-url that of UNDERSTUDY_ADMIN_URL.
@@ -78,7 +80,7 @@ func verb(use, short string, args cobra.PositionalArgs, run func(c *client, args
 	cmd := &cobra.Command{Use: use, Short: short, Args: arguments(args)}
 	c.flags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		c.out, c.progress = cmd.OutOrStdout(), cmd.ErrOrStderr()
+		c.out, c.progress, c.status = cmd.OutOrStdout(), cmd.ErrOrStderr(), reporterFor(cmd)
 		return run(c, args)
 	}
 	return cmd
@@ -88,9 +90,12 @@ func verb(use, short string, args cobra.PositionalArgs, run func(c *client, args
 func (c *client) do(method, path string, body any) ([]byte, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
+	if c.status.terminal || c.activity != "" || c.timeout > callTimeout {
+		defer c.status.start(func() string { return cmp.Or(c.activity, "waiting for "+c.url) })()
+	}
 	text, err := c.ask(ctx, method, path, body)
 	if err != nil && ctx.Err() != nil {
-		return nil, fmt.Errorf("interrupted: %s may have done what it was asked for, or do it yet", c.url)
+		return nil, fmt.Errorf("interrupted: the request to %s may still take effect; check before repeating it", c.url)
 	}
 	return text, err
 }
@@ -116,15 +121,15 @@ func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte
 		if errors.As(err, &where) {
 			err = where.Err
 		}
-		return nil, fmt.Errorf("no answer from %s: %w (%s)", c.url, err, cmp.Or(c.hint, "is the node running? --admin-url names another"))
+		return nil, fmt.Errorf("no response from %s: %w (%s)", c.url, err, cmp.Or(c.hint, "is the node running? Use --admin-url for another address"))
 	}
 	defer answer.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(answer.Body, answerBytesMax+1))
 	if len(text) > answerBytesMax {
-		err = fmt.Errorf("it exceeds the limit of %d bytes: ask for less, such as one vhost", answerBytesMax)
+		err = fmt.Errorf("it exceeds the limit of %d bytes: narrow the request, such as with --vhost", answerBytesMax)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("answer from %s: %w", c.url, err)
+		return nil, fmt.Errorf("response from %s: %w", c.url, err)
 	}
 	if answer.StatusCode/100 != 2 {
 		return nil, c.refused(path, answer, text)
@@ -148,11 +153,11 @@ func (c *client) request(ctx context.Context, method, path string, body any) (*h
 	}
 	r, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.url, "/")+path, bytes.NewReader(b))
 	if err != nil {
-		return nil, usageError{fmt.Errorf("--admin-url: %w", err)}
+		return nil, usageError{fmt.Errorf("--admin-url: %q is not http://HOST:PORT", c.url)}
 	}
 	user, password, ok := strings.Cut(c.user, ":")
 	if !ok {
-		return nil, usageError{errors.New("--user is USER:PASSWORD")}
+		return nil, usageError{errors.New("--user: expected USER:PASSWORD")}
 	}
 	r.SetBasicAuth(user, password)
 	r.Header.Set("Content-Type", "application/json")
@@ -167,16 +172,16 @@ func (c *client) refused(path string, answer *http.Response, body []byte) error 
 	status := strings.ToLower(answer.Status)
 	switch {
 	case certs.WantsTLS(answer, body):
-		return usageError{fmt.Errorf("--admin-url: %s speaks HTTPS: begin with https://", c.url)}
+		return usageError{fmt.Errorf("--admin-url: %s requires HTTPS: begin the URL with https://", c.url)}
 	case json.Unmarshal(body, &e) == nil && len(e.Faults) > 0:
 		return fmt.Errorf("%s:\n%s", status, strings.Join(e.Faults, "\n"))
 	case e.Reason == notFound:
-		return fmt.Errorf("%s: nothing is at %s: check the names", status, path)
+		return fmt.Errorf("%s: %s does not exist: check the names and the vhost", status, strings.TrimSuffix(path, "?"))
 	case e.Reason == "":
-		return fmt.Errorf("the node answered %s", answer.Status)
+		return fmt.Errorf("the node responded with %s", answer.Status)
 	case answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden:
 		user, _, _ := strings.Cut(c.user, ":")
-		return fmt.Errorf("%s: %s (asked as %q; --user USER:PASSWORD asks as another)", status, e.Reason, user)
+		return fmt.Errorf("%s: %s (as user %q; use --user USER:PASSWORD for another)", status, e.Reason, user)
 	}
 	return fmt.Errorf("%s: %s", status, e.Reason)
 }
@@ -191,10 +196,24 @@ func (c *client) get(path string, v any) (printed bool, err error) {
 		_, err = c.out.Write(b)
 		return true, err
 	}
-	if err := json.Unmarshal(b, v); err != nil {
-		return false, fmt.Errorf("answer from %s is not understood: %w", c.url, err)
+	return false, c.decode(b, v)
+}
+
+// fetch decodes the response to a GET into v, whether or not --json is set.
+func (c *client) fetch(path string, v any) error {
+	b, err := c.do(http.MethodGet, path, nil)
+	if err != nil {
+		return err
 	}
-	return false, nil
+	return c.decode(b, v)
+}
+
+// decode parses a response of the admin API.
+func (c *client) decode(response []byte, v any) error {
+	if json.Unmarshal(response, v) != nil {
+		return fmt.Errorf("unexpected response from %s: check that --admin-url is the admin port of an Understudy node", c.url)
+	}
+	return nil
 }
 
 // table prints rows under their titles.

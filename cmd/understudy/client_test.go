@@ -31,7 +31,7 @@ func TestAnInterruptedVerbSaysThatItMayHaveWorked(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // the exit code says it
-	if code := cmd.ProcessState.ExitCode(); code != exitFailure || !strings.Contains(text.String(), "interrupted: "+s.URL+" may have done") {
+	if code := cmd.ProcessState.ExitCode(); code != exitFailure || !strings.Contains(text.String(), s.URL+" may still take effect") {
 		t.Errorf("exit %d: %s", code, text.String())
 	}
 }

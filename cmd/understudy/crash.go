@@ -43,7 +43,7 @@ func keepCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 		if err := errors.Join(os.Truncate(path, min(info.Size(), crashBytesMax)), durable.Rename(fs, path, last)); err != nil {
 			return err
 		}
-		logger.Warn("the process before this one crashed", "trace", last)
+		logger.Warn("the previous process crashed", "trace", last)
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -20,7 +21,7 @@ const importTimeout = 5 * time.Minute
 
 // definitionsCommand are the verbs of definitions.
 func definitionsCommand() *cobra.Command {
-	return group("definitions", "Users, vhosts, queues and all else but messages, as RabbitMQ's JSON", exportDefinitions(), importDefinitions())
+	return group("definitions", "Export and import everything but messages, in RabbitMQ's JSON format", exportDefinitions(), importDefinitions())
 }
 
 // definitionsPath is the API's path, of one vhost where one is named.
@@ -33,7 +34,10 @@ func definitionsPath(vhost string) string {
 
 func exportDefinitions() *cobra.Command {
 	var vhost string
-	cmd := verb("export [FILE]", "Write the definitions to a file, or print them", cobra.MaximumNArgs(1), func(c *client, args []string) error {
+	cmd := verb("export [FILE]", "Export the definitions to a file, or print them", cobra.MaximumNArgs(1), func(c *client, args []string) error {
+		if len(args) > 0 {
+			c.activity = "exporting definitions"
+		}
 		text, err := c.do(http.MethodGet, definitionsPath(vhost), nil)
 		if err != nil {
 			return err
@@ -42,70 +46,116 @@ func exportDefinitions() *cobra.Command {
 			_, err = c.out.Write(text)
 			return err
 		}
-		return os.WriteFile(args[0], text, 0o600) // there are hashes of passwords in it
+		return os.WriteFile(args[0], text, 0o600) // it holds password hashes
 	})
-	cmd.Flags().StringVar(&vhost, "vhost", "", "only of this vhost")
+	cmd.Flags().StringVar(&vhost, "vhost", "", "export only this vhost")
 	return cmd
+}
+
+// definitionsImport is one run of definitions import.
+type definitionsImport struct {
+	*client
+	vhost, file string
+	skip, dry   bool
 }
 
 func importDefinitions() *cobra.Command {
-	var vhost string
-	var skip, dry bool
-	cmd := verb("import FILE", "Have the cluster become what a file says, on top of what it has; a file with any fault changes nothing", cobra.ExactArgs(1),
+	var x definitionsImport
+	cmd := verb("import FILE", "Merge definitions from a file; a file with any error changes nothing", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
-			text, err := os.ReadFile(args[0])
-			if err != nil {
-				return err
-			}
-			path := fmt.Sprintf("%s?skip-refused=%v&dry-run=%v", definitionsPath(vhost), skip, dry)
-			c.timeout = importTimeout
-			text, err = c.do(http.MethodPost, path, text)
-			if err != nil && !skip && strings.HasPrefix(err.Error(), "400 ") {
-				return fmt.Errorf("%s: %w\n(--skip-refused imports the rest of a file that can be read)", args[0], err)
-			}
-			if err != nil || len(text) == 0 {
-				return err
-			}
-			if c.json {
-				_, err = c.out.Write(text)
-				return err
-			}
-			if dry {
-				return c.showPreview(text)
-			}
-			var done api.Imported
-			if err := json.Unmarshal(text, &done); err != nil {
-				return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
-			}
-			fmt.Fprintf(c.out, "imported without\n%s\n", strings.Join(done.LeftOut, "\n"))
-			return nil
+			x.client, x.file, c.timeout = c, args[0], importTimeout
+			return x.run()
 		})
-	cmd.Flags().BoolVar(&skip, "skip-refused", false, "leave out what is refused, name it, and import the rest")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "import nothing, show what would be made and changed")
-	cmd.Flags().StringVar(&vhost, "vhost", "", "into this vhost: a file of one vhost's definitions")
+	cmd.Flags().BoolVar(&x.skip, "skip-refused", false, "skip and list the invalid entries, and import the rest")
+	cmd.Flags().BoolVar(&x.dry, "dry-run", false, "only show what would be created and changed")
+	cmd.Flags().StringVar(&x.vhost, "vhost", "", "import one vhost's definitions into this vhost")
 	return cmd
 }
 
-func (c *client) showPreview(text []byte) error {
-	var p api.ImportPreview
-	if err := json.Unmarshal(text, &p); err != nil {
-		return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
+// run starts with a dry run, which supplies the summary: like RabbitMQ's, a real import returns none.
+func (x *definitionsImport) run() error {
+	text, err := os.ReadFile(x.file)
+	if err != nil {
+		return err
 	}
-	var rows [][]any
-	for what, list := range map[string][]api.Defined{"make": p.Made, "change": p.Changed} {
-		for _, x := range list {
-			rows = append(rows, []any{what, x.Kind, orDash(x.Vhost), x.Name})
+	x.activity = "checking " + x.file
+	response, err := x.post(text, true)
+	if err != nil || len(response) == 0 { // a server without dry runs has imported the file
+		return err
+	}
+	if x.dry && x.json {
+		_, err = x.out.Write(response)
+		return err
+	}
+	var p api.ImportPreview
+	if err := x.decode(response, &p); err != nil {
+		return err
+	}
+	if x.dry {
+		return x.showPreview(&p)
+	}
+	x.activity = "importing " + counted(len(p.Made)+len(p.Changed), "definition")
+	if response, err = x.post(text, false); err != nil {
+		return err
+	}
+	done := api.Imported{LeftOut: []string{}}
+	if len(response) > 0 {
+		if err := x.decode(response, &done); err != nil {
+			return err
 		}
 	}
-	slices.SortStableFunc(rows, func(a, b []any) int { return strings.Compare(b[0].(string), a[0].(string)) })
-	if len(rows) > 0 {
+	p.LeftOut = done.LeftOut
+	return x.showSummary(&p)
+}
+
+func (x *definitionsImport) post(text []byte, dry bool) ([]byte, error) {
+	response, err := x.do(http.MethodPost, fmt.Sprintf("%s?skip-refused=%v&dry-run=%v", definitionsPath(x.vhost), x.skip, dry), text)
+	if err != nil && !x.skip && strings.HasPrefix(err.Error(), "400 ") {
+		return nil, fmt.Errorf("%s: %w\n(if the file is valid JSON, --skip-refused imports the rest)", x.file, err)
+	}
+	return response, err
+}
+
+func (c *client) showPreview(p *api.ImportPreview) error {
+	row := func(action string) func(api.Defined) []any {
+		return func(x api.Defined) []any { return []any{action, x.Kind, orDash(x.Vhost), x.Name} }
+	}
+	if rows := append(rowsOf(p.Made, row("make")), rowsOf(p.Changed, row("change"))...); len(rows) > 0 {
 		if err := table(c.out, []string{"WOULD", "KIND", "VHOST", "NAME"}, rows); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(c.out, "%d to make, %d to change, %d are there as they should be\n", len(p.Made), len(p.Changed), p.Left)
-	if len(p.LeftOut) > 0 {
-		fmt.Fprintf(c.out, "left out:\n%s\n", strings.Join(p.LeftOut, "\n"))
+	fmt.Fprintf(c.out, "%d to create, %d to change, %d unchanged\n", len(p.Made), len(p.Changed), p.Left)
+	return c.showSkipped(p.LeftOut)
+}
+
+func (c *client) showSummary(p *api.ImportPreview) error {
+	if c.json {
+		return json.NewEncoder(c.out).Encode(p)
 	}
-	return nil
+	fmt.Fprintf(c.out, "imported: %d created%s, %d changed%s, %d unchanged\n", len(p.Made), byKind(p.Made), len(p.Changed), byKind(p.Changed), p.Left)
+	return c.showSkipped(p.LeftOut)
+}
+
+func (c *client) showSkipped(faults []string) (err error) {
+	if len(faults) > 0 {
+		_, err = fmt.Fprintf(c.out, "%d skipped:\n%s\n", len(faults), strings.Join(faults, "\n"))
+	}
+	return err
+}
+
+// byKind returns a text such as " (1 exchange, 2 queues)", or nothing for an empty list.
+func byKind(list []api.Defined) string {
+	counts := map[string]int{}
+	for _, x := range list {
+		counts[x.Kind]++
+	}
+	var parts []string
+	for _, kind := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, counted(counts[kind], kind))
+	}
+	if parts == nil {
+		return ""
+	}
+	return " (" + strings.Join(parts, ", ") + ")"
 }

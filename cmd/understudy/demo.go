@@ -39,20 +39,21 @@ const (
 func demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Show the whole story on this machine: a cluster dies, its standby takes over, a session goes on",
-		Long: `Start a source of three nodes and a standby on free loopback ports, with data in a temporary folder. A client with a
-session publishes and consumes. Then every node of the source is killed at once, the standby is promoted, and the client
-goes on. The account at the end says what became of each message. Takes less than two minutes, and removes what it made.
+		Short: "Demonstrate a failover on this host: the primary fails, the standby is promoted, a session resumes",
+		Long: `Start a three-node primary and a standby on free loopback ports, with data in a temporary directory. A
+client with a session publishes and consumes. Then all nodes of the primary are killed, the standby is
+promoted, and the client resumes. The last line counts lost and duplicated messages. The demo takes
+less than two minutes and removes its files.
 
-With --trace it is a shorter one: three nodes, and one message whose consumer's node is killed. The message's way is shown as the
-OpenTelemetry spans that the nodes have sent; with --otlp-endpoint a collector gets them too.`,
+With --trace, start three nodes and trace one message whose consumer's node is killed. The demo prints
+the OpenTelemetry spans that the nodes exported; --otlp-endpoint also sends them to a collector.`,
 		Args: arguments(cobra.NoArgs),
 	}
-	traces := cmd.Flags().Bool("trace", false, "show one message's way over the death of a node")
-	endpoint := cmd.Flags().String("otlp-endpoint", "", "with --trace: URL of a collector that gets the spans too, such as http://127.0.0.1:4318")
+	traces := cmd.Flags().Bool("trace", false, "trace one message through a node failure")
+	endpoint := cmd.Flags().String("otlp-endpoint", "", "with --trace: URL of a collector that also receives the spans, such as http://127.0.0.1:4318")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *endpoint != "" && !*traces {
-			return usageError{errors.New("--otlp-endpoint goes with --trace")}
+			return usageError{errors.New("--otlp-endpoint requires --trace")}
 		}
 		interruptible, over := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer over()
@@ -75,7 +76,7 @@ OpenTelemetry spans that the nodes have sent; with --otlp-endpoint a collector g
 		}
 		d.stop()
 		if err != nil && interruptible.Err() != nil {
-			err = errors.New("interrupted: what it made is removed")
+			err = errors.New("interrupted; the demo's nodes and files were removed")
 		}
 		return errors.Join(err, os.RemoveAll(dir))
 	}
@@ -111,7 +112,7 @@ func (d *demo) run(ctx context.Context) error {
 	if err := d.start(ctx); err != nil {
 		return err
 	}
-	d.say("a source of three nodes and its standby are up")
+	d.say("a three-node primary and its standby are running")
 	s, err := resume.Dial(ctx, d.options())
 	if err != nil {
 		return err
@@ -127,7 +128,7 @@ func (d *demo) run(ctx context.Context) error {
 	if err := d.await(ctx, "messages are confirmed", func() bool { return d.confirmed.Load() >= demoBefore }); err != nil {
 		return err
 	}
-	d.say("%d messages are confirmed; the three nodes of the source are killed now", d.confirmed.Load())
+	d.say("%d messages confirmed; killing all three nodes of the primary", d.confirmed.Load())
 	for _, n := range d.source {
 		_ = n.cmd.Process.Signal(syscall.SIGKILL)
 	}
@@ -136,12 +137,12 @@ func (d *demo) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.say("the standby is promoted after %v; what it says may be missing: %s", time.Since(before).Round(time.Millisecond), report)
+	d.say("standby promoted after %v; recovery point: %s", time.Since(before).Round(time.Millisecond), report)
 	confirmed := d.confirmed.Load()
-	if err := d.await(ctx, "the client goes on", func() bool { return d.confirmed.Load() >= confirmed+demoAfter }); err != nil {
+	if err := d.await(ctx, "the client resumes", func() bool { return d.confirmed.Load() >= confirmed+demoAfter }); err != nil {
 		return err
 	}
-	d.say("the client goes on after %v", time.Since(before).Round(time.Millisecond))
+	d.say("client resumed after %v", time.Since(before).Round(time.Millisecond))
 	stop()
 	clients.Wait()
 	return d.account(ctx, s)
@@ -158,19 +159,19 @@ func (d *demo) account(ctx context.Context, s *resume.Session) error {
 	wait.Wait()
 	_ = s.Close(ctx)
 	d.mu.Lock()
-	doubled := 0
+	duplicated := 0
 	for _, n := range d.seen {
 		if n > 1 {
-			doubled++
+			duplicated++
 		}
 	}
 	consumed := len(d.seen)
 	d.mu.Unlock()
 	lost := d.missing()
-	d.say("\npublished %d, confirmed %d, consumed %d, lost %d, doubled %d, session resumed: %v",
-		d.published.Load(), d.confirmed.Load(), consumed, lost, doubled, d.resumed.Load())
-	if lost > 0 || doubled > 0 || !d.resumed.Load() {
-		return errors.New("the account is not what was promised")
+	d.say("\npublished %d, confirmed %d, consumed %d, lost %d, duplicated %d, session resumed: %v",
+		d.published.Load(), d.confirmed.Load(), consumed, lost, duplicated, d.resumed.Load())
+	if lost > 0 || duplicated > 0 || !d.resumed.Load() {
+		return errors.New("the demo failed: messages were lost or duplicated, or the session did not resume")
 	}
 	return nil
 }
@@ -294,7 +295,7 @@ func (d *demo) launch(ctx context.Context, token, members, links string) error {
 	if err != nil {
 		return err
 	}
-	return d.await(ctx, "the standby follows", func() bool {
+	return d.await(ctx, "the standby replicates", func() bool {
 		if !d.sourceReady(ctx) {
 			return false
 		}
@@ -374,10 +375,10 @@ func (d *demo) promote(ctx context.Context) (string, error) {
 	}
 	for _, g := range p.Groups {
 		if g.MissingSince != nil {
-			return "what was confirmed after " + moment(*g.MissingSince), nil
+			return moment(*g.MissingSince), nil
 		}
 	}
-	return "not known", ctx.Err()
+	return "unknown", ctx.Err()
 }
 
 func (d *demo) await(ctx context.Context, what string, is func() bool) error {
@@ -385,7 +386,7 @@ func (d *demo) await(ctx context.Context, what string, is func() bool) error {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("never: %s: %w", what, ctx.Err())
+			return fmt.Errorf("timed out waiting until %s: check that this host is not overloaded", what)
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (d *demo) trace(ctx context.Context, endpoint string) error {
 	if err != nil {
 		return err
 	}
-	d.say("three nodes are up; node %d leads", leader+1)
+	d.say("three nodes are running; node %d is the leader", leader+1)
 	resumed := make(chan struct{}, 1)
 	consumer, err := resume.Dial(ctx, resume.Options{URLs: d.from(leader), Events: func(e resume.Event) {
 		if e.Kind == resume.Resumed {
@@ -60,7 +60,7 @@ func (d *demo) trace(ctx context.Context, endpoint string) error {
 	if _, err := r.Await(ctx, has("deliver "+tracedQueue)); err != nil {
 		return err
 	}
-	d.say("the consumer has the message, and node %d is killed", leader+1)
+	d.say("the consumer has the message; killing node %d", leader+1)
 	_ = d.source[leader].cmd.Process.Signal(syscall.SIGKILL)
 	select {
 	case <-resumed:
@@ -160,7 +160,7 @@ func (d *demo) publishOne(ctx context.Context, node int) error {
 			return err
 		}
 		if ok, err := confirm.WaitContext(ctx); err != nil || !ok {
-			return errors.Join(errors.New("the message is not confirmed"), err)
+			return errors.Join(errors.New("the message was not confirmed"), err)
 		}
 		return nil
 	})
@@ -183,7 +183,7 @@ func forward(ctx context.Context, r *spans.Receiver, endpoint string) error {
 		}
 		_ = answer.Body.Close()
 		if answer.StatusCode != http.StatusOK {
-			return fmt.Errorf("--otlp-endpoint: the collector answers %s", answer.Status)
+			return fmt.Errorf("--otlp-endpoint: the collector responded with %s", answer.Status)
 		}
 	}
 	return nil

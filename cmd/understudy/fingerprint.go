@@ -22,15 +22,16 @@ import (
 func fingerprintCommand() *cobra.Command {
 	var data string
 	var at map[string]int64
-	cmd := verb("fingerprint", "Print each group's fingerprint as JSON, to be compared between nodes", cobra.NoArgs,
+	cmd := verb("fingerprint", "Print each Raft group's state fingerprint as JSON, to compare nodes", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			c.json = false
 			rows, err := []api.Fingerprint(nil), error(nil)
 			switch {
 			case data != "":
+				defer c.status.start(func() string { return "replaying the log" })()
 				rows, err = fingerprintsAt(data, at)
 			case len(at) > 0:
-				err = usageError{errors.New("--at takes --data too: a running node tells its fingerprints of now only")}
+				err = usageError{errors.New("--at requires --data: a running node reports only its current fingerprints")}
 			default:
 				rows, err = c.fingerprints()
 			}
@@ -39,12 +40,13 @@ func fingerprintCommand() *cobra.Command {
 			}
 			return json.NewEncoder(c.out).Encode(rows)
 		})
-	cmd.Long = `Print each group's fingerprint as JSON, to be compared between nodes.
+	cmd.Long = `Print each Raft group's state fingerprint as JSON, to compare nodes.
 
-With --data and --at it is not a running node's of now, but a stopped one's as it was after an entry of its log: of a former
-source at the cuts that GET /api/link/promotion of the promoted cluster tells, to be compared with the fingerprints there.`
-	cmd.Flags().StringVar(&data, "data", "", "data folder of a node that does not run")
-	cmd.Flags().StringToInt64Var(&at, "at", nil, "with --data: GROUP=INDEX,... of the entries")
+With --data and --at, print the fingerprints of a stopped node as of the given log entries. Use this to
+compare a former primary with the positions and fingerprints in the promoted cluster's
+GET /api/link/promotion.`
+	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node")
+	cmd.Flags().StringToInt64Var(&at, "at", nil, "with --data: the log entries, as GROUP=INDEX,...")
 	return cmd
 }
 
@@ -64,7 +66,7 @@ func (c *client) fingerprints() ([]api.Fingerprint, error) {
 // fingerprintsAt are those of a stopped node's groups after an entry of each.
 func fingerprintsAt(data string, at map[string]int64) (rows []api.Fingerprint, err error) {
 	if len(at) == 0 {
-		return nil, usageError{errors.New("--data takes --at too: the fingerprint of which entries?")}
+		return nil, usageError{errors.New("--data requires --at with the log entries, such as --at 0=120,1=4711")}
 	}
 	folder, err := node.OpenUsedFolder(nil, data, opener())
 	if err != nil {
@@ -75,7 +77,7 @@ func fingerprintsAt(data string, at map[string]int64) (rows []api.Fingerprint, e
 	for name, index := range at {
 		group, err := strconv.ParseUint(name, 10, 64)
 		if err != nil || index <= 0 {
-			return nil, usageError{fmt.Errorf("--at %s=%d: want GROUP=INDEX", name, index)}
+			return nil, usageError{fmt.Errorf("--at %s=%d: expected GROUP=INDEX, such as 1=4711", name, index)}
 		}
 		if err := x.begin(data, group, uint64(index)); err != nil {
 			return nil, err
@@ -98,7 +100,7 @@ func (x *past) begin(data string, group, index uint64) error {
 		return err
 	}
 	if applied > index {
-		return fmt.Errorf("group %d: the newest checkpoint in %s is of entry %d, beyond %d: what was before it cannot be told", group, data, applied, index)
+		return fmt.Errorf("group %d: the newest checkpoint in %s is at entry %d, after %d: earlier states cannot be computed", group, data, applied, index)
 	}
 	x.at[group], x.groups[group], x.rows[group] = index, &study{m, applied}, &api.Fingerprint{Group: group, Applied: applied}
 	return nil

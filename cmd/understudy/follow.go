@@ -28,7 +28,7 @@ func followCommand() *cobra.Command {
 		prefetch        int
 		finish          bool
 	)
-	cmd := verb("follow", "Move messages from a RabbitMQ while its applications move here", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("follow", "Move messages from RabbitMQ while its applications switch to this cluster", cobra.NoArgs, func(c *client, _ []string) error {
 		brokers, err := bridge.NewFollower(from, to, prefetch)
 		if err != nil {
 			return usageError{err}
@@ -46,21 +46,24 @@ func followCommand() *cobra.Command {
 			Note:  func(text string) { fmt.Fprintln(os.Stderr, cell(text)) },
 		})
 	})
-	cmd.Long = `Move messages from a RabbitMQ while its applications move here, one at a time, consumers first. Import its definitions first.
+	cmd.Long = `Move messages from RabbitMQ while its applications switch to this cluster, one at a time and
+consumers first. Import RabbitMQ's definitions before you start.
 
-A queue's messages move as soon as it has a consumer here, in all vhosts unless a URI names one. A message leaves RabbitMQ once it is confirmed here,
-in order, with its properties, headers, exchange and routing key. After an interruption, start the command again: nothing is lost, and messages
-that were in flight may be duplicated.
+A queue's messages move as soon as the queue has a consumer here. All vhosts are covered unless a URI
+names one. A message is removed from RabbitMQ once it is confirmed here; order, properties, headers,
+exchange and routing key are preserved. After an interruption, run the command again: nothing is
+lost, but messages that were in flight may be duplicated.
 
-With --finish all remaining messages move. The command exits 0 only when all of RabbitMQ's queues have been empty, and no client has been connected,
-for a minute: then RabbitMQ can be stopped. To move back, exchange the addresses.`
+With --finish, all remaining messages move. The command exits with 0 only after all of RabbitMQ's
+queues have been empty, with no client connected, for a minute. RabbitMQ can then be stopped. To
+migrate back, swap the addresses.`
 	cmd.Example = `  understudy migrate follow --from amqp://USER:PASSWORD@rabbit.example.com
   understudy migrate follow --from amqp://USER:PASSWORD@rabbit.example.com --finish`
-	cmd.Flags().StringVar(&from, "from", "", "URI of the RabbitMQ; without a vhost, all vhosts")
-	cmd.Flags().StringVar(&to, "to", "amqp://guest:guest@127.0.0.1", "URI of this cluster, as an administrator")
-	cmd.Flags().StringVar(&admin, "from-admin", "", "URL of RabbitMQ's management, which --finish asks for its queues and clients (default port 15672 of --from's host)")
-	cmd.Flags().IntVar(&prefetch, "prefetch", 1000, "messages of a queue that are under way, which may come twice after a failure")
-	cmd.Flags().BoolVar(&finish, "finish", false, "draw all that is left, and end once RabbitMQ can be stopped")
+	cmd.Flags().StringVar(&from, "from", "", "AMQP URI of RabbitMQ; without a vhost, all vhosts are migrated")
+	cmd.Flags().StringVar(&to, "to", "amqp://guest:guest@127.0.0.1", "AMQP URI of this cluster, with an administrator's credentials")
+	cmd.Flags().StringVar(&admin, "from-admin", "", "URL of RabbitMQ's management API, which --finish queries for queues and clients (default: port 15672 on the host of --from)")
+	cmd.Flags().IntVar(&prefetch, "prefetch", 1000, "messages in flight per queue; this many may be duplicated after a failure")
+	cmd.Flags().BoolVar(&finish, "finish", false, "move all remaining messages, and exit once RabbitMQ can be stopped")
 	_ = cmd.MarkFlagRequired("from")
 	return cmd
 }
@@ -80,6 +83,6 @@ func follow(c *client, f *migrate.Follow) error {
 	case c.json:
 		return json.NewEncoder(c.out).Encode(map[string]int64{"moved": f.Moved()})
 	}
-	_, err := fmt.Fprintf(c.out, "%d messages moved. Nobody is connected to RabbitMQ, and it is empty: it can be stopped.\n", f.Moved())
+	_, err := fmt.Fprintf(c.out, "%d messages moved. RabbitMQ is empty and has no clients: it can be stopped.\n", f.Moved())
 	return err
 }

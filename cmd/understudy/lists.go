@@ -1,27 +1,69 @@
 package main
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
-
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// listVerb lists what path answers, of one vhost with --vhost.
+// listVerb lists the items at path, or with --vhost those at path/VHOST.
 func listVerb[T any](short, path string, titles []string, row func(T) []any) *cobra.Command {
+	return clientListVerb(short, path, titles, func(item T, _ func(string) string) []any { return row(item) })
+}
+
+// clientListVerb is listVerb for rows that show the name of a connection's client.
+func clientListVerb[T any](short, path string, titles []string, row func(T, func(string) string) []any) *cobra.Command {
 	var vhost string
 	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error {
-		where := path
+		where, clientOf := path, c.clientNames()
 		if vhost != "" {
 			where += "/" + url.PathEscape(vhost)
 		}
-		return list(c, where, titles, row)
+		return list(c, where, titles, func(item T) []any { return row(item, clientOf) })
 	})
-	cmd.Flags().StringVar(&vhost, "vhost", "", "only of this vhost")
+	cmd.Flags().StringVar(&vhost, "vhost", "", "list only this vhost")
 	return cmd
+}
+
+// filteredListVerb is listVerb for a path without a route per vhost. A row begins with its vhost.
+func filteredListVerb[T any](short, path string, titles []string, row func(T) []any) *cobra.Command {
+	var vhost string
+	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error {
+		if vhost == "" {
+			return list(c, path, titles, row)
+		}
+		if _, err := c.do(http.MethodGet, vhostPath(vhost), nil); err != nil {
+			return err
+		}
+		return listWhere(c, path, titles, row, func(item T) bool { return row(item)[0] == vhost })
+	})
+	cmd.Flags().StringVar(&vhost, "vhost", "", "list only this vhost")
+	return cmd
+}
+
+// listWhere is list for the items that keep accepts.
+func listWhere[T any](c *client, path string, titles []string, row func(T) []any, keep func(T) bool) error {
+	var all []json.RawMessage
+	if err := c.fetch(path, &all); err != nil {
+		return err
+	}
+	kept, rows := []json.RawMessage{}, [][]any{}
+	for _, raw := range all {
+		var item T
+		if err := c.decode(raw, &item); err != nil {
+			return err
+		}
+		if keep(item) {
+			kept, rows = append(kept, raw), append(rows, row(item))
+		}
+	}
+	if c.json {
+		return json.NewEncoder(c.out).Encode(kept)
+	}
+	return table(c.out, titles, rows)
 }
 
 func list[T any](c *client, path string, titles []string, row func(T) []any) error {
@@ -45,42 +87,11 @@ func rowsOf[T any](items []T, row func(T) []any) [][]any {
 	return rows
 }
 
-// listCommands are the verbs that show what the cluster holds, and those beside them.
+// listCommands returns the subcommands for the objects in a vhost and for clients.
 func listCommands() []*cobra.Command {
 	return []*cobra.Command{
-		group("queues", "Queues", listQueues(), addQueue(), peekMessages(), listUnacked(), moveMessages(), pauseQueue(true), pauseQueue(false), purgeQueue(), deleteQueue()),
-		group("exchanges", "Exchanges", listVerb("List exchanges", "/api/exchanges",
-			[]string{"VHOST", "NAME", "TYPE", "DURABLE", "AUTO-DELETE", "INTERNAL"},
-			func(x api.Exchange) []any {
-				return []any{x.Vhost, x.Name, x.Type, x.Durable, x.AutoDelete, x.Internal}
-			}), routeMessage()),
-		group("bindings", "Bindings", listVerb("List bindings", "/api/bindings",
-			[]string{"VHOST", "SOURCE", "KEY", "TO", "DESTINATION"},
-			func(b api.Binding) []any {
-				return []any{b.Vhost, b.Source, b.RoutingKey, b.DestinationType, b.Destination}
-			})),
-		group("consumers", "Consumers", listVerb("List consumers", "/api/consumers",
-			[]string{"VHOST", "QUEUE", "TAG", "ACK", "PREFETCH", "CONNECTION"},
-			func(x api.Consumer) []any {
-				return []any{x.Queue.Vhost, x.Queue.Name, x.ConsumerTag, x.AckRequired, x.PrefetchCount, x.ChannelDetails.ConnectionName}
-			})),
-		group("connections", "Client connections", listConnections(), closeConnection()),
+		group("queues", "Manage queues", listQueues(), showQueue(), addQueue(), peekMessages(), listUnacked(), moveMessages(),
+			pauseQueue(true), pauseQueue(false), purgeQueue(), deleteQueue()),
+		exchangesCommand(), bindingsCommand(), consumersCommand(), connectionsCommand(),
 	}
-}
-
-func listConnections() *cobra.Command {
-	return verb("list", "List client connections", cobra.NoArgs, func(c *client, _ []string) error {
-		return list(c, "/api/connections", []string{"NAME", "USER", "VHOST", "PROTOCOL", "TLS", "CHANNELS", "STATE"},
-			func(x api.Connection) []any {
-				return []any{x.Name, x.User, x.Vhost, x.Protocol, x.SSL, x.Channels, x.State}
-			})
-	})
-}
-
-func closeConnection() *cobra.Command {
-	return verb("close NAME", "Close a client connection, by the name that list shows", cobra.ExactArgs(1),
-		func(c *client, args []string) error {
-			_, err := c.do(http.MethodDelete, "/api/connections/"+url.PathEscape(args[0]), nil)
-			return err
-		})
 }

@@ -24,28 +24,30 @@ func lostTailCommand() *cobra.Command {
 	var data, into string
 	var broker *string
 	var all bool
-	cmd := verb("lost-tail", "Print what a former source's log has beyond the cut of the promotion, or put its publishes in a quarantine", cobra.NoArgs,
+	cmd := verb("lost-tail", "List a former primary's unreplicated messages, or recover them into a quarantine vhost", cobra.NoArgs,
 		func(c *client, _ []string) error { return c.lostTail(data, replay{into, *broker, all}) })
-	cmd.Long = `Print, as JSON lines, what the log in a stopped node's data folder has beyond the entry at which its standby was cut: the
-tail that the promoted cluster does not have. --admin-url names a node of the promoted cluster, which tells the cuts. A line
-is a command: a publish has exchange, routing key, message id, session and body (base64; of a large message the last piece),
-others their fields. The log's very end may hold what was never confirmed. Of a cluster of several nodes ask each one's folder:
-the logs are the same but end at different entries.
+	cmd.Long = `Print, as JSON lines, the commands in a former primary's log that were not replicated before the
+failover. --data is the data directory of a stopped node of the former primary; --admin-url is a node of
+the new primary. A publish has its exchange, routing key, message ID, session and body (base64; for a
+large message, the last fragment). The end of the log may hold messages that were never confirmed. Check
+every node's directory: the logs are identical but end at different entries.
 
-A publish also says whether it was "consumed" at the former source (for each queue in "queues") and whether the "surviving"
-cluster has or had it: yes, no or unknown. "repeats" marks a second publish with the same dedup id or sequence. "missing" is
-true unless one of these shows that the message needs no replay.
+Each publish says whether it was "consumed" on the former primary (per queue in "queues") and whether
+the "surviving" cluster has or had it: yes, no or unknown. "repeats" marks a duplicate with the same
+dedup ID or sequence. "missing" is true unless one of these shows that no replay is needed. Rejected
+messages and those of uncommitted transactions count as missing.
 
-With --into VHOST nothing is printed: the missing messages (with --all, all of them) are put into that vhost of the promoted cluster (--amqp-url), which is
-made if need be and must be for that alone. Each goes to plain durable queues named as those it was routed
-to, or to lost-tail.unplaced where that cannot be told, with its properties and body and these headers: x-lost-vhost,
-x-lost-exchange, x-lost-routing-key, x-lost-consumed, x-lost-surviving, and x-lost-entry with its group, entry and place there. What would act on it again is
-moved to headers with x-lost- before their names: expiration, user-id, CC, BCC and ids to recognise a repeated publish.
-Messages that were refused, or belong to a transaction that was not committed, count as missing. Asked for again, it goes on
-after what it has put there, for as long as the cluster keeps its session (--session-expiry-max, a day unless set; a week at most).`
-	cmd.Flags().StringVar(&data, "data", "", "data folder of a node of the former source; it must not run")
-	cmd.Flags().StringVar(&into, "into", "", "vhost to put the tail's publishes into, instead of printing")
-	cmd.Flags().BoolVar(&all, "all", false, "with --into: also put messages that were consumed or that the promoted cluster has")
+With --into VHOST, the missing messages (with --all, all messages) are published to that vhost of the
+new primary (--amqp-url) instead. The vhost is created if necessary, and must not be used for anything
+else. Each message goes to durable queues named like its original ones, or to lost-tail.unplaced if
+those are unknown. It keeps its properties and body, and gets the headers x-lost-vhost, x-lost-exchange,
+x-lost-routing-key, x-lost-consumed, x-lost-surviving and x-lost-entry (its position in the log).
+Expiration, user-id, CC, BCC and dedup IDs are moved to headers with the prefix x-lost-, so that they
+have no effect. Running the command again resumes without duplicates, as long as the cluster keeps its
+session (--session-expiry-max: a day by default, and a week at most).`
+	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node of the former primary")
+	cmd.Flags().StringVar(&into, "into", "", "publish the messages to this vhost instead of printing them")
+	cmd.Flags().BoolVar(&all, "all", false, "with --into: include messages that were consumed or that the new primary has")
 	broker = amqpFlags(cmd)
 	return cmd
 }
@@ -79,37 +81,38 @@ type lostVerdict struct {
 
 func (c *client) lostTail(data string, to replay) error {
 	if to.all && to.vhost == "" {
-		return usageError{errors.New("--all needs --into: the listing always has every message")}
+		return usageError{errors.New("--all requires --into: the listing always has every message")}
 	}
 	if data == "" {
-		return usageError{errors.New("--data must name the data folder of a node of the former source")}
+		return usageError{errors.New("--data must name the data directory of a node of the former primary")}
 	}
 	folder, err := node.OpenUsedFolder(nil, data, opener())
 	if err != nil {
 		return err
 	}
 	defer folder.Close()
-	c.json = false
 	var p api.Promotion
-	if _, err := c.get("/api/link/promotion", &p); err != nil {
-		return fmt.Errorf("the cuts of the promotion: %w (--admin-url must name a node of the promoted cluster)", err)
+	if err := c.fetch("/api/link/promotion", &p); err != nil {
+		return fmt.Errorf("cannot read the promotion report: %w (--admin-url must name a node of the new primary)", err)
 	}
 	if id := folder.Identity().ClusterID; id != p.Source {
-		return fmt.Errorf("%s is of cluster %q, the promoted cluster's source was %s", data, id, p.Source)
+		return fmt.Errorf("%s belongs to cluster %q, but the former primary was %s: check --data", data, id, p.Source)
 	}
 	t := tail{data: data, cuts: map[uint64]uint64{}}
 	for _, g := range p.Groups {
 		t.cuts[g.Group] = g.Position.Index
 	}
+	done := c.status.start(func() string { return "replaying the log" })
 	outcomes, err := t.outcomes()
+	done()
 	if err != nil && to.vhost != "" {
 		return err
 	}
 	if err != nil { // the log alone is still worth printing
-		fmt.Fprintf(os.Stderr, "what became of the messages is unknown: %v\n", err)
+		fmt.Fprintf(os.Stderr, "cannot determine which messages were consumed: %v\n", err)
 	}
 	if err := c.askSurvivor(outcomes); err != nil {
-		fmt.Fprintf(os.Stderr, "which messages the promoted cluster has is unknown (its version may be too old to say): %v\n", err)
+		fmt.Fprintf(os.Stderr, "cannot determine which messages the new primary has (its version may be too old): %v\n", err)
 	}
 	if to.vhost != "" {
 		return c.reinject(&t, outcomes, p.Source, to)

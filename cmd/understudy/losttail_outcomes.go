@@ -66,7 +66,7 @@ func (c *client) askSurvivor(outcomes map[tailKey]*tailOutcome) error {
 		}
 		var answers []string
 		if err := json.Unmarshal(b, &answers); err != nil || len(answers) != len(chunk) {
-			return fmt.Errorf("the answer from %s is not understood", c.url)
+			return fmt.Errorf("unexpected response from %s", c.url)
 		}
 		for i, f := range chunk {
 			f.surviving = answers[i]

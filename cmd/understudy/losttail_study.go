@@ -150,7 +150,7 @@ func (s *tailStudy) route(f *tailOutcome, x *entry.Publish) {
 func (s *tailStudy) apply(r *log.Record) error {
 	var fx core.Effects
 	if err := s.m.Apply(r.Index, r.Data, &fx); err != nil {
-		return fmt.Errorf("the former source's state: %w", err)
+		return fmt.Errorf("read the former primary's state: %w", err)
 	}
 	for i := range fx.List {
 		e := &fx.List[i]

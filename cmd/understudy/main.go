@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
 // Exit codes.
@@ -36,11 +38,11 @@ func main() {
 	os.Exit(exitFailure)
 }
 
-// root is the command with all verbs.
+// root is the command with all subcommands.
 func root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "understudy",
-		Short:         "An AMQP broker whose whole state is a replicated log",
+		Short:         "A replicated AMQP message broker with resumable sessions and a standby cluster",
 		Version:       versionText(),
 		SilenceErrors: true, // main prints them, in one line
 		SilenceUsage:  true,
@@ -58,6 +60,8 @@ func root() *cobra.Command {
 	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand())
 	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
+	cmd.AddCommand(versionCommand(), preStopCommand())
+	acceptCommonForms(cmd)
 	return cmd
 }
 
@@ -66,7 +70,13 @@ func prepare(cmd *cobra.Command, args []string) error {
 	if err := fromEnvironment(cmd, args); err != nil || cmd.Name() == "serve" { // serve has more sources of settings
 		return err
 	}
-	return keepPipedFlags(cmd)
+	if err := keepPipedFlags(cmd); err != nil {
+		return err
+	}
+	if f := cmd.Flags().Lookup("link-token-file"); f != nil {
+		warn(cmd.ErrOrStderr(), config.TokenWarnings(f.Name, f.Value.String()))
+	}
+	return nil
 }
 
 // arguments makes wrong arguments a usage error.
@@ -88,7 +98,7 @@ func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usageError{fmt.Errorf("unknown verb %q of %s (see %s)", args[0], cmd.Name(), helpFor(cmd))}
+				return usageError{fmt.Errorf("unknown subcommand %q of %s (see %s)", args[0], cmd.Name(), helpFor(cmd))}
 			}
 			return cmd.Help()
 		},

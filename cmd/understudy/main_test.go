@@ -94,7 +94,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"users", "delete", ""}, 2, "a name is empty"},
 		{[]string{"vhosts", "add", ""}, 2, "a name is empty"},
 		{[]string{"queues", "purge", ""}, 2, "a name is empty"},
-		{[]string{"queues", "add", "q", "--arguments", "x-max-length=3"}, 2, `(as in '{"x-max-length":1000}')`},
+		{[]string{"queues", "add", "q", "--arguments", "x-max-length=3"}, 2, `such as '{"x-max-length":1000}'`},
 		{[]string{"get", "q", "--amqp-url", nobody}, 2, "--amqp-url"},
 		{[]string{"get", "q", "--count", "0"}, 2, "--count"},
 		{[]string{"consume", "q", "--count", "-1"}, 2, "--count"},
@@ -107,7 +107,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"members", "add", "2"}, 2, "ID=HOST:PORT"},
 		{[]string{"members", "promote", "x"}, 2, "no node id"},
 		{[]string{"members", "transfer-leader", "x", "1"}, 2, "no group"},
-		{[]string{"members", "frobnicate"}, 2, "unknown verb"},
+		{[]string{"members", "frobnicate"}, 2, "unknown subcommand"},
 		{[]string{"policies", "set", "p", "x", "max-length=1"}, 2, "JSON object"},
 		{[]string{"publish", "q", "x", "--amqp-url", "amqp://" + nobody + "/"}, 1, "connect"},
 		{[]string{"recover", "--data", "/no/such/folder"}, 2, "--force-new-cluster"},
@@ -117,7 +117,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"backup", "run", "--source", "127.0.0.1:1", "--to", "/no/such/folder"}, 2, "there is no folder /no/such/folder: mount"},
 		{[]string{"backup", "verify", "--from", t.TempDir()}, 1, "has no such backup"},
 		{[]string{"restore", "--from", t.TempDir(), "--data", t.TempDir()}, 1, "there is no backup"},
-		{[]string{"restore", "--from", t.TempDir(), "--at", "noon"}, 2, "is no moment such as"},
+		{[]string{"restore", "--from", t.TempDir(), "--at", "noon"}, 2, "is not a time such as"},
 	} {
 		_, text, code := run(t, c.args...)
 		if code != c.code || !strings.Contains(text, c.says) || strings.Count(text, "\n") != 1 {
@@ -187,7 +187,7 @@ func TestADemoThatIsInterruptedRemovesWhatItMade(t *testing.T) {
 	for lines.Scan() {
 	}
 	_ = cmd.Wait()
-	if left, _ := filepath.Glob(filepath.Join(dir, "understudy-demo-*")); cmd.ProcessState.ExitCode() != exitFailure || len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(dir, "*")); cmd.ProcessState.ExitCode() != exitFailure || len(left) > 0 {
 		t.Errorf("%v, it left %v", cmd.ProcessState, left)
 	}
 }
@@ -325,7 +325,7 @@ func TestVerbsWorkOnARunningNode(t *testing.T) {
 		{append([]string{"health", "ready", "--json"}, admin...), `{"status":"ok"}`},
 		{append([]string{"health", "may-stop", "--user", "nobody:x"}, admin...), "ok\n"},
 		{append([]string{"upgrade", "finish"}, admin...), ""},
-		{append([]string{"upgrade", "status"}, admin...), "no upgrade is under way"},
+		{append([]string{"upgrade", "status"}, admin...), "no upgrade is in progress"},
 		{append([]string{"upgrade", "status", "--json"}, admin...), `"held_by":[],"readers":[{"name":"node 1","version":"`},
 		{append([]string{"fingerprint"}, admin...), `[{"group":0,"applied":`},
 		{append([]string{"exchanges", "list"}, admin...), "amq.topic"},
@@ -356,7 +356,7 @@ func TestVerbsWorkOnARunningNode(t *testing.T) {
 		{[]string{"publish", "nowhere", "x", "--amqp-url", s.amqp}, "NO_ROUTE"},
 		{[]string{"get", "nowhere", "--amqp-url", s.amqp}, "NOT_FOUND"},
 		{append([]string{"members", "remove", "7"}, admin...), "not a member"},
-		{append([]string{"connections", "close", "nobody"}, admin...), "404 not found: nothing is at /api/connections/nobody"},
+		{append([]string{"connections", "close", "nobody"}, admin...), "404 not found: /api/connections/nobody does not exist"},
 		{append([]string{"policies", "set", "p", "(", `{"max-length":3}`}, admin...), "pattern of policy"},
 		{append([]string{"policies", "delete", "p"}, admin...), "404"},
 		{append([]string{"queues", "delete", "q"}, admin...), "no queue 'q'"},
@@ -364,8 +364,8 @@ func TestVerbsWorkOnARunningNode(t *testing.T) {
 		{append([]string{"queues", "purge", "q"}, admin...), "no queue 'q'"},
 		{append([]string{"queues", "messages", "q"}, admin...), "no queue 'q'"},
 		{append([]string{"queues", "list", "--only", "slow"}, admin...), `only "slow" is not known: there are unconsumed`},
-		{append([]string{"sessions", "deliveries", "s"}, admin...), "404 not found: nothing is at /api/sessions/%2F/s/deliveries"},
-		{append([]string{"status", "--user", "guest:wrong"}, admin...), `Login failed (asked as "guest"; --user USER:PASSWORD`},
+		{append([]string{"sessions", "deliveries", "s"}, admin...), "404 not found: /api/sessions/%2F/s/deliveries does not exist"},
+		{append([]string{"status", "--user", "guest:wrong"}, admin...), `Login failed (as user "guest"; use --user USER:PASSWORD`},
 		{[]string{"dump-log", "--data", s.data}, "in use by another process"},
 		{[]string{"recover", "--data", s.data, "--force-new-cluster"}, "in use by another process"},
 	} {
@@ -402,9 +402,9 @@ func wantVariables(t *testing.T, s *server) {
 		code int
 		says string
 	}{
-		{[]string{"status"}, exitFailure, `asked as "nobody"`},
+		{[]string{"status"}, exitFailure, `as user "nobody"`},
 		{[]string{"status", "--user", "guest:guest"}, 0, ""},
-		{[]string{"get", "q"}, exitFailure, "--amqp-url names broker, user, password and vhost"},
+		{[]string{"get", "q"}, exitFailure, "check the host, user, password and vhost in --amqp-url"},
 	} {
 		if _, text, code := run(t, c.args...); code != c.code || !strings.Contains(text, c.says) {
 			t.Errorf("%v by variables: exit %d, want %d and %q:\n%s", c.args, code, c.code, c.says, text)

@@ -10,12 +10,15 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"regexp"
 	"strconv"
 	"syscall"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/units"
 )
 
 const (
@@ -25,13 +28,13 @@ const (
 
 // amqpFlags declares --amqp-url.
 func amqpFlags(cmd *cobra.Command) *string {
-	return cmd.Flags().String("amqp-url", "amqp://guest:guest@127.0.0.1:5672/", "broker, user, password and vhost (or UNDERSTUDY_AMQP_URL, which others of this machine cannot see)")
+	return cmd.Flags().String("amqp-url", "amqp://guest:guest@127.0.0.1:5672/", "AMQP URL with user, password and vhost (or UNDERSTUDY_AMQP_URL, which other users of this host cannot see)")
 }
 
 // withChannel runs f on a channel of a new connection.
 func withChannel(url string, f func(*amqp.Channel) error) error {
 	if _, err := amqp.ParseURI(url); err != nil {
-		return usageError{fmt.Errorf("--amqp-url: %w", err)}
+		return usageError{errors.New("--amqp-url: expected amqp://USER:PASSWORD@HOST:PORT/VHOST, with special characters percent-encoded")}
 	}
 	conn, err := amqp.DialConfig(url, amqp.Config{
 		Dial: func(network, address string) (net.Conn, error) {
@@ -40,7 +43,7 @@ func withChannel(url string, f func(*amqp.Channel) error) error {
 		Properties: amqp.Table{"connection_name": "understudy command line"},
 	})
 	if err != nil {
-		return fmt.Errorf("connect: %w (--amqp-url names broker, user, password and vhost)", err)
+		return fmt.Errorf("cannot connect: %w (check the host, user, password and vhost in --amqp-url)", err)
 	}
 	defer conn.Close()
 	ch, err := conn.Channel()
@@ -54,12 +57,12 @@ func publishCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "publish ROUTING-KEY [BODY]",
 		Short: "Publish a message and wait for its confirm",
-		Long: `Publish a message (BODY, or standard input if it is left out) and wait until the broker has confirmed it.
-A message that reaches no queue is a failure.`,
+		Long: `Publish a message (BODY, or standard input if BODY is omitted) and wait for the broker to confirm it.
+The command fails if the message is not routed to any queue.`,
 		Args: arguments(cobra.RangeArgs(1, 2)),
 	}
 	url := amqpFlags(cmd)
-	exchange := cmd.Flags().String("exchange", "", "exchange to publish to (default the one that routes by queue name)")
+	exchange := cmd.Flags().String("exchange", "", "exchange to publish to (default: the default exchange, which routes by queue name)")
 	contentType := cmd.Flags().String("content-type", "", "content type of the body")
 	transient := cmd.Flags().Bool("transient", false, "publish with delivery mode 1 instead of 2")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -98,15 +101,15 @@ func publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 	case err := <-closed:
 		return fmt.Errorf("not confirmed: %w", err)
 	case <-ctx.Done():
-		return fmt.Errorf("not confirmed within %v", confirmTimeout)
+		return fmt.Errorf("the message was not confirmed within %v: run understudy problems for the cause", confirmTimeout)
 	}
 	select {
 	case r := <-returned:
-		return fmt.Errorf("returned: %s (exchange %q, routing key %q)", r.ReplyText, r.Exchange, r.RoutingKey)
+		return fmt.Errorf("the message was returned: %s (exchange %q, routing key %q): check the bindings", r.ReplyText, r.Exchange, r.RoutingKey)
 	default:
 	}
 	if !confirm.Acked() {
-		return errors.New("refused by a queue (nack)")
+		return errors.New("a queue rejected the message (nack): check its length limit")
 	}
 	return nil
 }
@@ -146,16 +149,16 @@ func show(out io.Writer, asJSON bool, d *amqp.Delivery) error {
 func getCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get QUEUE",
-		Short: "Take messages from a queue, if there are any",
+		Short: "Fetch messages from a queue, without waiting for more",
 		Args:  arguments(cobra.ExactArgs(1)),
 	}
 	url := amqpFlags(cmd)
-	count := cmd.Flags().Int("count", 1, "how many at most")
-	requeue := cmd.Flags().Bool("requeue", false, "put them back instead of acknowledging them")
-	asJSON := cmd.Flags().Bool("json", false, "print one JSON object a message")
+	count := cmd.Flags().Int("count", 1, "maximum number of messages")
+	requeue := cmd.Flags().Bool("requeue", false, "requeue the messages instead of acknowledging them")
+	asJSON := cmd.Flags().Bool("json", false, "print one JSON object per message")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *count < 1 {
-			return usageError{fmt.Errorf("--count: %d is not 1 or more", *count)}
+			return usageError{fmt.Errorf("--count: %d is out of range: expected 1 or more", *count)}
 		}
 		return withChannel(*url, func(ch *amqp.Channel) error {
 			return getMessages(cmd.OutOrStdout(), ch, args[0], *count, *requeue, *asJSON)
@@ -195,20 +198,24 @@ func getMessages(out io.Writer, ch *amqp.Channel, queue string, count int, reque
 func consumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "consume QUEUE",
-		Short: "Print a queue's messages as they come, acknowledging each",
+		Short: "Print and acknowledge a queue's messages as they arrive",
 		Args:  arguments(cobra.ExactArgs(1)),
 	}
 	url := amqpFlags(cmd)
-	count := cmd.Flags().Int("count", 0, "stop after so many (default never)")
-	prefetch := cmd.Flags().Int("prefetch", 100, "unacknowledged messages at a time")
-	offset := cmd.Flags().String("offset", "", "where to begin in a stream: first, last, next, an offset, -N for the last N, an age such as 2h, or a time (RFC 3339)")
-	asJSON := cmd.Flags().Bool("json", false, "print one JSON object a message")
+	count := cmd.Flags().Int("count", 0, "stop after this many messages (default: never)")
+	prefetch := cmd.Flags().Int("prefetch", 100, "maximum number of unacknowledged messages")
+	offset := cmd.Flags().String("offset", "", `where to start in a stream: first, last, next, an offset, -N for the last N, an age such as 2h, or a time such as "2027-03-01 11:59"`)
+	asJSON := cmd.Flags().Bool("json", false, "print one JSON object per message")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *count < 0 {
-			return usageError{fmt.Errorf("--count: %d is not 0 or more", *count)}
+			return usageError{fmt.Errorf("--count: %d is out of range: expected 0 or more", *count)}
 		}
 		if *prefetch < 0 || *prefetch > math.MaxUint16 {
-			return usageError{fmt.Errorf("--prefetch: %d is not from 0 (no limit) to %d", *prefetch, math.MaxUint16)}
+			return usageError{fmt.Errorf("--prefetch: %d is out of range: expected 0 (no limit) to %d", *prefetch, math.MaxUint16)}
+		}
+		start, err := streamStart(cmd, *offset)
+		if err != nil {
+			return err
 		}
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -216,24 +223,37 @@ func consumeCommand() *cobra.Command {
 			if err := ch.Qos(*prefetch, 0, false); err != nil {
 				return err
 			}
-			return consume(ctx, cmd.OutOrStdout(), ch, args[0], from(*offset), *count, *asJSON)
+			return consume(ctx, cmd.OutOrStdout(), ch, args[0], start, *count, *asJSON)
 		})
 	}
 	return cmd
 }
 
-// from is the arguments of a consumer that begins where --offset says. The broker judges what is neither a number nor a time.
-func from(offset string) amqp.Table {
+// brokerOffset matches the keywords and ages that the broker itself takes as x-stream-offset.
+var brokerOffset = regexp.MustCompile(`^(first|last|next|\d+[YMDhms])$`)
+
+// streamStart returns the arguments of a consumer that starts at --offset.
+func streamStart(cmd *cobra.Command, offset string) (amqp.Table, error) {
+	const key = "x-stream-offset"
 	if offset == "" {
-		return nil
+		return nil, nil
 	}
-	var value any = offset
 	if n, err := strconv.ParseInt(offset, 10, 64); err == nil {
-		value = n
-	} else if at, err := time.Parse(time.RFC3339, offset); err == nil {
-		value = at
+		return amqp.Table{key: n}, nil
 	}
-	return amqp.Table{"x-stream-offset": value}
+	if brokerOffset.MatchString(offset) {
+		return amqp.Table{key: offset}, nil
+	}
+	if _, bare := units.Number(offset); !bare {
+		if age, ok := units.Duration(offset); ok {
+			return amqp.Table{key: time.Now().Add(-age)}, nil
+		}
+	}
+	at, err := parseTime(cmd, "--offset", offset)
+	if err != nil {
+		return nil, fmt.Errorf("%w; it also takes first, last, next, an offset, or an age such as 2h", err)
+	}
+	return amqp.Table{key: at}, nil
 }
 
 // consume prints and acknowledges until count messages (0: no end), a signal, or the end of the consumer.
@@ -270,6 +290,6 @@ func ended(closed <-chan *amqp.Error) error {
 		}
 		return errors.New("the broker closed the channel")
 	default:
-		return errors.New("the broker cancelled the consumer: its queue is gone")
+		return errors.New("the broker cancelled the consumer: its queue was deleted")
 	}
 }

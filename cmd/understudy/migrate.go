@@ -16,14 +16,14 @@ import (
 
 // migrateCommand are the verbs for who comes from RabbitMQ.
 func migrateCommand() *cobra.Command {
-	return group("migrate", "Move in from a running RabbitMQ", checkMigration(), followCommand())
+	return group("migrate", "Migrate from a running RabbitMQ", checkMigration(), followCommand())
 }
 
 func checkMigration() *cobra.Command {
 	c := &client{hint: "is RabbitMQ's management plugin enabled there?"}
 	cmd := &cobra.Command{
 		Use:   "check http://HOST:15672",
-		Short: "Tell what of a running RabbitMQ is in the way of a move, and what will be different; it only reads. Exit code 1 if anything is in the way",
+		Short: "Check a running RabbitMQ for migration blockers and differences; read-only, and exits with 1 if there are blockers",
 		Args:  arguments(cobra.ExactArgs(1)),
 	}
 	cmd.Example = "  understudy migrate check http://rabbit.example:15672 --user admin:PASSWORD"
@@ -32,13 +32,14 @@ func checkMigration() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u, err := url.Parse(args[0])
 		if err != nil || u.Host == "" {
-			return usageError{fmt.Errorf("%q is not http://HOST:PORT of RabbitMQ's management plugin", args[0])}
+			return usageError{fmt.Errorf("%q is not the URL of RabbitMQ's management plugin, such as http://rabbit.example:15672", args[0])}
 		}
 		if u.User != nil {
 			password, _ := u.User.Password()
 			c.user, u.User = u.User.Username()+":"+password, nil
 		}
 		c.url, c.timeout, c.out = u.String(), importTimeout, cmd.OutOrStdout()
+		c.status, c.activity = reporterFor(cmd), "querying RabbitMQ"
 		r, err := migrate.Check(func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) }, management.DefinitionRules())
 		if err != nil {
 			return err
@@ -51,7 +52,7 @@ func checkMigration() *cobra.Command {
 			err = printReport(c.out, c.url, r)
 		}
 		if n := len(r.InTheWay); err == nil && n > 0 {
-			err = fmt.Errorf("in the way: %d", n)
+			err = fmt.Errorf("found %s: apply the remedies, and run the check again", counted(n, "blocker"))
 		}
 		return err
 	}
@@ -59,7 +60,8 @@ func checkMigration() *cobra.Command {
 }
 
 func printReport(out io.Writer, from string, r *migrate.Report) error {
-	fmt.Fprintf(out, "RabbitMQ %s at %s: %d queues, %d messages, %d bytes; moving them takes about %v\n", cell(r.Version), from, r.Queues, r.Messages, r.Bytes, r.Duration())
+	fmt.Fprintf(out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", cell(r.Version), from,
+		counted(r.Queues, "queue"), counted(int(r.Messages), "message"), inBytes(int64(r.Bytes)), r.Duration())
 	findings := func(titles []string, list []migrate.Finding) error {
 		if len(list) == 0 {
 			return nil
@@ -71,7 +73,7 @@ func printReport(out io.Writer, from string, r *migrate.Report) error {
 		fmt.Fprintln(out)
 		return table(out, titles, rows)
 	}
-	err := errors.Join(findings([]string{"IN THE WAY", "REMEDY"}, r.InTheWay), findings([]string{"DIFFERENT", "HERE"}, r.Differs))
+	err := errors.Join(findings([]string{"BLOCKER", "REMEDY"}, r.InTheWay), findings([]string{"DIFFERENT", "HERE"}, r.Differs))
 	if len(r.Clients) == 0 {
 		return err
 	}
@@ -79,7 +81,7 @@ func printReport(out io.Writer, from string, r *migrate.Report) error {
 	for _, x := range r.Clients {
 		tested := x.Tested
 		if tested == "" {
-			tested = "no client of the kind"
+			tested = "not tested"
 		}
 		rows = append(rows, []any{x.Library, x.Version, x.Connections, tested})
 	}

@@ -21,14 +21,14 @@ func moveMessages() *cobra.Command {
 		dry   bool
 		which string
 	)
-	cmd := verb("move NAME", "Move ready messages to another queue, or dead letters back to where they died", cobra.ExactArgs(1), func(c *client, args []string) error {
+	cmd := verb("move NAME", "Move ready messages to another queue, or dead letters back to their original queues", cobra.ExactArgs(1), func(c *client, args []string) error {
 		if x.Back == (x.To != "") {
-			return usageError{fmt.Errorf("either --to QUEUE or --back is needed")}
+			return usageError{fmt.Errorf("set either --to QUEUE or --back")}
 		}
 		for _, text := range strings.FieldsFunc(which, func(r rune) bool { return r == ',' }) {
 			n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
 			if err != nil {
-				return usageError{fmt.Errorf("--numbers: %q is no number of a message (see understudy queues messages)", text)}
+				return usageError{fmt.Errorf("--numbers: %q is not a message number (see understudy queues messages)", text)}
 			}
 			x.Numbers = append(x.Numbers, n)
 		}
@@ -40,14 +40,15 @@ func moveMessages() *cobra.Command {
 	})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	f := cmd.Flags()
-	f.StringVar(&x.To, "to", "", "queue of the same vhost that they go to")
-	f.BoolVar(&x.Back, "back", false, "each dead letter goes to the queue that it first died in")
-	f.StringVar(&x.Reason, "reason", "", "only dead letters that first died of that: rejected, expired, maxlen or delivery_limit")
-	f.StringVar(&x.From, "from", "", "only dead letters that first died in that queue")
-	f.StringVar(&which, "numbers", "", "only these messages, as understudy queues messages shows them, with commas")
-	f.BoolVar(&dry, "dry-run", false, "move nothing, count what would go where")
-	cmd.Long = `Move ready messages to another queue, or dead letters back to where they died. Each message is in one of the two queues whatever fails, and
-the same command may be given again. What arrives while it runs stays.`
+	f.StringVar(&x.To, "to", "", "destination queue, in the same vhost")
+	f.BoolVar(&x.Back, "back", false, "move each dead letter to the queue that first dead-lettered it")
+	f.StringVar(&x.Reason, "reason", "", "move only dead letters with this first reason: rejected, expired, maxlen or delivery_limit")
+	f.StringVar(&x.From, "from", "", "move only dead letters that were first dead-lettered from this queue")
+	f.StringVar(&which, "numbers", "", "move only the messages with these numbers, separated by commas (see understudy queues messages)")
+	f.BoolVar(&dry, "dry-run", false, "only count the messages that would be moved")
+	cmd.Long = `Move ready messages to another queue, or dead letters back to their original queues. After any
+failure each message is in exactly one of the two queues, and the command can be run again. Messages
+that arrive while it runs are not moved.`
 	return cmd
 }
 
@@ -57,14 +58,14 @@ func moveAll(c *client, path string, x api.Move, dry bool) error {
 	for {
 		text, err := c.do(http.MethodPost, path, x)
 		if err != nil && total.Messages > 0 {
-			return fmt.Errorf("%d messages have moved, and the same command moves the others: %w", total.Messages, err)
+			return fmt.Errorf("%d messages were moved; run the command again for the rest: %w", total.Messages, err)
 		}
 		if err != nil {
 			return err
 		}
 		var part api.Moved
-		if err := json.Unmarshal(text, &part); err != nil {
-			return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
+		if err := c.decode(text, &part); err != nil {
+			return err
 		}
 		addMoved(&total, part)
 		if !part.More || dry {
@@ -72,7 +73,7 @@ func moveAll(c *client, path string, x api.Move, dry bool) error {
 		}
 		x.Until = part.Until
 		if !c.json {
-			fmt.Fprintf(c.progress, "%d messages have moved ...\n", total.Messages)
+			fmt.Fprintf(c.progress, "%d messages moved so far\n", total.Messages)
 		}
 	}
 	if c.json {
@@ -110,9 +111,9 @@ func addMoved(total *api.Moved, part api.Moved) {
 func orDash(s string) string { return cmp.Or(s, "-") }
 
 func pauseQueue(paused bool) *cobra.Command {
-	use, short, step := "pause NAME", "Have a queue hand out nothing; all else goes on", "/pause"
+	use, short, step := "pause NAME", "Pause deliveries from a queue; publishing continues", "/pause"
 	if !paused {
-		use, short, step = "resume NAME", "Have a paused queue hand out messages again", "/resume"
+		use, short, step = "resume NAME", "Resume deliveries from a paused queue", "/resume"
 	}
 	var vhost *string
 	cmd := verb(use, short, cobra.ExactArgs(1), func(c *client, args []string) error { return put(c, queuePath(*vhost, args[0])+step, nil) })

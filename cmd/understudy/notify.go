@@ -49,7 +49,7 @@ func herald(ctx context.Context, n *node.Node) {
 	for alone := time.Duration(0); alone < aloneTimeout; {
 		select {
 		case <-n.Started():
-			tell("READY=1\nSTATUS=clients are served")
+			tell("READY=1\nSTATUS=serving clients")
 			return
 		case <-ctx.Done():
 			return
@@ -60,10 +60,10 @@ func herald(ctx context.Context, n *node.Node) {
 			}
 		}
 	}
-	tell("READY=1\nSTATUS=waiting for a majority of the cluster's nodes")
+	tell("READY=1\nSTATUS=waiting for a quorum")
 	select {
 	case <-n.Started():
-		tell("STATUS=clients are served")
+		tell("STATUS=serving clients")
 	case <-ctx.Done():
 	}
 }

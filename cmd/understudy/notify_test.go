@@ -51,7 +51,7 @@ func TestTheServiceManagerHearsWhenANodeServesAndStops(t *testing.T) {
 	m := manage(t)
 	t.Setenv("NOTIFY_SOCKET", m.address)
 	s := serveNode(t, "--drain-seconds", "600")
-	if said := m.hears("READY=1"); !strings.Contains(said, "STATUS=clients are served") {
+	if said := m.hears("READY=1"); !strings.Contains(said, "STATUS=serving clients") {
 		t.Errorf("it says %q", said)
 	}
 	s.signal(syscall.SIGTERM)
@@ -74,7 +74,7 @@ func TestANodeThatWaitsForOthersCountsAsUp(t *testing.T) {
 	}
 	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
 	m.hears("EXTEND_TIMEOUT_USEC=30000000")
-	if said := m.hears("READY=1"); !strings.Contains(said, "waiting for a majority") {
+	if said := m.hears("READY=1"); !strings.Contains(said, "waiting for a quorum") {
 		t.Errorf("it says %q", said)
 	}
 }

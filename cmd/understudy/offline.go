@@ -20,7 +20,7 @@ import (
 )
 
 func dataFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("data", config.Default().Data, "data folder of a node that does not run")
+	return cmd.Flags().String("data", config.Default().Data, "data directory of a stopped node")
 }
 
 // opener is what the verbs open data folders with.
@@ -29,13 +29,13 @@ func opener() node.Program { return node.Program{Version: version(), Level: entr
 func dumpLogCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump-log",
-		Short: "Print what a stopped node's log holds, a line a record",
+		Short: "Print a stopped node's log, one record per line",
 		Args:  arguments(cobra.NoArgs),
 	}
 	data := dataFlag(cmd)
-	asJSON := cmd.Flags().Bool("json", false, "print one JSON object a record, with the commands in full")
-	sums := cmd.Flags().Bool("sums", false, "print one JSON object a record, without the commands: to compare logs")
-	only := cmd.Flags().Int64("group", -1, "only this group")
+	asJSON := cmd.Flags().Bool("json", false, "print one JSON object per record, with the commands in full")
+	sums := cmd.Flags().Bool("sums", false, "print one JSON object per record, with checksums instead of commands, to compare logs")
+	only := cmd.Flags().Int64("group", -1, "print only this Raft group")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		folder, err := node.OpenUsedFolder(nil, *data, opener())
 		if err != nil {
@@ -44,7 +44,7 @@ func dumpLogCommand() *cobra.Command {
 		defer folder.Close()
 		groups := folder.Identity().Groups
 		if *only > int64(groups) {
-			return usageError{fmt.Errorf("--group: %d is none of this node's groups 0 to %d", *only, groups)}
+			return usageError{fmt.Errorf("--group: %d is out of range: this node has the Raft groups 0 to %d", *only, groups)}
 		}
 		return log.Dump(vfs.Default, filepath.Join(*data, node.LogDir), func(r log.Record) error {
 			if *only >= 0 && r.Group != uint64(*only) {

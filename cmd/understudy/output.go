@@ -1,8 +1,8 @@
 package main
 
 import (
+	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +23,13 @@ func protectOutput(cmd *cobra.Command) {
 	}
 }
 
+// warn prints each warning on a line.
+func warn(out io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintln(out, "understudy: warning:", cell(text))
+	}
+}
+
 type safeError struct{ error }
 
 func (e safeError) Error() string { return safetext.Escape(safetext.Redact(e.error.Error())) }
@@ -32,13 +39,8 @@ func (e safeError) Unwrap() error { return e.error }
 // forBodies returns the writer for message bodies. A pipe or a file gets them unchanged.
 func forBodies(out io.Writer) io.Writer {
 	safe, ok := out.(safetext.Writer)
-	if !ok {
+	if !ok || isScreen(safe.Raw) {
 		return out
-	}
-	if f, isFile := safe.Raw.(*os.File); isFile {
-		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-			return out
-		}
 	}
 	return safe.Raw
 }

@@ -13,7 +13,7 @@ import (
 
 // parametersCommand are the verbs of rabbitmqctl's set_parameter and its like.
 func parametersCommand() *cobra.Command {
-	return group("parameters", "Parameters of vhosts: shovels and federation's upstreams", listParameters(), setParameter(), clearParameter())
+	return group("parameters", "Manage vhost parameters: shovels and federation upstreams", listParameters(), setParameter(), clearParameter())
 }
 
 func parameterPath(component, vhost, name string) string {
@@ -21,11 +21,8 @@ func parameterPath(component, vhost, name string) string {
 }
 
 func listParameters() *cobra.Command {
-	return verb("list", "List parameters", cobra.NoArgs, func(c *client, _ []string) error {
-		return list(c, "/api/parameters", []string{"VHOST", "COMPONENT", "NAME", "VALUE"}, func(p api.Parameter) []any {
-			return []any{p.Vhost, p.Component, p.Name, string(p.Value)}
-		})
-	})
+	return filteredListVerb("List parameters", "/api/parameters", []string{"VHOST", "COMPONENT", "NAME", "VALUE"},
+		func(p api.Parameter) []any { return []any{p.Vhost, p.Component, p.Name, string(p.Value)} })
 }
 
 func setParameter() *cobra.Command {
@@ -35,12 +32,12 @@ func setParameter() *cobra.Command {
 			return err
 		}
 		if !json.Valid([]byte(args[2])) {
-			return usageError{errors.New("VALUE is JSON")}
+			return usageError{errors.New(`VALUE is not valid JSON: expected a value such as '{"uri":"amqp://HOST"}'`)}
 		}
 		_, err := c.do(http.MethodPut, parameterPath(args[0], *vhost, args[1]), api.NewParameter{Value: json.RawMessage(args[2])})
 		return err
 	})
-	cmd.Long = `Set a parameter of a vhost. COMPONENT is shovel, federation-upstream or federation-upstream-set; VALUE has RabbitMQ's keys.`
+	cmd.Long = `Set a parameter of a vhost. COMPONENT is shovel, federation-upstream or federation-upstream-set; VALUE is JSON with RabbitMQ's keys.`
 	cmd.Example = `  understudy parameters set federation-upstream paris '{"uri":"amqp://USER:PASSWORD@paris.example.com"}'`
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	return cmd

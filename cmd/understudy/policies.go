@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 
@@ -14,15 +13,15 @@ import (
 
 // policiesCommand are the verbs of policies, and with --operator of operator policies.
 func policiesCommand() *cobra.Command {
-	return group("policies", "Policies and operator policies", listPolicies(), setPolicy(), deletePolicy())
+	return group("policies", "Manage policies and operator policies", listPolicies(), setPolicy(), deletePolicy())
 }
 
 // policyFlags declares --operator and --vhost; the answer is the API's path that they and a policy's name stand for.
 func policyFlags(cmd *cobra.Command, vhost string) func(name string) string {
-	operator := cmd.Flags().Bool("operator", false, "operator policies instead of policies")
+	operator := cmd.Flags().Bool("operator", false, "use operator policies instead of policies")
 	usage := "vhost"
 	if vhost == "" {
-		usage = "only of this vhost"
+		usage = "list only this vhost"
 	}
 	where := cmd.Flags().String("vhost", vhost, usage)
 	return func(name string) string {
@@ -58,27 +57,30 @@ func setPolicy() *cobra.Command {
 		apply string
 		rank  int64
 	)
-	cmd := verb("set NAME PATTERN DEFINITION", "Make or replace a policy", cobra.ExactArgs(3), func(c *client, args []string) error {
+	cmd := verb("set NAME PATTERN DEFINITION", "Create or replace a policy", cobra.ExactArgs(3), func(c *client, args []string) error {
 		p := api.NewPolicy{Pattern: &args[1], ApplyTo: apply, Priority: rank}
 		if err := named(args[0]); err != nil {
 			return err
 		}
-		if err := json.Unmarshal([]byte(args[2]), &p.Definition); err != nil {
-			return usageError{fmt.Errorf(`DEFINITION is a JSON object like {"max-length":1000}: %w`, err)}
+		if err := parseObject("DEFINITION", args[2], `'{"max-length":1000}'`, &p.Definition); err != nil {
+			return err
 		}
 		_, err := c.do(http.MethodPut, path(args[0]), p)
 		return err
 	})
-	cmd.Long = `Make or replace a policy. PATTERN is a regular expression over the names of queues and exchanges, DEFINITION a
-JSON object like {"max-length":1000,"overflow":"reject-publish"}. Of a vhost's policies the one with the highest priority counts
-for each name, and beside it one operator policy, whose limits win where they are smaller.
+	cmd.Long = `Create or replace a policy. PATTERN is a regular expression for the names of queues and exchanges.
+DEFINITION is a JSON object such as {"max-length":1000,"overflow":"reject-publish"}. For each name,
+the matching policy with the highest priority applies, together with one operator policy. Where both
+set a limit, the lower one wins.
 
-With --apply-to connections PATTERN is over the connections' names, and DEFINITION gives sessions that outlive a connection:
-{"session":"connection-name","session-expiry":120}; further keys are session-user (a pattern), session-inflight, session-dedup
-and session-dedup-headers. With --apply-to vhost PATTERN is over vhosts' names, and DEFINITION says what a confirm there says of a
+With --apply-to connections, PATTERN matches connection names and DEFINITION gives those clients
+named sessions: {"session":"connection-name","session-expiry":120}. The other keys are session-user
+(a pattern), session-inflight, session-dedup and session-dedup-headers.
+
+With --apply-to vhost, PATTERN matches vhost names and DEFINITION sets whether confirms wait for a
 standby: {"link-confirm":"sync","link-on-loss":"degrade(30s)"}.`
-	cmd.Flags().StringVar(&apply, "apply-to", "all", "kind of thing: all, queues, classic_queues, quorum_queues, exchanges, connections or vhost")
-	cmd.Flags().Int64Var(&rank, "priority", 0, "the highest one counts")
+	cmd.Flags().StringVar(&apply, "apply-to", "all", "what the policy applies to: all, queues, classic_queues, quorum_queues, exchanges, connections or vhost")
+	cmd.Flags().Int64Var(&rank, "priority", 0, "priority; the highest matching policy applies")
 	path = policyFlags(cmd, "/")
 	return cmd
 }

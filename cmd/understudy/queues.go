@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -24,7 +25,7 @@ func listQueues() *cobra.Command {
 		reverse           bool
 		first             int
 	)
-	cmd := verb("list", "List queues, all or those in trouble", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("list", "List queues", cobra.NoArgs, func(c *client, _ []string) error {
 		query, path := url.Values{}, "/api/queues"
 		if vhost != "" {
 			path += "/" + url.PathEscape(vhost)
@@ -55,23 +56,23 @@ func listQueues() *cobra.Command {
 		return err
 	})
 	f := cmd.Flags()
-	f.StringVar(&vhost, "vhost", "", "only of this vhost")
-	f.StringVar(&sort, "sort", "", "by name, or by a number, the highest first: messages, messages_ready, messages_unacknowledged, consumers, memory, ...")
-	f.BoolVar(&reverse, "reverse", false, "with --sort: the other way round")
-	f.StringVar(&only, "only", "", "only those that are "+strings.Join(api.QueueFilters, ", ")+"; with commas, all of these")
-	f.IntVar(&first, "first", 0, "only so many, at most 500 (default all)")
-	cmd.Long = `List queues, all or those in trouble: with --only
-  unconsumed    messages are ready, and nobody consumes
-  growing       it has grown over the last half minute, and still does
-  dead-letters  its next message is a dead letter
-  unacked-long  a delivery has waited for its acknowledgement for more than a minute`
+	f.StringVar(&vhost, "vhost", "", "list only this vhost")
+	f.StringVar(&sort, "sort", "", "sort by name, or in descending order by a number: messages, messages_ready, messages_unacknowledged, consumers, memory, ...")
+	f.BoolVar(&reverse, "reverse", false, "reverse the order of --sort")
+	f.StringVar(&only, "only", "", "list only queues that are "+strings.Join(api.QueueFilters, ", ")+"; several filters, separated by commas, must all match")
+	f.IntVar(&first, "first", 0, "list only this many, at most 500 (default: all)")
+	cmd.Long = `List queues. --only takes these filters:
+  unconsumed    messages are ready, and the queue has no consumer
+  growing       the queue has grown for the last 30 seconds
+  dead-letters  the next message is a dead letter
+  unacked-long  a delivery has been unacknowledged for more than a minute`
 	return cmd
 }
 
 func peekMessages() *cobra.Command {
 	var vhost *string
 	var from, count, truncate int
-	cmd := verb("messages NAME", "Show ready messages in their order; they stay as they are", cobra.ExactArgs(1), func(c *client, args []string) error {
+	cmd := verb("messages NAME", "Browse ready messages in order, without consuming them", cobra.ExactArgs(1), func(c *client, args []string) error {
 		var p api.Peeked
 		printed, err := c.get(fmt.Sprintf("%s/messages?from=%d&count=%d&truncate=%d", queuePath(*vhost, args[0]), from, count, truncate), &p)
 		if err != nil || printed {
@@ -82,52 +83,62 @@ func peekMessages() *cobra.Command {
 		})
 	})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	cmd.Flags().IntVar(&from, "from", 0, "place of the first one")
-	cmd.Flags().IntVar(&count, "count", 20, "how many, at most 100")
-	cmd.Flags().IntVar(&truncate, "truncate", 60, "bytes of each payload")
+	cmd.Flags().IntVar(&from, "from", 0, "position of the first message")
+	cmd.Flags().IntVar(&count, "count", 20, "number of messages, at most 100")
+	cmd.Flags().IntVar(&truncate, "truncate", 60, "bytes to show of each payload")
 	return cmd
 }
 
 func listUnacked() *cobra.Command {
 	var vhost *string
 	var count int
-	cmd := verb("unacked NAME", "Show who holds a queue's messages without having acknowledged them, the oldest first", cobra.ExactArgs(1),
+	cmd := verb("unacked NAME", "List a queue's unacknowledged messages and their consumers, oldest first", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
 			return listDeliveries(c, fmt.Sprintf("%s/unacked?count=%d", queuePath(*vhost, args[0]), count))
 		})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	cmd.Flags().IntVar(&count, "count", 100, "how many, at most 500")
+	cmd.Flags().IntVar(&count, "count", 100, "number of messages, at most 500")
 	return cmd
 }
 
 func listDeliveries(c *client, path string) error {
-	return list(c, path, []string{"SINCE", "QUEUE", "NUMBER", "BYTES", "USER", "CONSUMER", "TAG", "CHANNEL", "SESSION"}, func(d api.Delivery) []any {
+	clientOf := c.clientNames()
+	return list(c, path, []string{"SINCE", "QUEUE", "NUMBER", "BYTES", "USER", "CONSUMER", "TAG", "CHANNEL", "SESSION", "CLIENT"}, func(d api.Delivery) []any {
 		session := "-"
 		if d.Session != nil {
 			session = *d.Session
 		}
-		return []any{moment(d.Since), d.Queue.Name, d.Number, d.Size, d.User, d.ConsumerTag, d.DeliveryTag, d.ChannelDetails.Name, session}
+		return []any{moment(d.Since), d.Queue.Name, d.Number, d.Size, d.User, d.ConsumerTag, d.DeliveryTag, d.ChannelDetails.Name, session,
+			clientOf(d.ChannelDetails.ConnectionName)}
 	})
 }
 
 func addQueue() *cobra.Command {
-	var vhost, arguments string
-	cmd := verb("add NAME", "Declare a queue; an equal one that is there already is no failure", cobra.ExactArgs(1),
-		func(c *client, args []string) error {
+	var arguments, kind string
+	cmd := vhostVerb("add NAME", "Declare a durable queue; succeeds if an identical one exists", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error {
 			var q api.NewQueue
-			if err := json.Unmarshal([]byte(arguments), &q.Arguments); err != nil {
-				return usageError{fmt.Errorf(`--arguments: %w (as in '{"x-max-length":1000}')`, err)}
+			if err := parseObject("--arguments", arguments, queueArgumentsExample, &q.Arguments); err != nil {
+				return err
+			}
+			if kind != "" {
+				if q.Arguments["x-queue-type"] != nil {
+					return usageError{errors.New("--type cannot be combined with x-queue-type in --arguments: remove one of them")}
+				}
+				q.Arguments["x-queue-type"] = json.RawMessage(compact(kind))
 			}
 			return put(c, queuePath(vhost, args[0]), q)
 		})
-	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
-	cmd.Flags().StringVar(&arguments, "arguments", "{}", `the queue's arguments as JSON, like '{"x-max-length":1000}'`)
+	cmd.Flags().StringVar(&kind, "type", "", "classic, quorum or stream (default: the vhost's default queue type)")
+	cmd.Flags().StringVar(&arguments, "arguments", "{}", "queue arguments as JSON, such as "+queueArgumentsExample)
 	return cmd
 }
 
+const queueArgumentsExample = `'{"x-max-length":1000}'`
+
 func purgeQueue() *cobra.Command {
 	var vhost *string
-	cmd := verb("purge NAME", "Drop a queue's ready messages; what consumers hold stays", cobra.ExactArgs(1),
+	cmd := verb("purge NAME", "Delete a queue's ready messages; unacknowledged messages are kept", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
 			return remove(c, queuePath(*vhost, args[0])+"/contents")
 		})
@@ -140,7 +151,7 @@ func deleteQueue() *cobra.Command {
 		vhost             *string
 		ifUnused, ifEmpty bool
 	)
-	cmd := verb("delete NAME", "Delete a queue with its messages", cobra.ExactArgs(1), func(c *client, args []string) error {
+	cmd := verb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1), func(c *client, args []string) error {
 		path, query := queuePath(*vhost, args[0]), url.Values{}
 		if ifUnused {
 			query.Set("if-unused", "true")
@@ -154,8 +165,8 @@ func deleteQueue() *cobra.Command {
 		return remove(c, path)
 	})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	cmd.Flags().BoolVar(&ifUnused, "if-unused", false, "only if it has no consumers")
-	cmd.Flags().BoolVar(&ifEmpty, "if-empty", false, "only if it has no ready messages")
+	cmd.Flags().BoolVar(&ifUnused, "if-unused", false, "delete the queue only if it has no consumers")
+	cmd.Flags().BoolVar(&ifEmpty, "if-empty", false, "delete the queue only if it has no ready messages")
 	return cmd
 }
 

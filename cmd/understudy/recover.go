@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,21 +17,22 @@ import (
 func recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --data DIR --force-new-cluster",
-		Short: "Make a stopped node a cluster of its own, after a majority was lost for ever",
-		Long: `Make a stopped node the only member of a new cluster, with the state that its own data folder holds.
+		Short: "Turn a stopped node into a new single-node cluster after a permanent loss of quorum",
+		Long: `Turn a stopped node into the only member of a new cluster, with the state in its data directory.
 
-It is for a cluster that has lost the majority of its nodes for ever. Run it on one survivor only: the one whose groups
-have applied most (its log, before it stopped, or understudy dump-log tells). It may lose what was confirmed by the lost
-nodes and had not reached this one, and may keep what was never confirmed. The other nodes must not be started again with
-their old data; give them empty folders and let them join.`,
+Use this only when a majority of the nodes is permanently lost. Run it on one survivor: the one with
+the longest log (see understudy dump-log). It can lose confirmed messages that had not reached this
+node, and can keep messages that were never confirmed. Never start the other nodes with their old data
+again; join them with empty data directories.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	data := dataFlag(cmd)
-	peer := cmd.Flags().String("peer", config.Default().Peer, "address where nodes to come will reach this one")
-	force := cmd.Flags().Bool("force-new-cluster", false, "say that this is meant")
+	peer := cmd.Flags().String("peer", config.Default().Peer, "address at which other nodes will reach this one")
+	force := cmd.Flags().Bool("force-new-cluster", false, "accept the possible loss of messages")
+	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !*force {
-			return usageError{errors.New("recover can lose confirmed messages: read understudy help recover, then give --force-new-cluster")}
+			return usageError{errors.New("recover can lose confirmed messages: read understudy help recover, then add --force-new-cluster")}
 		}
 		logger, err := telemetry.NewLogger(os.Stderr, "warn", "text")
 		if err != nil {
@@ -38,17 +40,30 @@ their old data; give them empty folders and let them join.`,
 		}
 		cfg := config.Default()
 		cfg.Data, cfg.Peer = *data, *peer
+		done := working(cmd, "replaying the log")
 		r, err := node.ForceNewCluster(cmd.Context(), node.Options{Config: cfg, Version: version(), Logger: logger, Fatal: fatal(logger)})
-		if err != nil {
+		if done(); err != nil {
 			return err
+		}
+		if *asJSON {
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(recoveredJSON(r))
 		}
 		return tellRecovered(cmd.OutOrStdout(), r)
 	}
 	return cmd
 }
 
+// recoveredJSON returns the output of --json.
+func recoveredJSON(r node.Recovered) map[string]any {
+	groups := make([]map[string]uint64, len(r.Groups))
+	for i, g := range r.Groups {
+		groups[i] = map[string]uint64{"group": g.Group, "applied": g.Applied, "term": g.Term}
+	}
+	return map[string]any{"cluster": r.ClusterID, "former": r.Former, "groups": groups}
+}
+
 func tellRecovered(out io.Writer, r node.Recovered) error {
-	fmt.Fprintf(out, "This node is now cluster %s by itself; it was a member of cluster %s.\n\n", r.ClusterID, r.Former)
+	fmt.Fprintf(out, "This node is now the only member of cluster %s; it was a member of cluster %s.\n\n", r.ClusterID, r.Former)
 	rows := make([][]any, len(r.Groups))
 	for i, g := range r.Groups {
 		rows[i] = []any{g.Group, g.Applied, g.Term}
@@ -57,9 +72,9 @@ func tellRecovered(out io.Writer, r node.Recovered) error {
 		return err
 	}
 	_, err := fmt.Fprint(out, `
-Lost: whatever the other nodes had confirmed that lies beyond these entries.
-Kept: also what this node's log held without a confirm; a publisher that tries such a message again makes a second one.
-The other nodes must not be started again with their old data folders.
+Lost: anything that the other nodes confirmed after these entries.
+Kept: also unconfirmed messages in this node's log; a publisher that retries one creates a duplicate.
+Never start the other nodes with their old data directories again.
 `)
 	return err
 }

@@ -67,18 +67,24 @@ func (c *client) reinject(t *tail, outcomes map[tailKey]*tailOutcome, source str
 		return err
 	}
 	defer x.to.conn.Close()
+	defer c.status.start(func() string { return "publishing to vhost " + to.vhost })()
 	if err := t.each(t.from, x.entry); err != nil {
 		return err
 	}
 	if err := x.to.settle(0); err != nil {
 		return err
 	}
-	report := fmt.Sprintf("put %d messages into vhost %s; %d were there already\n", x.to.fresh, to.vhost, x.to.repeated)
+	if c.json {
+		return json.NewEncoder(c.out).Encode(map[string]int{
+			"published": x.to.fresh, "already_there": x.to.repeated, "uncertain": x.uncertain, "skipped": x.leftOut,
+		})
+	}
+	report := fmt.Sprintf("published %d messages to vhost %s; %d were already there\n", x.to.fresh, to.vhost, x.to.repeated)
 	if x.uncertain > 0 {
 		report += fmt.Sprintf("%d of them may not be missing: their x-lost-consumed or x-lost-surviving is unknown\n", x.uncertain)
 	}
 	if x.leftOut > 0 {
-		report += fmt.Sprintf("left out %d messages that were consumed, that the promoted cluster has or had, or that repeat another; "+
+		report += fmt.Sprintf("skipped %d messages that were consumed, that the new primary has or had, or that are duplicates; "+
 			"--all with another vhost includes them\n", x.leftOut)
 	}
 	_, err = fmt.Fprint(c.out, report)
@@ -88,6 +94,7 @@ func (c *client) reinject(t *tail, outcomes map[tailKey]*tailOutcome, source str
 // quarantineVhost makes the vhost, or sees to it that the one of that name is such a quarantine. A
 // quarantine remembers only how far it is filled, so --all cannot add to one that was filled without.
 func (c *client) quarantineVhost(source string, to replay) error {
+	// These descriptions are stored, and identify a quarantine of any release.
 	missing, all := "publishes that only the former source "+source+" had", "all publishes of the lost tail of "+source
 	what, other := missing, all
 	if to.all {
@@ -98,16 +105,16 @@ func (c *client) quarantineVhost(source string, to replay) error {
 		return put(c, vhostPath(to.vhost), api.NewVhost{Description: &what})
 	}
 	var v api.Vhost
-	if err := json.Unmarshal(b, &v); err != nil {
-		return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
+	if err := c.decode(b, &v); err != nil {
+		return err
 	}
 	switch v.Description {
 	case what:
 		return nil
 	case other:
-		return usageError{fmt.Errorf("--into %s: that vhost was filled with another setting of --all: name a new one", to.vhost)}
+		return usageError{fmt.Errorf("--into %s: that vhost was filled with another setting of --all: use a new vhost", to.vhost)}
 	}
-	return usageError{fmt.Errorf("--into %s: that vhost is there for something else: name one for the quarantine alone", to.vhost)}
+	return usageError{fmt.Errorf("--into %s: that vhost is used for something else: name a new vhost for the quarantine", to.vhost)}
 }
 
 // entry takes one entry of the log.
@@ -165,7 +172,7 @@ func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, f *tailOutcome)
 // piece keeps a piece of a large message until its publish comes.
 func (x *reinjector) piece(f *entry.Fragment) error {
 	if x.piecesBytes += len(f.Piece); x.piecesBytes > piecesBytesMax {
-		return fmt.Errorf("large messages that were never finished have more than %d bytes in the tail: print it and choose by hand", piecesBytesMax)
+		return fmt.Errorf("the unreplicated log has more than %d bytes of incomplete large messages: run without --into and recover them manually", piecesBytesMax)
 	}
 	x.pieces[f.Ref] = append(x.pieces[f.Ref], f.Piece...)
 	return nil
@@ -206,7 +213,7 @@ func openQuarantine(broker, source, vhost string) (*quarantine, error) {
 	properties["x-session-on-close"] = "keep"
 	conn, err := amqp.DialConfig(broker, amqp.Config{Vhost: vhost, Dial: amqp.DefaultDial(dialTimeout), Properties: properties})
 	if err != nil {
-		return nil, fmt.Errorf("connect to vhost %s: %w (--amqp-url names broker, user and password)", vhost, err)
+		return nil, fmt.Errorf("connect to vhost %s: %w (check the host, user and password in --amqp-url)", vhost, err)
 	}
 	q := &quarantine{conn: conn, queues: map[string]bool{}, last: map[string]uint64{}}
 	if err := q.open(); err != nil {
@@ -226,7 +233,7 @@ func (q *quarantine) open() (err error) {
 	}
 	d, ok, err := q.ch.Get("amq.session", true)
 	if err != nil || !ok {
-		return fmt.Errorf("ask what was put in before: %w", cmp.Or(err, errors.New("there is no answer")))
+		return fmt.Errorf("read the progress of earlier runs: %w", cmp.Or(err, errors.New("no response")))
 	}
 	var known struct {
 		Publishers []struct {
@@ -235,7 +242,7 @@ func (q *quarantine) open() (err error) {
 		} `json:"publishers"`
 	}
 	if err := json.Unmarshal(d.Body, &known); err != nil {
-		return fmt.Errorf("ask what was put in before: %w", err)
+		return errors.New("read the progress of earlier runs: unexpected response; check that --amqp-url is the new primary")
 	}
 	for _, p := range known.Publishers {
 		q.last[p.Name] = p.Last
@@ -279,12 +286,12 @@ func (q *quarantine) settle(left int) error {
 		ok, err := next.WaitContext(ctx)
 		switch {
 		case err != nil:
-			return fmt.Errorf("not confirmed within %v; run it again, it goes on where it was", confirmTimeout)
+			return fmt.Errorf("not confirmed within %v; run the command again to resume", confirmTimeout)
 		case !ok && q.conn.IsClosed():
-			return errors.New("the connection was lost; run it again, it goes on where it was")
+			return errors.New("the connection was lost; run the command again to resume")
 		case !ok:
-			return fmt.Errorf("queue %s refused entry %s, and may have taken others after it: see which policy limits it, "+
-				"delete the vhost and run it again", next.queue, next.entry)
+			return fmt.Errorf("queue %s rejected entry %s, and may have accepted later ones: remove the policy that limits it, "+
+				"delete the vhost and run the command again", next.queue, next.entry)
 		}
 		q.unconfirmed = slices.Delete(q.unconfirmed, 0, 1)
 	}

@@ -33,35 +33,36 @@ type rejoin struct {
 func rejoinCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rejoin --data DIR --source HOST:LINKPORT,... --link-token-file FILE",
-		Short: "Make a stopped node of a former source ready to be a standby of the cluster that serves now",
-		Long: `Set aside what a stopped node of a former source holds, and make it ready to follow the cluster that serves now. That must
-serve its link (--link-serve-token-file).
+		Short: "Prepare a stopped node of a former primary to become a standby of the new primary",
+		Long: `Prepare a stopped node of a former primary to become a standby of the new primary. The new primary must
+serve replication (--link-serve-token-file).
 
-Where it can be, the node is wound back: a state at or before the place where its cluster was cut at the promotion is brought to
-that place by the node's own log, and compared with what the promoted cluster tells of it. Then only what came after the
-promotion goes over the link. It takes a node whose log reaches to the cut, and a promoted cluster that still has its log
-since its promotion (it keeps that for --link-hold-seconds). Where it cannot be, the reason is told, and the node begins
-with a snapshot of the cluster that serves now, as with --seed. Of a node that lagged behind when its cluster was lost nothing is
-changed: take another one.
+If possible, the node is rewound: its state at the promotion is rebuilt from its own disk and verified
+against the new primary, so that only later changes are replicated. This requires that the node's log
+reaches the promotion, and that the new primary still has its log since then (--link-hold-seconds).
+Otherwise the reason is printed and the node starts from an initial snapshot, as with --seed. A node
+that was lagging when its cluster failed is left unchanged: use another one.
 
-Nothing is deleted: the former data lies in a folder beside, for understudy link lost-tail. Run it on one node; the others
-join that one with empty folders. The commands are printed. Broken off at any moment, it can be run again.`,
+Nothing is deleted. The old data is moved to a sibling directory, for "understudy link lost-tail". Run
+the command on one node; the others join that node with empty data directories. The commands for this
+are printed. If it is interrupted, run it again.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	j, data := &rejoin{}, dataFlag(cmd)
 	f := cmd.Flags()
-	sources := f.String("source", "", "link addresses of the cluster that serves now")
-	f.StringVar(&j.token, "link-token-file", "", "file with the token that is shown to it")
-	f.StringVar(&j.tls.CA, "link-tls-ca", "", "authority by which it is checked (PEM)")
-	f.StringVar(&j.tls.Cert, "link-tls-cert", "", "certificate to show it (PEM)")
-	f.StringVar(&j.tls.Key, "link-tls-key", "", "key of --link-tls-cert (PEM)")
-	f.BoolVar(&j.seed, "seed", false, "do not wind the node back: it begins with a snapshot of the cluster that serves now")
+	sources := f.String("source", "", "link addresses of the new primary")
+	f.StringVar(&j.token, "link-token-file", "", "file with the token to present to the new primary")
+	f.StringVar(&j.tls.CA, "link-tls-ca", "", "CA that verifies the new primary (PEM)")
+	f.StringVar(&j.tls.Cert, "link-tls-cert", "", "client certificate (PEM)")
+	f.StringVar(&j.tls.Key, "link-tls-key", "", "private key of --link-tls-cert (PEM)")
+	f.BoolVar(&j.seed, "seed", false, "do not rewind the node; start from an initial snapshot of the new primary")
 	f.BoolVar(&j.json, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		j.data = filepath.Clean(*data)
 		if err := j.check(*sources); err != nil {
 			return usageError{err}
 		}
+		defer working(cmd, "rewinding the node")()
 		return j.run(cmd.Context(), cmd.OutOrStdout())
 	}
 	return cmd
@@ -74,11 +75,11 @@ func (j *rejoin) check(sources string) (err error) {
 	}
 	switch t := j.tls; {
 	case len(j.sources) == 0:
-		return errors.New("--source must name the cluster that serves now")
+		return errors.New("--source must name the new primary's link addresses")
 	case (t.Cert == "") != (t.Key == "") || t.Cert != "" && t.CA == "":
-		return errors.New("--link-tls-cert goes with --link-tls-key and --link-tls-ca")
+		return errors.New("--link-tls-cert must be set together with --link-tls-key and --link-tls-ca")
 	case !j.seed && j.token == "" && t.Cert == "":
-		return errors.New("the cluster that serves now cannot be asked without --link-token-file (or a certificate): give it, or --seed to do without asking")
+		return errors.New("a rewind must query the new primary: set --link-token-file or a client certificate, or use --seed")
 	}
 	return nil
 }
@@ -101,7 +102,7 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	}
 	folder, err := node.OpenUsedFolder(nil, j.data, opener()) // nobody runs on it
 	if errors.Is(err, node.ErrNoData) {
-		return fmt.Errorf("%w (--data): a node without data starts with --link-seed right away", err)
+		return fmt.Errorf("%w (--data): a node without data needs no rejoin; start it with --link-seed", err)
 	}
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 		r.Way, r.Reason, err = "seed", err.Error(), nil
 	}
 	if err = errors.Join(err, folder.Close()); err != nil {
-		return fmt.Errorf("%w (nothing was changed; --seed does without asking)", err)
+		return fmt.Errorf("%w (nothing was changed; --seed skips the rewind)", err)
 	}
 	if r.Former, err = j.exchange(next, r.Way == "rewind"); err != nil {
 		return err
@@ -140,13 +141,13 @@ func (j *rejoin) rewind(ctx context.Context, folder *node.Folder, next string) (
 func (j *rejoin) exchange(next string, rewound bool) (aside string, err error) {
 	aside = fmt.Sprintf("%s.former-%s", j.data, time.Now().UTC().Format("20060102T150405"))
 	if err := durable.Rename(vfs.Default, j.data, aside); err != nil {
-		return "", fmt.Errorf("set the former data aside: %w", err)
+		return "", fmt.Errorf("move the old data directory: %w", err)
 	}
 	if !rewound {
 		return aside, os.RemoveAll(next)
 	}
 	if err := durable.Rename(vfs.Default, next, j.data); err != nil {
-		return "", fmt.Errorf("put what was wound back in the place of the former data, which is in %s: %w; run this again", aside, err)
+		return "", fmt.Errorf("move the rewound data into place (the old data is in %s): %w; run the command again", aside, err)
 	}
 	return aside, nil
 }
@@ -164,7 +165,7 @@ func (j *rejoin) complete(next string) error {
 		return err
 	}
 	if err := durable.Rename(vfs.Default, slices.Max(aside), j.data); err != nil {
-		return fmt.Errorf("take up a rejoin that broke off: %w", err)
+		return fmt.Errorf("resume an interrupted rejoin: %w", err)
 	}
 	return nil
 }
@@ -176,7 +177,7 @@ func (j *rejoin) commands(id uint64, former string) []string {
 		fmt.Sprintf("understudy serve --data %s --node-id %d --link-seed %d %s", j.data, id, id, follow),
 		fmt.Sprintf("understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS %s", follow),
 		"understudy members promote N --admin-url http://ADMIN-ADDRESS",
-		fmt.Sprintf("understudy link lost-tail --data %s --admin-url URL-OF-THE-CLUSTER-THAT-SERVES", former),
+		fmt.Sprintf("understudy link lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY", former),
 	}
 }
 
@@ -184,23 +185,23 @@ func (r *rejoined) print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}
-	how := "It begins with a snapshot of the cluster that serves now: " + r.Reason + "."
+	how := "The node will start from an initial snapshot of the new primary: " + r.Reason + "."
 	if r.Way == "rewind" {
-		how = fmt.Sprintf("It was wound back to where its cluster was cut: %d bytes of state from this disk, %d bytes over the link, %.1f s.",
+		how = fmt.Sprintf("The node was rewound to the promotion: %d bytes of state from this disk, %d bytes from the primary, %.1f s.",
 			r.Bytes, r.LinkBytes, r.Seconds)
 	}
-	_, err := fmt.Fprintf(out, `The former data is in %s.
+	_, err := fmt.Fprintf(out, `The old data is in %s.
 %s
 Start the node:
 
   %s
 
-with the addresses and certificates that it had, but without --cluster. Each further node joins it with an empty folder:
+with its previous addresses and certificates, but without --cluster. Join each further node with an empty data directory:
 
   %s
   %s
 
-What only the former cluster had: %s
+To list the unreplicated messages: %s
 `, r.Former, how, r.Commands[0], r.Commands[1], r.Commands[2], r.Commands[3])
 	return err
 }

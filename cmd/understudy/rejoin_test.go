@@ -69,8 +69,8 @@ func TestARejoinThatLacksAFlagChangesNothing(t *testing.T) {
 		{"--source nowhere", `--source: "nowhere" is not HOST:PORT`},
 		{"--source http://127.0.0.1:1", "is not HOST:PORT"},
 		{"--source 127.0.0.1:1", "--link-token-file"},
-		{"--source 127.0.0.1:1 --link-token-file t --link-tls-cert c", "goes with --link-tls-key and --link-tls-ca"},
-		{"--source 127.0.0.1:1 --link-token-file t --link-tls-cert c --link-tls-key k", "goes with --link-tls-key and --link-tls-ca"},
+		{"--source 127.0.0.1:1 --link-token-file t --link-tls-cert c", "together with --link-tls-key and --link-tls-ca"},
+		{"--source 127.0.0.1:1 --link-token-file t --link-tls-cert c --link-tls-key k", "together with --link-tls-key and --link-tls-ca"},
 	} {
 		_, err := doRejoin(t, append(strings.Fields(c.args), "--data", data)...)
 		if !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), c.want) {

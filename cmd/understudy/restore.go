@@ -20,33 +20,34 @@ import (
 func restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore --from PLACE --data DIR",
-		Short: "Make the folder of a new cluster's first node out of a backup",
-		Long: `Make, in an empty folder, the data of a new cluster's first node out of a backup: with its vhosts, queues, messages, users,
-policies and named sessions as they were at the moment --at, or at the newest that there is. understudy backup list tells which
-moments there are. The node is then started on the folder, and others join it with empty ones: any number, whatever the former
-cluster had. Run this as the user that the node will run as.
+		Short: "Restore a backup into the data directory of a new cluster's first node",
+		Long: `Restore a backup into an empty data directory, for the first node of a new cluster. Vhosts, queues,
+messages, users, policies and named sessions are restored as they were at the time --at, or at the
+latest recovery point. "understudy backup list" shows the available times. Then start the node on the
+directory; any number of nodes can join it with empty directories. Run this command as the user that
+the node will run as.
 
-The former cluster is left as it is. If it still runs, both serve: point the clients at one.`,
+The original cluster is not changed. If it is still running, both serve clients: point them at one.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	from, f := fromFlag(cmd), cmd.Flags()
 	cfg := config.Default()
-	f.StringVar(&cfg.Data, "data", cfg.Data, "folder for the node, which must be empty or not there")
-	f.Uint64Var(&cfg.NodeID, "node-id", cfg.NodeID, "the node's id")
-	f.StringVar(&cfg.Peer, "peer", cfg.Peer, "address where nodes to come will reach this one")
-	at := f.String("at", "", "moment to restore, such as 2027-03-01T11:59:59Z (default the newest that there is)")
-	id := f.String("backup", "", "the backup to restore (default the newest that has the moment)")
+	f.StringVar(&cfg.Data, "data", cfg.Data, "data directory for the node, which must be empty or not exist")
+	f.Uint64Var(&cfg.NodeID, "node-id", cfg.NodeID, "ID of the node")
+	f.StringVar(&cfg.Peer, "peer", cfg.Peer, "address at which other nodes will reach this one")
+	at := f.String("at", "", `point in time to restore, such as 2027-03-01T11:59:59Z, "2027-03-01 11:59" (local time) or "10m ago" (default: the latest)`)
+	id := f.String("backup", "", "ID of the backup to restore (default: the newest that covers --at)")
 	asJSON := f.Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var when time.Time
 		if *at != "" {
 			var err error
-			if when, err = time.Parse(time.RFC3339, *at); err != nil {
-				return usageError{fmt.Errorf("--at: %q is no moment such as 2027-03-01T11:59:59Z or 2027-03-01T12:59:59+01:00", *at)}
+			if when, err = parseTime(cmd, "--at", *at); err != nil {
+				return err
 			}
 		}
 		if cfg.NodeID == 0 {
-			return usageError{errors.New("--node-id begins at 1")}
+			return usageError{errors.New("--node-id: must be 1 or more")}
 		}
 		ctx, stop := interruptible(cmd)
 		defer stop()
@@ -83,7 +84,7 @@ func tellRestored(out io.Writer, b *backup.Backup, r node.Restored, cfg config.C
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}
-	fmt.Fprintf(out, "%s has the data of cluster %s now, from backup %s of cluster %s.\n\n", cfg.Data, r.Cluster, b.ID, r.Former)
+	fmt.Fprintf(out, "%s now holds cluster %s, restored from backup %s of cluster %s.\n\n", cfg.Data, r.Cluster, b.ID, r.Former)
 	rows := make([][]any, len(r.Groups))
 	for i, g := range r.Groups {
 		rows[i] = []any{g.Group, g.Index, instant(time.UnixMilli(g.Stamp)), g.Fingerprint}
@@ -92,12 +93,12 @@ func tellRestored(out io.Writer, b *backup.Backup, r node.Restored, cfg config.C
 		return err
 	}
 	_, err := fmt.Fprintf(out, `
-Check the machine's clock: at its first start the node expires what is due by then. Start it with the addresses and
-certificates that it is to have. It records its --peer address for as long as it is the only voter:
+Check the host's clock: at its first start the node expires everything that is due. Start it with its
+final addresses and certificates. It records its --peer address as long as it is the only voter:
 
   understudy serve --data %s --node-id %d --peer %s
 
-Each further one joins it with an empty folder:
+Join each further node with an empty data directory:
 
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
   understudy members promote N --admin-url http://ADMIN-ADDRESS

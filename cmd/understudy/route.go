@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,7 @@ import (
 func routeMessage() *cobra.Command {
 	var vhost *string
 	var headers []string
-	cmd := verb("route EXCHANGE ROUTING-KEY", "Show where a message would go; nothing is published", cobra.ExactArgs(2), func(c *client, args []string) error {
+	cmd := verb("route EXCHANGE ROUTING-KEY", "Show how a message would be routed, without publishing it", cobra.ExactArgs(2), func(c *client, args []string) error {
 		p := api.PublishMessage{RoutingKey: args[1]}
 		for _, h := range headers {
 			name, value, ok := strings.Cut(h, "=")
@@ -27,7 +26,7 @@ func routeMessage() *cobra.Command {
 			}
 			p.Properties.Headers[name] = headerValue(value)
 		}
-		text, err := c.do(http.MethodPost, "/api/exchanges/"+url.PathEscape(*vhost)+"/"+url.PathEscape(args[0])+"/route", p)
+		text, err := c.do(http.MethodPost, exchangePath(*vhost, args[0])+"/route", p)
 		if err != nil {
 			return err
 		}
@@ -36,15 +35,15 @@ func routeMessage() *cobra.Command {
 			return err
 		}
 		var way api.Route
-		if err := json.Unmarshal(text, &way); err != nil {
-			return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
+		if err := c.decode(text, &way); err != nil {
+			return err
 		}
 		return c.showWay(&way)
 	})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	cmd.Flags().StringArrayVar(&headers, "header", nil, "NAME=VALUE of a header, once for each; a VALUE that is JSON has its type")
-	cmd.Long = `Show where a message would go that was published to EXCHANGE with ROUTING-KEY now: the exchanges that it comes by, the bindings that let it pass, and
-the queues. Nothing is published. The default exchange is amq.default.`
+	cmd.Flags().StringArrayVar(&headers, "header", nil, "message header as NAME=VALUE, repeatable; a VALUE that is valid JSON keeps its type")
+	cmd.Long = `Show how a message published to EXCHANGE with ROUTING-KEY would be routed: the exchanges, the
+matching bindings and the queues. Nothing is published. The default exchange is amq.default.`
 	return cmd
 }
 
@@ -64,18 +63,18 @@ func (c *client) showWay(way *api.Route) error {
 		return err
 	}
 	for from, to := range way.Alternates {
-		fmt.Fprintf(c.out, "%s leads it nowhere: its alternate exchange %s gets it\n", cell(from), cell(to))
+		fmt.Fprintf(c.out, "no binding of %s matches: the message goes to its alternate exchange %s\n", cell(from), cell(to))
 	}
 	if len(way.Delayed) > 0 {
-		fmt.Fprintf(c.out, "held back first by %s\n", cell(strings.Join(way.Delayed, ", ")))
+		fmt.Fprintf(c.out, "delayed by %s\n", cell(strings.Join(way.Delayed, ", ")))
 	}
 	if way.ByChance {
-		fmt.Fprintln(c.out, "an exchange chooses by chance: the next message may go another way")
+		fmt.Fprintln(c.out, "an exchange routes at random: the next message may take another route")
 	}
 	if len(way.Queues) == 0 {
-		fmt.Fprintln(c.out, "it goes nowhere")
+		fmt.Fprintln(c.out, "unroutable: no queue matches")
 		return nil
 	}
-	fmt.Fprintf(c.out, "it goes to %s\n", cell(strings.Join(way.Queues, ", ")))
+	fmt.Fprintf(c.out, "routed to %s\n", cell(strings.Join(way.Queues, ", ")))
 	return nil
 }

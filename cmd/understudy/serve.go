@@ -24,19 +24,22 @@ func serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Run a node",
-		Long: `Run a node. Without any flag it is a broker of its own on port 5672, with its data in ./understudy-data.
+		Long: `Run a node. Without flags it is a single-node broker on port 5672, with its data in ./understudy-data.
 
-Settings come from defaults, then the YAML file of --config, then the environment (--node-id is UNDERSTUDY_NODE_ID),
-then flags. An empty value sets no number, size or switch. Wrong settings are listed all at once, with exit code 2.
+Flags override the environment (--node-id is UNDERSTUDY_NODE_ID), which overrides the YAML file of
+--config. All three take the same forms: sizes such as 16MiB, durations such as 90s or 1h, shares such
+as 60%, yes or no, a bare port for a listen address, and lists as a,b or [a, b]. An empty variable or
+key leaves a number, size or switch unset. Invalid settings are listed together, with exit code 2.
 
-SIGTERM or SIGINT drains: clients are closed with 320, leadership moves to other nodes, and the process exits with 0
-within --drain-seconds. A second signal ends it at once.`,
+SIGTERM or SIGINT starts a graceful shutdown: connections are closed with 320 (CONNECTION_FORCED),
+leadership is transferred, and the process exits with 0 within --drain-seconds. A second signal ends
+it immediately.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	config.Flags(cmd.Flags())
-	file := cmd.Flags().String("config", os.Getenv("UNDERSTUDY_CONFIG"), "YAML file with settings, keys named like the flags")
+	file := cmd.Flags().String("config", os.Getenv("UNDERSTUDY_CONFIG"), "YAML settings file; its keys are the flag names")
 	show := cmd.Flags().Bool("print-config", false, "print the settings as YAML and exit, without passwords")
-	secrets := cmd.Flags().Bool("show-secrets", false, "have --print-config print passwords too")
+	secrets := cmd.Flags().Bool("show-secrets", false, "include passwords in --print-config")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var restless error
 		if !*show {
@@ -50,6 +53,7 @@ within --drain-seconds. A second signal ends it at once.`,
 			return usageError{err}
 		}
 		if *show {
+			warn(cmd.ErrOrStderr(), cfg.Warnings())
 			b, err := cfg.YAML(*secrets)
 			if err != nil {
 				return err
@@ -60,22 +64,25 @@ within --drain-seconds. A second signal ends it at once.`,
 		if err := (pipes{}).keepAll(cfg.Files()...); err != nil {
 			return err
 		}
-		return serve(cfg, restless)
+		return serve(cfg.Config, cfg.Warnings(), restless)
 	}
 	return cmd
 }
 
-// serve runs a node until it is told to stop. restless is the error of calm.
-func serve(cfg config.Config, restless error) error {
+// serve runs a node until a signal stops it. restless is the error of calm.
+func serve(cfg config.Config, warnings []string, restless error) error {
 	logger, err := telemetry.NewLogger(os.Stderr, cfg.LogLevel, cfg.LogFormat)
 	if err != nil {
 		return usageError{err}
 	}
 	crashBySignal()
 	if restless != nil {
-		logger.Warn("the runtime's monitor stays restless, which costs processor time", "error", restless)
+		logger.Warn("cannot restart the process with tuned runtime settings; the node will use more CPU", "error", restless)
 	}
 	logger.Info("starting", "version", versionText(), "node", cfg.NodeID, "data", cfg.Data)
+	for _, text := range warnings {
+		logger.Warn("a setting may not be what was intended", "detail", text)
+	}
 	sampleHeapRarely()
 	if os.Getenv("GOGC") == "" {
 		collectGarbage()
@@ -159,7 +166,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	unkept := keepCrashes(fs, cfg.Data, logger)
 	n, err := node.Start(ctx, node.Options{Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer})
 	if err == nil && unkept != nil { // else the folder's own fault is told
-		logger.Warn("a crash will be told on standard error alone", "error", unkept)
+		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)
 	}
 	return n, err
 }
@@ -167,7 +174,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 // fatal ends the process: going on after a failed fsync could lose what was confirmed.
 func fatal(logger *slog.Logger) func(error) {
 	return func(err error) {
-		logger.Error("the node cannot go on", "error", err)
+		logger.Error("the node stops because of a fatal error", "error", err)
 		hangUp()
 		os.Exit(exitFailure)
 	}
@@ -184,7 +191,7 @@ func drain(n *node.Node, cfg config.Config, signals <-chan os.Signal, logger *sl
 	select {
 	case err := <-done:
 		if errors.Is(err, context.DeadlineExceeded) {
-			logger.Warn("drain time is over", "error", err)
+			logger.Warn("the graceful shutdown exceeded --drain-seconds", "error", err)
 			return nil
 		}
 		if err == nil {
@@ -192,6 +199,6 @@ func drain(n *node.Node, cfg config.Config, signals <-chan os.Signal, logger *sl
 		}
 		return err
 	case <-signals:
-		return errors.New("second signal: ended without draining")
+		return errors.New("received a second signal: stopped without a graceful shutdown")
 	}
 }

@@ -11,19 +11,19 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-var sessionTitles = []string{"VHOST", "USER", "ID", "STATE", "NODE", "EPOCH", "IN-FLIGHT", "EXPIRES", "CONNECTION"}
+var sessionTitles = []string{"VHOST", "USER", "ID", "STATE", "NODE", "EPOCH", "IN-FLIGHT", "EXPIRES", "CONNECTION", "CLIENT"}
 
-func sessionRow(s api.Session) []any {
+func sessionRow(s api.Session, clientOf func(string) string) []any {
 	expires := "-"
 	if s.ExpiresAt != nil {
 		expires = time.UnixMilli(*s.ExpiresAt).Format(time.RFC3339)
 	}
-	return []any{s.Vhost, s.User, s.ID, s.State, s.Node, s.Epoch, s.InFlight, expires, s.Connection}
+	return []any{s.Vhost, s.User, s.ID, s.State, s.Node, s.Epoch, s.InFlight, expires, s.Connection, clientOf(s.Connection)}
 }
 
 func sessionsCommand() *cobra.Command {
-	return group("sessions", "Named sessions, which outlive their connections",
-		listVerb("List named sessions", "/api/sessions", sessionTitles, sessionRow), showSession(), sessionDeliveries(), closeSession())
+	return group("sessions", "Manage named sessions, which outlive their connections",
+		clientListVerb("List named sessions", "/api/sessions", sessionTitles, sessionRow), showSession(), sessionDeliveries(), closeSession())
 }
 
 func showSession() *cobra.Command {
@@ -33,19 +33,19 @@ func showSession() *cobra.Command {
 		if err != nil || printed {
 			return err
 		}
-		return table(c.out, sessionTitles, [][]any{sessionRow(s)})
+		return table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames())})
 	})
 }
 
 func sessionDeliveries() *cobra.Command {
-	return sessionVerb("deliveries ID", "Show what a session's client has and has not acknowledged, the oldest first", func(c *client, path string) error {
+	return sessionVerb("deliveries ID", "List a session's unacknowledged deliveries, oldest first", func(c *client, path string) error {
 		path, query, _ := strings.Cut(path, "?")
 		return listDeliveries(c, path+"/deliveries?"+query)
 	})
 }
 
 func closeSession() *cobra.Command {
-	return sessionVerb("close ID", "End a session: its connection is closed, what it holds goes back, its exclusive queues go",
+	return sessionVerb("close ID", "End a session: close its connection, requeue its deliveries and delete its exclusive queues",
 		func(c *client, path string) error {
 			_, err := c.do(http.MethodDelete, path, nil)
 			return err
@@ -66,6 +66,6 @@ func sessionVerb(use, short string, run func(c *client, path string) error) *cob
 		return run(c, path)
 	})
 	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
-	cmd.Flags().StringVar(&of, "of", "", "the user whose session it is, where several have one of that id")
+	cmd.Flags().StringVar(&of, "of", "", "owner of the session, if several users have a session with this ID")
 	return cmd
 }

@@ -12,31 +12,31 @@ import (
 )
 
 func shovelsCommand() *cobra.Command {
-	return group("shovels", "Shovels, which move messages between queues, vhosts and brokers", listShovels(), setShovel(),
-		onShovel("delete", "Delete a shovel", ""), onShovel("restart", "Have a shovel connect anew", "/restart"))
+	return group("shovels", "Manage shovels, which move messages between queues, vhosts and brokers", listShovels(), setShovel(),
+		onShovel("delete", "Delete a shovel", ""), onShovel("restart", "Restart a shovel", "/restart"))
 }
 
 func listShovels() *cobra.Command {
-	return verb("list", "List shovels, and how each is", cobra.NoArgs, func(c *client, _ []string) error {
-		return list(c, "/api/shovels", []string{"VHOST", "NAME", "STATE", "NODE", "FROM", "TO", "FORWARDED", "REASON"}, func(s api.Shovel) []any {
+	return listVerb("List shovels and their states", "/api/shovels", []string{"VHOST", "NAME", "STATE", "NODE", "FROM", "TO", "FORWARDED", "REASON"},
+		func(s api.Shovel) []any {
 			return []any{s.Vhost, s.Name, s.State, s.Node, s.SourceURI, s.DestinationURI, s.Forwarded, s.Reason}
 		})
-	})
 }
 
 func setShovel() *cobra.Command {
 	var vhost *string
-	cmd := verb("set NAME DEFINITION", "Make or replace a shovel", cobra.ExactArgs(2), func(c *client, args []string) error {
+	cmd := verb("set NAME DEFINITION", "Create or replace a shovel", cobra.ExactArgs(2), func(c *client, args []string) error {
 		if err := named(args[0]); err != nil {
 			return err
 		}
 		if !json.Valid([]byte(args[1])) {
-			return usageError{errors.New(`DEFINITION is a JSON object like {"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}`)}
+			return usageError{errors.New(`DEFINITION is not a JSON object such as '{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}'`)}
 		}
 		_, err := c.do(http.MethodPut, parameterPath("shovel", *vhost, args[0]), api.NewParameter{Value: json.RawMessage(args[1])})
 		return err
 	})
-	cmd.Long = `Make or replace a shovel. Its definition has RabbitMQ's keys; a URI without a host, amqp://, is this cluster.`
+	cmd.Long = `Create or replace a shovel. DEFINITION is JSON with RabbitMQ's keys. A URI without a host, amqp://,
+means this cluster.`
 	cmd.Example = `  understudy shovels set archive '{"src-uri":"amqp://","src-queue":"orders","dest-uri":"amqp://","dest-queue":"archive"}'`
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	return cmd

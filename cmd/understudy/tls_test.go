@@ -20,7 +20,7 @@ func TestVerbsAskAnAdminPortThatSpeaksHTTPS(t *testing.T) {
 		{[]string{"health", "ready", "--admin-url", secure, "--admin-ca", files.CA}, 0, "ok"},
 		{[]string{"status", "--admin-url", secure}, exitFailure, "--admin-ca names a file"},
 		{[]string{"status", "--admin-url", secure, "--admin-ca", "/no/such/file"}, exitUsage, "--admin-ca: "},
-		{[]string{"status", "--admin-url", s.admin}, exitUsage, "speaks HTTPS"},
+		{[]string{"status", "--admin-url", s.admin}, exitUsage, "requires HTTPS"},
 	} {
 		if out, text, code := run(t, c.args...); code != c.code || !strings.Contains(out+text, c.says) {
 			t.Errorf("%v: exit %d, want %d and %q:\n%s%s", c.args, code, c.code, c.says, out, text)

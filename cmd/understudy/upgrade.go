@@ -11,14 +11,15 @@ import (
 )
 
 func upgradeCommand() *cobra.Command {
-	finish := verb("finish", "Let the cluster use what only the newer version reads, at once", cobra.NoArgs, func(c *client, _ []string) error {
+	finish := verb("finish", "Finalize an upgrade now; a downgrade is then impossible", cobra.NoArgs, func(c *client, _ []string) error {
 		_, err := c.do(http.MethodPost, "/api/upgrade/finish", nil)
 		return err
 	})
-	finish.Long = `Let the cluster use what only the newer version reads. That comes by itself a day after the last node was upgraded. Until then every
-node can go back to the older version; afterwards the older version refuses the data folders. Finishing again does nothing.`
-	return group("upgrade", "The way of the cluster's nodes to a newer version",
-		verb("status", "Show each node's version, and until when it can go back", cobra.NoArgs, upgradeStatus), finish)
+	finish.Long = `Finalize an upgrade, which enables the features that only the new version supports. This happens
+automatically one day after the last node was upgraded. Until then every node can be downgraded;
+afterwards the old version refuses the data directories. Running the command again has no effect.`
+	return group("upgrade", "Monitor and finalize a rolling upgrade",
+		verb("status", "Show each node's version, and until when a downgrade is possible", cobra.NoArgs, upgradeStatus), finish)
 }
 
 func upgradeStatus(c *client, _ []string) error {
@@ -39,11 +40,11 @@ func upgradeStatus(c *client, _ []string) error {
 func outlook(u api.Upgrade) string {
 	switch {
 	case len(u.HeldBy) > 0:
-		return fmt.Sprintf("level %d is held back by %s, of an older version", u.Next, strings.Join(u.HeldBy, ", "))
+		return fmt.Sprintf("level %d is blocked by %s, running an older version", u.Next, strings.Join(u.HeldBy, ", "))
 	case u.Level >= u.Next:
-		return "no upgrade is under way"
+		return "no upgrade is in progress"
 	case u.At == nil:
-		return fmt.Sprintf("every node reads level %d, and can go back", u.Next)
+		return fmt.Sprintf("every node supports level %d, and a downgrade is still possible", u.Next)
 	}
-	return fmt.Sprintf("level %d comes on %s, or by \"understudy upgrade finish\"; until then every node can go back", u.Next, moment(*u.At))
+	return fmt.Sprintf("level %d takes effect at %s, or with \"understudy upgrade finish\"; until then a downgrade is possible", u.Next, moment(*u.At))
 }

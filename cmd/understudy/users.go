@@ -1,57 +1,82 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 // accountCommands are the verbs about who may do what.
 func accountCommands() []*cobra.Command {
 	return []*cobra.Command{
 		vhostsCommand(), definitionsCommand(),
-		group("users", "Users", listVerb("List users", "/api/users", []string{"NAME", "TAGS", "LIMITS"},
-			func(u api.User) []any { return []any{u.Name, strings.Join(u.Tags, ","), limitsText(u.Limits)} }),
-			verb("add NAME PASSWORD [TAG...]", "Add a user; - reads the password from the input", cobra.MinimumNArgs(2), addUser),
+		group("users", "Manage users", listUsers(),
+			verb("add NAME PASSWORD [TAG...]", "Add a user; the password - is read from standard input", cobra.MinimumNArgs(2), addUser),
 			verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
-			verb("password NAME PASSWORD", "Change a user's password; - reads it from the input", cobra.ExactArgs(2), setPassword),
+			verb("password NAME PASSWORD", "Change a user's password; the password - is read from standard input", cobra.ExactArgs(2), setPassword),
 			verb("tags NAME [TAG...]", "Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags)),
 		permissionsCommand(),
 	}
 }
 
+func listUsers() *cobra.Command {
+	var vhost string
+	cmd := verb("list", "List users", cobra.NoArgs, func(c *client, _ []string) error {
+		titles := []string{"NAME", "TAGS", "LIMITS"}
+		row := func(u api.User) []any { return []any{u.Name, strings.Join(u.Tags, ","), limitsText(u.Limits)} }
+		if vhost == "" {
+			return list(c, "/api/users", titles, row)
+		}
+		var permissions []api.Permission
+		if err := c.fetch(vhostPath(vhost)+"/permissions", &permissions); err != nil {
+			return err
+		}
+		permitted := map[string]bool{}
+		for _, p := range permissions {
+			permitted[p.User] = true
+		}
+		return listWhere(c, "/api/users", titles, row, func(u api.User) bool { return permitted[u.Name] })
+	})
+	cmd.Flags().StringVar(&vhost, "vhost", "", "list only users with permissions in this vhost")
+	return cmd
+}
+
 func permissionsCommand() *cobra.Command {
-	return group("permissions", "What users may do",
-		listVerb("List permissions", "/api/permissions", []string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"},
+	return group("permissions", "Manage permissions",
+		filteredListVerb("List permissions", "/api/permissions", []string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"},
 			func(p api.Permission) []any { return []any{p.Vhost, p.User, p.Configure, p.Write, p.Read} }),
-		vhostVerb("set USER CONFIGURE WRITE READ", "Set a user's permissions in a vhost, by patterns over names", cobra.ExactArgs(4),
+		vhostVerb("set USER CONFIGURE WRITE READ", "Set a user's permissions in a vhost, as regular expressions", cobra.ExactArgs(4),
 			func(c *client, vhost string, args []string) error {
 				p := api.Permission{User: args[0], Vhost: vhost, Configure: args[1], Write: args[2], Read: args[3]}
 				return put(c, permissionPath("permissions", vhost, args[0]), p)
 			}),
-		vhostVerb("clear USER", "Take a user out of a vhost", cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
+		vhostVerb("clear USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
 			return remove(c, permissionPath("permissions", vhost, args[0]))
 		}),
 		topicsCommand())
 }
 
 func topicsCommand() *cobra.Command {
-	return group("topic", "Which routing keys users may use",
-		listVerb("List topic permissions", "/api/topic-permissions", []string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"},
+	return group("topic", "Manage topic permissions, which restrict routing keys",
+		filteredListVerb("List topic permissions", "/api/topic-permissions", []string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"},
 			func(p api.TopicPermission) []any { return []any{p.Vhost, p.User, p.Exchange, p.Write, p.Read} }),
-		vhostVerb("set USER EXCHANGE WRITE READ", "Set which routing keys a user may use, by patterns", cobra.ExactArgs(4),
+		vhostVerb("set USER EXCHANGE WRITE READ", "Set the routing keys that a user may use, as regular expressions", cobra.ExactArgs(4),
 			func(c *client, vhost string, args []string) error {
 				p := api.TopicPermission{User: args[0], Vhost: vhost, Exchange: args[1], Write: args[2], Read: args[3]}
 				return put(c, permissionPath("topic-permissions", vhost, args[0]), p)
 			}),
-		vhostVerb("clear USER [EXCHANGE]", "Undo set, for one exchange or for all", cobra.RangeArgs(1, 2),
+		vhostVerb("clear USER [EXCHANGE]", "Remove a user's topic permissions, for one exchange or for all", cobra.RangeArgs(1, 2),
 			func(c *client, vhost string, args []string) error {
 				path := permissionPath("topic-permissions", vhost, args[0])
 				if len(args) > 1 {
@@ -65,7 +90,7 @@ func topicsCommand() *cobra.Command {
 func vhostVerb(use, short string, args cobra.PositionalArgs, run func(c *client, vhost string, args []string) error) *cobra.Command {
 	var vhost string
 	cmd := verb(use, short, args, func(c *client, args []string) error { return run(c, vhost, args) })
-	cmd.Flags().StringVar(&vhost, "vhost", "/", "virtual host")
+	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
 	return cmd
 }
 
@@ -95,21 +120,34 @@ func limitsText(limits map[string]int) string {
 	return strings.Join(all, " ")
 }
 
-// passwordOf is an argument, or with - the first line of the input: what other users of the machine cannot see.
+// passwordOf returns the argument, or for - the first line of standard input without the spaces
+// around it. Other users of the host can see arguments, but not the input.
 func passwordOf(argument string) (*string, error) {
 	if argument != "-" {
 		return &argument, nil
 	}
-	var text string
-	if _, err := fmt.Fscanln(os.Stdin, &text); err != nil {
-		return nil, errors.New("no password in the input")
+	raw, _ := bufio.NewReader(os.Stdin).ReadSlice('\n') // bounded by the reader's buffer
+	line, _, _ := strings.Cut(string(textfile.Decode(raw)), "\n")
+	switch line = strings.TrimSpace(line); {
+	case len(line) > passwordBytesMax:
+		return nil, fmt.Errorf("the password on standard input has more than %d bytes: check the input", passwordBytesMax)
+	case line == "":
+		return nil, errors.New("no password on standard input: write it in the first line")
+	case !utf8.ValidString(line):
+		return nil, errors.New("the password on standard input is not UTF-8: save it with that encoding")
+	case strings.HasPrefix(line, "# "):
+		return nil, errors.New("the first line of standard input is a comment: it must hold only the password")
 	}
-	return &text, nil
+	warn(os.Stderr, config.SecretWarnings(line))
+	return &line, nil
 }
+
+// passwordBytesMax limits a password on standard input.
+const passwordBytesMax = 1024
 
 func addUser(c *client, args []string) error {
 	if _, err := c.do(http.MethodGet, userPath(args[0]), nil); err == nil {
-		return fmt.Errorf("user %q is there already", args[0])
+		return fmt.Errorf("user %q already exists", args[0])
 	}
 	password, err := passwordOf(args[1])
 	if err != nil {

@@ -14,7 +14,7 @@ func TestUsersAndPermissionsByTheVerbs(t *testing.T) {
 		code int
 	}{
 		{"users add app secret management", "", 0},
-		{"users add app again", "is there already", 1},
+		{"users add app again", "already exists", 1},
 		{"users list", "app", 0},
 		{"users tags app monitoring policymaker", "", 0},
 		{"users password app other", "", 0},

@@ -13,8 +13,8 @@ import (
 
 // vhostsCommand are the verbs of vhosts.
 func vhostsCommand() *cobra.Command {
-	return group("vhosts", "Virtual hosts", listVhosts(), addVhost(),
-		verb("delete NAME", "Delete a virtual host with all that is in it, and close its connections", cobra.ExactArgs(1),
+	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(),
+		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
 			func(c *client, args []string) error { return remove(c, vhostPath(args[0])) }))
 }
 
@@ -38,17 +38,17 @@ func addVhost() *cobra.Command {
 		description, kind string
 		tags              []string
 	)
-	cmd := verb("add NAME", "Add a virtual host; whoever adds it gets all permissions in it", cobra.ExactArgs(1),
+	cmd := verb("add NAME", "Add a virtual host, and grant the calling user all permissions in it", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
 			if _, err := c.do(http.MethodGet, vhostPath(args[0]), nil); err == nil {
-				return fmt.Errorf("vhost %q is there already", args[0])
+				return fmt.Errorf("vhost %q already exists", args[0])
 			}
 			all := api.Tags(tags)
 			v.Description, v.Tags, v.DefaultQueueType = &description, &all, &kind
 			return put(c, vhostPath(args[0]), v)
 		})
-	cmd.Flags().StringVar(&description, "description", "", "what it is for")
+	cmd.Flags().StringVar(&description, "description", "", "description of the vhost")
 	cmd.Flags().StringSliceVar(&tags, "tags", nil, "tags, separated by commas")
-	cmd.Flags().StringVar(&kind, "default-queue-type", "", "of queues that do not name theirs: classic, quorum or stream")
+	cmd.Flags().StringVar(&kind, "default-queue-type", "", "type of queues that are declared without one: classic, quorum or stream")
 	return cmd
 }

@@ -126,12 +126,12 @@ func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 				roll(t, next, n)
 				holds(t, n, c.Members()[i+1:])
 			}
-			says("until then every node can go back")
+			says("until then a downgrade is possible")
 			roll(t, old, c.Members()...)
 			roll(t, next, c.Members()...)
-			says("until then every node can go back")
+			says("until then a downgrade is possible")
 			ask("finish")
-			says("no upgrade is under way")
+			says("no upgrade is in progress")
 
 			why := fmt.Sprintf("(feature level %d); this is %s", level, r.Version)
 			if r.Version == "0.1.0" { // it notices the level in the log, not in node.json

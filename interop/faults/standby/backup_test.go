@@ -91,7 +91,7 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 	private(t, place)
 
 	verify, printed, complained := program(t, "backup", "verify", "--replay", "--from", place)
-	if err := verify.Run(); err != nil || !strings.Contains(printed.String(), "is as it was written") {
+	if err := verify.Run(); err != nil || !strings.Contains(printed.String(), "is intact") {
 		t.Errorf("%v\n%s%s", err, printed, complained)
 	}
 

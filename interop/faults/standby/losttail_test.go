@@ -83,7 +83,7 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 		t.Fatal(err)
 	}
 	args := []string{"link", "lost-tail", "--data", old.Data, "--admin-url", "http://" + next.Admin, "--amqp-url", next.URL(), "--into"}
-	for _, want := range []string{"put 5 messages into vhost lost; 0 were", "put 0 messages into vhost lost; 5 were"} {
+	for _, want := range []string{"published 5 messages to vhost lost; 0 were", "published 0 messages to vhost lost; 5 were"} {
 		if out := understudy(t, append(args, "lost")...); !strings.Contains(string(out), want) {
 			t.Errorf("lost-tail says %q, want %q", out, want)
 		}
@@ -155,7 +155,7 @@ func TestTheTailsMessagesTellTheVhostsOfOneGroupApart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, harness.Binary(t), append(args, "orders")...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "is there for something else") {
+	if err == nil || !strings.Contains(string(out), "is used for something else") {
 		t.Errorf("into a vhost that is in use: %v, %s", err, out)
 	}
 }

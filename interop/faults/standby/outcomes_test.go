@@ -97,7 +97,7 @@ func checkLostTail(t *testing.T, stop func(*testing.T, *harness.Node)) {
 	}
 
 	out := string(understudy(t, append(args, "--into", "lost")...))
-	if !strings.Contains(out, "put 4 messages") || !strings.Contains(out, "left out 3 messages") || !strings.Contains(out, "--all") {
+	if !strings.Contains(out, "published 4 messages") || !strings.Contains(out, "skipped 3 messages") || !strings.Contains(out, "--all") {
 		t.Errorf("the replay says %q", out)
 	}
 	for _, d := range all(t, channelTo(t, next, "lost"), "q") {

@@ -219,7 +219,7 @@ func follows(t *testing.T, rabbit, ours broker) {
 	defer stop()
 	said, err := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow", "--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
 		"--to", ours.url, "--admin-url", ours.admin).CombinedOutput()
-	if err != nil || !strings.Contains(string(said), fmt.Sprint(messages, " messages moved. Nobody is connected")) {
+	if err != nil || !strings.Contains(string(said), fmt.Sprint(messages, " messages moved. RabbitMQ is empty")) {
 		t.Fatalf("%v\n%s", err, said)
 	}
 	if copies := ours.take(t, "moving", messages); copies > 0 {

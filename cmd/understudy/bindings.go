@@ -1,0 +1,79 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/definitions"
+)
+
+// binding is an api.Binding whose arguments keep their exact numbers.
+type binding struct {
+	api.Binding
+	Arguments map[string]json.RawMessage `json:"arguments"`
+}
+
+var bindingTitles = []string{"VHOST", "SOURCE", "KEY", "TO", "DESTINATION", "ARGUMENTS"}
+
+func bindingRow(b binding) []any {
+	return []any{b.Vhost, b.Source, b.RoutingKey, b.DestinationType, b.Destination, objectCell(b.Arguments)}
+}
+
+func bindingsCommand() *cobra.Command {
+	return group("bindings", "Manage bindings",
+		listVerb("List bindings", "/api/bindings", bindingTitles, bindingRow),
+		bindingVerb("add", "Bind a queue or an exchange to an exchange; succeeds if the binding exists", addBinding),
+		bindingVerb("delete", "Delete the binding with this routing key and these arguments", deleteBinding))
+}
+
+// bindingVerb is a subcommand for one binding. run gets the path of the bindings between its two ends.
+func bindingVerb(name, short string, run func(c *client, path string, b api.NewBinding) error) *cobra.Command {
+	const example = `'{"x-match":"all","format":"pdf"}'`
+	var arguments string
+	var toExchange bool
+	cmd := vhostVerb(name+" EXCHANGE DESTINATION [ROUTING-KEY]", short, cobra.RangeArgs(2, 3), func(c *client, vhost string, args []string) error {
+		var b api.NewBinding
+		if err := parseObject("--arguments", arguments, example, &b.Arguments); err != nil {
+			return err
+		}
+		if len(args) == 3 {
+			b.RoutingKey = args[2]
+		}
+		kind := "/q/"
+		if toExchange {
+			kind = "/e/"
+		}
+		return run(c, "/api/bindings/"+url.PathEscape(vhost)+"/e/"+url.PathEscape(args[0])+kind+url.PathEscape(args[1]), b)
+	})
+	cmd.Example = "  understudy bindings " + name + " orders invoices 'order.*'"
+	cmd.Flags().BoolVar(&toExchange, "to-exchange", false, "DESTINATION is an exchange, not a queue")
+	cmd.Flags().StringVar(&arguments, "arguments", "{}", "binding arguments as JSON, such as "+example)
+	return cmd
+}
+
+func addBinding(c *client, path string, b api.NewBinding) error {
+	_, err := c.do(http.MethodPost, path, b)
+	return err
+}
+
+// deleteBinding looks the binding up, because the API identifies it by a key that the server derives.
+func deleteBinding(c *client, path string, want api.NewBinding) error {
+	var all []binding
+	if err := c.fetch(path, &all); err != nil {
+		return err
+	}
+	same := func(a, b json.RawMessage) bool { return definitions.SameJSON(a, b) }
+	for _, b := range all {
+		if b.RoutingKey == want.RoutingKey && maps.EqualFunc(b.Arguments, want.Arguments, same) {
+			return remove(c, path+"/"+url.PathEscape(b.PropertiesKey))
+		}
+	}
+	return fmt.Errorf("no such binding with routing key %q and arguments %s: understudy bindings list shows the existing ones",
+		want.RoutingKey, compact(want.Arguments))
+}

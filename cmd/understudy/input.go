@@ -1,0 +1,62 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/units"
+)
+
+// acceptCommonForms makes the flags of every subcommand take the same forms as settings do.
+func acceptCommonForms(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(config.AcceptCommonForms)
+	for _, sub := range cmd.Commands() {
+		acceptCommonForms(sub)
+	}
+}
+
+// parseTime parses the value of a flag that takes a point in time. Unless the text is RFC 3339, it
+// prints the result, because listings are in UTC while a time without a zone is local.
+func parseTime(cmd *cobra.Command, flag, text string) (time.Time, error) {
+	t, err := units.Time(text, time.Now())
+	if err != nil {
+		return t, usageError{fmt.Errorf("%s: %w", flag, err)}
+	}
+	if _, err := time.Parse(time.RFC3339, text); err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s %q is read as %s\n", flag, text, instant(t))
+	}
+	return t, nil
+}
+
+// parseObject parses a flag or argument that is a JSON object. The result is never nil.
+func parseObject[V any](name, text, example string, object *map[string]V) error {
+	if json.Unmarshal([]byte(text), object) != nil {
+		return usageError{fmt.Errorf("%s is not a JSON object such as %s", name, example)}
+	}
+	if *object == nil {
+		*object = map[string]V{}
+	}
+	return nil
+}
+
+// compact returns a value that came from JSON as JSON on one line.
+func compact(v any) string {
+	var text strings.Builder
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	_ = e.Encode(v) // strings and decoded values always encode
+	return strings.TrimSpace(text.String())
+}
+
+// objectCell returns a table cell for a JSON object.
+func objectCell[V any](object map[string]V) string {
+	if len(object) == 0 {
+		return "-"
+	}
+	return compact(object)
+}

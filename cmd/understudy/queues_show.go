@@ -1,0 +1,58 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+func showQueue() *cobra.Command {
+	return vhostVerb("show NAME", "Show a queue's state, arguments, policies, bindings and consumers", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error { return c.showQueue(queuePath(vhost, args[0])) })
+}
+
+func (c *client) showQueue(path string) error {
+	var q api.QueueDetails
+	if printed, err := c.get(path, &q); err != nil || printed {
+		return err
+	}
+	var bindings []binding
+	if err := c.fetch(path+"/bindings", &bindings); err != nil {
+		return err
+	}
+	if err := table(c.out, []string{"PROPERTY", "VALUE"}, queueProperties(&q.Queue)); err != nil {
+		return err
+	}
+	fmt.Fprintln(c.out, "\nBindings:")
+	if err := tableOf(c.out, bindingTitles, bindings, bindingRow); err != nil || len(q.ConsumerDetails) == 0 {
+		return err
+	}
+	fmt.Fprintln(c.out, "\nConsumers:")
+	clientOf := c.clientNames()
+	return tableOf(c.out, consumerTitles, q.ConsumerDetails, func(x api.Consumer) []any { return consumerRow(x, clientOf) })
+}
+
+func queueProperties(q *api.Queue) [][]any {
+	optional := func(text *string) string {
+		if text == nil {
+			return "-"
+		}
+		return *text
+	}
+	rows := [][]any{
+		{"name", q.Name}, {"vhost", q.Vhost}, {"type", q.Type}, {"state", q.State}, {"paused", q.Paused}, {"leader", orDash(q.Node)},
+		{"ready", q.MessagesReady}, {"unacked", q.MessagesUnacknowledged}, {"size", inBytes(int64(q.MessageBytes))}, {"consumers", q.Consumers},
+		{"durable", q.Durable}, {"auto-delete", q.AutoDelete}, {"exclusive", q.Exclusive}, {"arguments", objectCell(q.Arguments)},
+		{"policy", optional(q.Policy)}, {"operator-policy", optional(q.OperatorPolicy)},
+		{"effective-policy", objectCell(q.EffectivePolicyDefinition)},
+	}
+	if q.DeliveryLimit != nil {
+		rows = append(rows, []any{"delivery-limit", compact(q.DeliveryLimit)})
+	}
+	if q.Stream != nil {
+		rows = append(rows, []any{"first-offset", q.FirstOffset}, []any{"next-offset", q.NextOffset})
+	}
+	return rows
+}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+func versionCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "version", Short: "Print this program's version; upgrade status shows those of the nodes", Args: arguments(cobra.NoArgs),
+	}
+	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *asJSON {
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{
+				"version": version(), "go": runtime.Version(), "platform": runtime.GOOS + "/" + runtime.GOARCH, "feature_level": entry.Level,
+			})
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "understudy version", versionText())
+		return err
+	}
+	return cmd
+}
