@@ -1,6 +1,6 @@
 apiVersion: v2
 name: understudy
-description: An AMQP broker whose whole state is a replicated log
+description: A replicated AMQP message broker with resumable sessions and a standby cluster
 type: application
 version: 0.1.0
 kubeVersion: ">=1.28.0-0"

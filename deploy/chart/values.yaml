@@ -1,47 +1,52 @@
-# The image of the release, in a registry that the cluster's machines reach.
+# The release's image, in a registry that the Kubernetes hosts can reach.
 image: ""
-imagePullSecrets: [] # as in a pod: [{name: registry}]
+imagePullSecrets: [] # such as [{name: registry}] or [registry]
 
-# A Secret that exists, whose key `password` is the first password of the user admin.
+# An existing Secret with the initial password of the user admin under the key `password`.
 passwordSecret: ""
 
-# The nodes that found the cluster: 1, 3 or 5. It stays as the first install says.
+# The number of initial members: 1, 3 or 5. Do not change it after the first install.
 nodes: 3
 
-# Further nodes. They join as admin, with the password in passwordSecret, and vote once they have caught up.
+# Additional nodes. They join as admin, with the password in passwordSecret, and become voters once
+# they have caught up.
 moreNodes: 0
 
-# Secrets that exist, with the keys tls.crt and tls.key, as cert-manager makes them. A renewal restarts nothing.
+# How long a deleted pod keeps running while stopping it would lose the quorum. 0 never waits.
+stopWaitSeconds: 604800
+
+# Existing Secrets with the keys tls.crt and tls.key, as cert-manager creates them. Renewed
+# certificates are reloaded without a restart.
 tls:
   clientSecret: "" # for clients, on port 5671
-  nodeSecret: "" # between nodes, and for the backup; it has ca.crt too, of an authority that signs nothing else
-  adminSecret: "" # for the admin port, and for nodes that join; it has ca.crt too, and names RELEASE.NAMESPACE.svc.CLUSTERDOMAIN
+  nodeSecret: "" # between nodes and for the backup; also needs ca.crt, of a CA that signs nothing else
+  adminSecret: "" # for the admin port; also needs ca.crt, and the name RELEASE.NAMESPACE.svc.CLUSTERDOMAIN
 
-# The peer port is open to the nodes alone, and the metrics port to the release's namespace.
+# Opens the peer port to the nodes only, and the metrics port to the release's namespace.
 networkPolicy:
   enabled: true
-  metricsFrom: [] # further peers, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
-  clientsFrom: [] # the peers that may use the AMQP, admin and link ports; empty for everybody
-  extraPorts: [] # further ports for those peers, if settings move a listener
+  metricsFrom: [] # more peers, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
+  clientsFrom: [] # the peers that may use the AMQP, admin and link ports; empty allows all
+  extraPorts: [] # more ports for those peers, if the settings move a listener
 
-# The metrics port shows all queues' names without a password. The Service RELEASE-nodes always has it.
+# The metrics port exposes all queue names without a password. The Service RELEASE-nodes always has it.
 metricsOnClientService: false
 
-# A backup that follows the cluster. It needs tls.nodeSecret.
+# A continuous backup. It requires tls.nodeSecret.
 backup:
-  to: "" # s3://BUCKET/PATH, or /backup with a claim; empty for no backup
-  tokenSecret: "" # a Secret whose key `token` is a long random text
-  envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the like
+  to: "" # s3://BUCKET/PATH, or /backup with a claim; empty disables the backup
+  tokenSecret: "" # a Secret with a long random string under the key `token`
+  envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the other AWS variables
   claim: "" # a PersistentVolumeClaim, mounted at /backup
   keep: 4
 
-# Settings of the nodes, by their flags' names, as in
-#   settings: {"memory-high": "0.5", "log-format": json}
+# Node settings, written as in the settings file. For example:
+#   settings: {memory-high: 50%, max-message-bytes: 64MiB, log-format: json}
 settings: {}
 
 volume:
   size: 10Gi
-  storageClass: "" # the cluster's own
+  storageClass: "" # empty uses the default storage class
 
 resources:
   requests: {cpu: 500m, memory: 1Gi}

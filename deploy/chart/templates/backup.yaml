@@ -7,18 +7,14 @@ metadata:
   name: {{ $name }}-backup
 spec:
   replicas: 1
-  strategy: {type: Recreate} # the next run goes on where this one has stopped
+  strategy: {type: Recreate} # the new pod resumes where the old one stopped
   selector:
     matchLabels: {app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: {{ $name }}}
   template:
     metadata:
       labels: {app.kubernetes.io/name: understudy-backup, app.kubernetes.io/instance: {{ $name }}}
     spec:
-      enableServiceLinks: false
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ toJson . }}
-      {{- end }}
+      {{- include "understudy.pod" . | nindent 6 }}
       containers:
         - name: backup
           image: {{ quote .Values.image }}
@@ -26,7 +22,7 @@ spec:
             - backup
             - run
             - --follow
-            - --keep={{ .Values.backup.keep }}
+            - --keep={{ include "understudy.text" .Values.backup.keep }}
             - {{ printf "--to=%s" .Values.backup.to | quote }}
             - --source={{ range $i := until (int .Values.nodes) }}{{ if $i }},{{ end }}{{ $name }}-{{ add1 $i }}.{{ $domain }}:7500{{ end }}
             - --link-token-file=/etc/understudy/token/token
@@ -45,11 +41,11 @@ spec:
       volumes:
         - name: token
           secret:
-            secretName: {{ required "backup.tokenSecret: name a Secret whose key token the backup shows to the nodes" .Values.backup.tokenSecret | quote }}
+            secretName: {{ required "backup.tokenSecret: name a Secret with the backup's link token under the key token" .Values.backup.tokenSecret | quote }}
             defaultMode: 288 # 0440
         - name: node
           secret:
-            secretName: {{ required "tls.nodeSecret: a backup is read over TLS" .Values.tls.nodeSecret | quote }}
+            secretName: {{ required "tls.nodeSecret: name a Secret with the nodes' certificate, because the backup connects over TLS" .Values.tls.nodeSecret | quote }}
             items: [{key: ca.crt, path: ca.crt}]
         - {name: tmp, emptyDir: {}}
         {{- with .Values.backup.claim }}

@@ -1,7 +1,11 @@
 {{- $name := .Release.Name }}
 {{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
-{{- $password := required "passwordSecret: name a Secret whose key password is the first password of admin" .Values.passwordSecret }}
+{{- $password := required "passwordSecret: name a Secret with the initial password of admin under the key password" .Values.passwordSecret }}
 {{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret }}
+{{- $replicas := add .Values.nodes .Values.moreNodes }}
+{{- /* Fewer than three nodes never have one to spare. --reuse-values may lack the value. */}}
+{{- $wait := ge $replicas 3 | ternary (dig "stopWaitSeconds" 604800 .Values.AsMap) 0 | include "understudy.text" }}
+{{- if not (regexMatch "^[0-9]+$" $wait) }}{{ fail "stopWaitSeconds: must be a whole number of seconds, such as 3600" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -9,8 +13,8 @@ metadata:
   labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ add .Values.nodes .Values.moreNodes }}
-  # All start at once: after an outage the first waits for others. Their numbers are node ids, which begin with 1.
+  replicas: {{ $replicas }}
+  # Pods start in parallel, because no node is ready without a quorum. Ordinals are the node IDs.
   podManagementPolicy: Parallel
   ordinals: {start: 1}
   selector:
@@ -19,13 +23,9 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
     spec:
-      # Leaders move away and clients are told within --drain-seconds, which is less.
-      terminationGracePeriodSeconds: 60
-      enableServiceLinks: false # those of a release "understudy" would look like settings
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{ toJson . }}
-      {{- end }}
+      # The wait of the preStop hook, and a minute for the drain (--drain-seconds).
+      terminationGracePeriodSeconds: {{ add $wait 60 }}
+      {{- include "understudy.pod" . | nindent 6 }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -36,7 +36,7 @@ spec:
                   matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
       containers:
         - name: understudy
-          image: {{ required "image: say where the release's image is" .Values.image | quote }}
+          image: {{ required "image: name the release's image, such as REGISTRY/understudy:VERSION" .Values.image | quote }}
           args:
             - serve
             - --peer=$(POD).{{ $domain }}:7400
@@ -66,7 +66,9 @@ spec:
             - --link-serve-token-file=/etc/understudy/token/token
             {{- end }}
             {{- range $flag, $value := .Values.settings }}
-            - {{ printf "--%s=%v" $flag (kindIs "string" $value | ternary $value (toJson $value)) | quote }}
+            {{- if not (kindIs "invalid" $value) }}
+            - {{ printf "--%s=%s" $flag (include "understudy.text" $value) | quote }}
+            {{- end }}
             {{- end }}
           env:
             - name: POD
@@ -86,10 +88,19 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60 # a hung node is killed without the long wait
           readinessProbe:
             httpGet: {path: /health/ready, port: metrics}
             periodSeconds: 5
             timeoutSeconds: 5
+          {{- if ne $wait "0" }}
+          # A parallel StatefulSet deletes a pod for an update even while another pod is down, and a
+          # disruption budget does not apply to updates. The hook keeps the node running until it is safe to stop.
+          lifecycle:
+            preStop:
+              exec:
+                command: [/usr/bin/understudy, pre-stop, "--admin-url=http://127.0.0.1:15692", "--timeout={{ $wait }}s", "--service={{ $domain }}"]
+          {{- end }}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
@@ -108,9 +119,9 @@ spec:
         {{- with .Values.volume.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
-        resources: {requests: {storage: {{ quote .Values.volume.size }}}}
+        resources: {requests: {storage: {{ include "understudy.text" .Values.volume.size | quote }}}}
 ---
-# A drain of machines takes one node at a time, too.
+# Draining hosts evicts one node at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -120,7 +131,7 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
 ---
-# The nodes' own names. They resolve before a node is ready, for it needs the others to become so.
+# The nodes' DNS names. They resolve before a node is ready, because nodes need each other for a quorum.
 apiVersion: v1
 kind: Service
 metadata:
@@ -133,7 +144,7 @@ spec:
     - {name: peer, port: 7400}
     - {name: metrics, port: 15692}
 ---
-# What clients connect to.
+# The Service for clients.
 apiVersion: v1
 kind: Service
 metadata:
