@@ -1,6 +1,6 @@
 #!/bin/sh
 # shellcheck source=/dev/null
-# Debian says "configure" and which version was there; RPM says how many there are.
+# dpkg passes "configure" and the previous version; RPM passes the number of installed versions.
 set -e
 password=/etc/understudy/first-password
 case "$1:$2" in
@@ -10,33 +10,33 @@ configure:*|2:*) fresh= ;;
 esac
 
 if [ "$1" = configure ]; then
-	. /usr/share/debconf/confmodule # from here on standard output is debconf's
+	. /usr/share/debconf/confmodule # debconf now owns standard output
 	db_get understudy/first-password || RET=
 	if [ -n "$RET" ] && [ ! -e $password ]; then
 		(umask 077 && printf '%s\n' "$RET" >$password)
 		chgrp understudy $password
 		chmod 640 $password
 	fi
-	db_reset understudy/first-password || true # the file alone has it
+	db_reset understudy/first-password || true # keep the password only in the file
 	db_stop
 fi
 
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
-	systemctl --quiet is-active understudy || fresh=yes # it was removed before, or stopped
+	systemctl --quiet is-active understudy || fresh=yes # the service is stopped, or was removed earlier
 fi
 
 if [ -z "$fresh" ]; then
 	cat >&2 <<END
 
-Understudy: a running node goes on with the version that it was started with. One node at a time:
+Understudy: the running node still uses the old version. Restart one node at a time:
     sudo systemctl restart understudy
-    understudy health ready          # then the next one
+    understudy health ready          # wait for this before the next node
 END
 	exit 0
 fi
 echo >&2
-echo "Understudy is installed, and not started. Settings are in /etc/understudy/understudy.yaml." >&2
+echo "Understudy is installed but not started. Settings are in /etc/understudy/understudy.yaml." >&2
 if [ ! -e $password ] && [ ! -d /var/lib/understudy/data ]; then
 	echo "The first user, admin, needs a password:" >&2
 	echo "    echo 'PASSWORD' | sudo install -m 640 -g understudy /dev/stdin $password" >&2

@@ -1,6 +1,6 @@
 #!/bin/sh
 # shellcheck source=/dev/null
-# What the node keeps is left, and its user with it.
+# Keeps the data directory and the system user.
 set -e
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
@@ -16,7 +16,7 @@ if [ "$1" = purge ]; then
 fi
 case "$1" in
 remove|0) ;;
-*) exit 0 ;; # said before, or another version has taken its place
+*) exit 0 ;; # an upgrade, or a purge after the notice below
 esac
 if [ -d /var/lib/understudy/data ]; then
 	echo "Understudy: messages are still in /var/lib/understudy. To delete them: sudo rm -r /var/lib/understudy" >&2

@@ -1,6 +1,6 @@
 #!/bin/sh
 # shellcheck source=/dev/null
-# Asks for the first password, once; who installs without a terminal is not asked.
+# Prompts for the initial password on the first install. Unattended installs skip the prompt.
 set -e
 . /usr/share/debconf/confmodule
 if [ "$1" = configure ] && [ -z "$2" ] && [ ! -e /etc/understudy/first-password ]; then

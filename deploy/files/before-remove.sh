@@ -1,5 +1,5 @@
 #!/bin/sh
-# Stops the node when its program goes, not when another version takes its place.
+# Stops the node when the package is removed, but not during an upgrade.
 set -e
 case "$1" in
 remove|0)

@@ -1,10 +1,12 @@
-# A standby of three nodes for the cluster of compose.yaml, from its first start on. Their link needs a token and a certificate:
+# A three-node standby for the primary in compose.yaml. Start both together, with empty volumes.
+# Replication needs a token and a certificate:
 #   mkdir -m 700 link && openssl rand -hex 32 > link/token
 #   openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=link -keyout link/tls.key -out link/tls.crt && chmod 644 link/*
 # Then, with the variables of compose.yaml:
 #   docker compose -f compose.yaml -f compose.standby.yaml up -d
-# Clients add localhost:5675, 5676 and 5677 to their addresses; http://localhost:15675 has the standby's page, and the take-over.
-x-source: &source
+# Add localhost:5675, 5676 and 5677 to the clients' addresses. The standby's web UI, where you start a
+# failover, is at http://localhost:15675.
+x-primary: &primary
   secrets: [token, tls.crt, tls.key]
   environment:
     UNDERSTUDY_LINK_TLS_CERT: /run/secrets/tls.crt
@@ -13,7 +15,7 @@ x-source: &source
     UNDERSTUDY_LINK_FENCE_TOKEN_FILE: /run/secrets/token
 
 x-standby: &standby
-  image: understudy:${UNDERSTUDY_VERSION:?is the version of the image that was loaded}
+  image: understudy:${UNDERSTUDY_VERSION:?set it to the version of the loaded image}
   restart: unless-stopped
   stop_grace_period: 30s
   secrets: [token, tls.crt]
@@ -25,9 +27,9 @@ x-standby: &standby
     UNDERSTUDY_LINK_TLS_CA: /run/secrets/tls.crt
 
 services:
-  node1: *source
-  node2: *source
-  node3: *source
+  node1: *primary
+  node2: *primary
+  node3: *primary
   standby1:
     <<: *standby
     command: [serve, --node-id=1, "--peer=standby1:7400"]

@@ -1,16 +1,16 @@
-# A cluster of three nodes on one machine, that goes on when one of them dies:
+# A three-node cluster on one host. It tolerates the failure of one node.
 #   docker load -i understudy_VERSION_linux_amd64_image.tar
 #   UNDERSTUDY_VERSION=VERSION UNDERSTUDY_PASSWORD=... docker compose up -d
-# Clients use localhost:5672, 5673 and 5674 as user admin; http://localhost:15672 has the web page.
-# UNDERSTUDY_BIND=0.0.0.0 opens the clients' ports, which have no TLS, to other machines.
+# Clients connect to localhost:5672, 5673 and 5674 as admin. The web UI is at http://localhost:15672.
+# UNDERSTUDY_BIND=0.0.0.0 opens the AMQP ports, which have no TLS, to other hosts.
 x-node: &node
-  image: understudy:${UNDERSTUDY_VERSION:?is the version of the image that was loaded}
+  image: understudy:${UNDERSTUDY_VERSION:?set it to the version of the loaded image}
   restart: unless-stopped
-  stop_grace_period: 30s # longer than --drain-seconds, so that leaders move away first
+  stop_grace_period: 30s # longer than --drain-seconds, so that leadership is transferred first
   environment:
     UNDERSTUDY_CLUSTER: 1=node1:7400,2=node2:7400,3=node3:7400
     UNDERSTUDY_DEFAULT_USER: admin
-    UNDERSTUDY_DEFAULT_PASS: ${UNDERSTUDY_PASSWORD:?is the first password of the user admin}
+    UNDERSTUDY_DEFAULT_PASS: ${UNDERSTUDY_PASSWORD:?set it to the initial password of the user admin}
 
 services:
   node1:

@@ -1,4 +1,4 @@
-# What the .deb and the .rpm consist of, as nfpm reads it. Paths are from deploy/.
+# The nfpm description of the .deb and .rpm packages. Paths are relative to deploy/.
 name: understudy
 arch: ${ARCH}
 platform: linux
@@ -9,10 +9,10 @@ maintainer: The Understudy authors <understudy-mq@users.noreply.github.com>
 homepage: https://github.com/understudy-mq/understudy
 license: Apache-2.0
 description: |-
-  message broker for AMQP, with a standby that takes over in mid-conversation
-  Understudy speaks AMQP 0-9-1 and 1.0. What it confirms is on disk at a
-  majority of its nodes. A second cluster follows, and when the first one is
-  lost programs go on there with their queues and the messages that they held.
+  replicated AMQP message broker with a standby cluster
+  Understudy supports AMQP 0-9-1 and 1.0. A confirmed message is on disk on a
+  majority of the nodes. A standby cluster replicates the primary. After a
+  failover, clients resume there with their queues and unacknowledged messages.
 contents:
   - src: ${BINARY}
     dst: /usr/bin/understudy
@@ -70,4 +70,4 @@ deb:
     config: files/ask.sh
 rpm:
   buildhost: understudy
-  summary: Message broker for AMQP, with a standby that takes over in mid-conversation
+  summary: Replicated AMQP message broker with a standby cluster

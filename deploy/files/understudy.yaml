@@ -1,17 +1,18 @@
-# Settings of this node. All there are: understudy help serve, or
+# Settings of this node. For the full list run "understudy help serve", or see
 # https://github.com/understudy-mq/understudy/blob/main/docs/reference.md#settings
 
 data: /var/lib/understudy/data
 
-# The first start makes this user, an administrator, with the password that the file holds. Nodes that form a cluster have the same one.
-# Later starts look at neither: "understudy users password" changes it.
+# The first start creates this administrator with the password in this file. Use the same password on
+# all nodes of a cluster. To change it later, run "understudy users password".
 default-user: admin
 default-pass-file: /etc/understudy/first-password
 
-# HTTP (web page, API, metrics) is for this machine alone, since it is not encrypted.
+# The admin port (web UI, API, metrics) is not encrypted, so it listens on loopback only.
 admin: 127.0.0.1:15672
 
-# Three nodes that survive the loss of any. Each has its own node-id and peer, and is told before its first start:
+# A three-node cluster tolerates one node failure. Set these before the first start, with a different
+# node-id and peer on each node:
 # node-id: 1
 # peer: 10.0.0.1:7400
 # cluster: 1=10.0.0.1:7400,2=10.0.0.2:7400,3=10.0.0.3:7400
