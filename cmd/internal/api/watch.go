@@ -52,7 +52,14 @@ type History struct {
 	Fields      []string `json:"fields"`
 	// Nodes have samples, the oldest first: their times (Unix ms) and then the fields. A node that does not answer is missing.
 	Nodes map[string][][]float64 `json:"nodes"`
+	// Totals are samples of the whole cluster, with TotalFields after the time. They outlive any one
+	// node. Times at which no node was ready have no sample.
+	Totals      [][]float64 `json:"totals"`
+	TotalFields []string    `json:"total_fields"`
 }
+
+// HistoryTotalFields are the fields of History.Totals. From publish on they are rates per second.
+var HistoryTotalFields = []string{"messages_ready", "messages_unacknowledged", "publish", "deliver_get", "redeliver", "unroutable"}
 
 // HistoryFields are what a sample has behind its time. From publish on they are rates a second.
 var HistoryFields = []string{

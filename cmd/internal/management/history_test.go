@@ -1,6 +1,8 @@
 package management
 
 import (
+	"reflect"
+	"slices"
 	"testing"
 	"time"
 	"unsafe"
@@ -11,7 +13,7 @@ import (
 // kept fills a history for some time with a gauge of seconds, and a counter that counts ten a second.
 func kept(h *history, from time.Time, lasts time.Duration) {
 	for at := time.Duration(0); at < lasts; at += historyStep {
-		h.take(from.Add(at+time.Millisecond), [historyGauges]float64{at.Seconds()}, [historyFields - historyGauges]float64{10 * at.Seconds()})
+		h.take(from.Add(at+time.Millisecond), []float64{at.Seconds()}, []float64{10 * at.Seconds()})
 	}
 }
 
@@ -24,31 +26,41 @@ func TestTheHistoryHasAnHourInStepsAndADayInMinutes(t *testing.T) {
 	if len(fine) != 720 || len(coarse) != 1440 {
 		t.Fatalf("%d samples and %d of minutes", len(fine), len(coarse))
 	}
-	if last := fine[719]; last[0] != float64(end.UnixMilli()) || last[1] != end.Sub(begin).Seconds() || last[1+historyGauges] != 10 || fine[0][0] != last[0]-3595_000 {
+	if last := fine[719]; last[0] != float64(end.UnixMilli()) || last[1] != end.Sub(begin).Seconds() || last[2] != 10 || fine[0][0] != last[0]-3595_000 {
 		t.Errorf("from %v to %v", fine[0], last)
 	}
-	if last := coarse[1439]; last[0] != float64(end.Truncate(time.Minute).UnixMilli()) || last[1] != end.Truncate(time.Minute).Sub(begin).Seconds()-27.5 || last[1+historyGauges] != 10 {
+	if last := coarse[1439]; last[0] != float64(end.Truncate(time.Minute).UnixMilli()) || last[1] != end.Truncate(time.Minute).Sub(begin).Seconds()-27.5 || last[2] != 10 {
 		t.Errorf("the last minute is %v", last)
 	}
 	if news := h.since(int64(fine[700][0]), historyStep); len(news) != 19 || news[0][0] != fine[701][0] {
 		t.Errorf("%d samples are newer than the 701st", len(news))
 	}
-	if bytes := int(unsafe.Sizeof(moment{})) * (cap(h.fine.all) + cap(h.coarse.all)); bytes > 1<<20 {
+	perSample := int(unsafe.Sizeof(moment{})) + 8*len(api.HistoryFields)
+	if bytes := perSample * (cap(h.fine) + cap(h.coarse)); bytes > 1<<20 {
 		t.Errorf("it takes %d bytes", bytes)
-	}
-	if len(api.HistoryFields) != historyFields || api.HistoryFields[historyGauges] != "publish" {
-		t.Error("the fields are others than those that are kept")
 	}
 }
 
 func TestACounterThatBeginsAnewHasNoRate(t *testing.T) {
 	var h history
 	begin := time.Unix(1e9, 0)
-	h.take(begin, [historyGauges]float64{}, [historyFields - historyGauges]float64{1000})
-	h.take(begin.Add(historyStep), [historyGauges]float64{}, [historyFields - historyGauges]float64{5})
+	h.take(begin, []float64{0}, []float64{1000})
+	h.take(begin.Add(historyStep), []float64{0}, []float64{5})
 	for _, x := range h.since(0, historyStep) {
-		if x[1+historyGauges] != 0 {
-			t.Errorf("a rate of %v", x[1+historyGauges])
+		if x[2] != 0 {
+			t.Errorf("a rate of %v", x[2])
 		}
+	}
+}
+
+func TestImportedSamplesFillOnlyTheGaps(t *testing.T) {
+	row := func(at, value float64) []float64 {
+		return append([]float64{at}, slices.Repeat([]float64{value}, len(api.HistoryTotalFields))...)
+	}
+	var h clusterHistory
+	h.merge([][]float64{row(10_000, 1)}, historyStep)
+	h.merge([][]float64{row(5_000, 2), row(10_000, 2), row(15_000, 2), {20_000, 2}, {}}, historyStep)
+	if got, want := h.since(0, historyStep), [][]float64{row(5_000, 2), row(10_000, 1), row(15_000, 2)}; !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

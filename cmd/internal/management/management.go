@@ -81,6 +81,8 @@ type Cluster struct {
 	history   history
 	problems  problems
 	importing sync.Mutex // held while definitions are imported
+
+	clusterHistory clusterHistory
 }
 
 // New makes a Cluster, to be used after Begin.

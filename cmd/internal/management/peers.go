@@ -45,7 +45,7 @@ var wants = map[string]func(*Cluster, question) any{
 	"attached":         func(c *Cluster, q question) any { return c.attachedHere(q.Sessions) },
 	"attempts":         func(c *Cluster, _ question) any { return c.o.Attempts() },
 	"users":            func(c *Cluster, _ question) any { return c.clients.Users() },
-	"history":          func(c *Cluster, q question) any { return c.history.since(q.From, q.Step) },
+	"history":          func(c *Cluster, q question) any { return c.ownHistory(q) },
 	"audit":            func(c *Cluster, q question) any { return c.ownAudit(q.Audit) },
 	"problems":         func(c *Cluster, _ question) any { return c.ownProblems() },
 	"logins":           func(c *Cluster, q question) any { return c.logins.exchange(time.Now(), q.Logins) },

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 const (
 	sampleEvery = 5 * time.Second
+	readyPoll   = 100 * time.Millisecond
 	sampleShare = 20      // of the time at most one part in so many goes into samples
 	samplesMax  = 121     // of one thing: ten minutes
 	samplesAll  = 500_000 // that all things share, some 100 bytes each
@@ -24,6 +26,7 @@ const (
 type meter struct {
 	mu     sync.Mutex
 	passes []int64 // when samples were taken, Unix ms, the oldest first
+	done   int64   // the last pass that is complete
 	series map[subject]*series
 }
 
@@ -34,6 +37,7 @@ type series struct {
 	at     []int64  // passes
 	values []uint64 // of the first of them, then of the next
 	seen   int64    // the last pass that found it
+	cut    bool     // older samples were dropped, so values before at[0] are unknown rather than 0
 }
 
 // width is how many values a sample has.
@@ -68,6 +72,7 @@ func (m *meter) begin(now int64) {
 func (m *meter) end(now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.done = now
 	maps.DeleteFunc(m.series, func(_ subject, s *series) bool { return s.seen < now })
 }
 
@@ -90,6 +95,7 @@ func (m *meter) note(now int64, whose subject, counts []count) {
 	if limit := max(2, min(samplesMax, samplesAll/len(m.series))); len(s.at) >= limit {
 		gone := len(s.at) - limit + 1
 		s.at, s.values = slices.Delete(s.at, 0, gone), slices.Delete(s.values, 0, gone*len(counts))
+		s.cut = true
 	}
 	s.at = append(s.at, now)
 	for _, c := range counts {
@@ -184,16 +190,40 @@ func (m *meter) base(now int64) int64 {
 	return 0
 }
 
-// samples adds those of a span, the newest first.
+// interpolate returns the sum at a time between two passes. Passes are not evenly spaced, so taking
+// the last one before each time would count one interval as empty and the next one twice.
+func (m *meter) interpolate(whose []subject, at int64, value int) uint64 {
+	i, exact := slices.BinarySearch(m.passes, at)
+	if exact || i == 0 || i == len(m.passes) { // the ends only if the clock was set back
+		return m.sum(whose, at, value)
+	}
+	from, to := m.passes[i-1], m.passes[i]
+	before, after := float64(m.sum(whose, from, value)), float64(m.sum(whose, to, value))
+	return uint64(math.Round(before + (after-before)*float64(at-from)/float64(to-from)))
+}
+
+// oldest returns the time from which all the subjects' values are known.
+func (m *meter) oldest(whose []subject) int64 {
+	at := m.passes[0]
+	for _, x := range whose {
+		if s := m.series[x]; s != nil && s.cut {
+			at = max(at, s.at[0])
+		}
+	}
+	return at
+}
+
+// samples adds the samples of a span that are known, newest first.
 func (m *meter) samples(to *api.Rate, now int64, span api.Range, whose []subject, value int) {
 	if span.Step == 0 || len(m.passes) == 0 {
 		return
 	}
 	step := span.Step.Milliseconds()
-	last := now / step * step
+	last := min(now, m.done) / step * step
+	first := max(last-span.Age.Milliseconds(), m.oldest(whose))
 	total := 0.0
-	for at := last; at >= max(last-span.Age.Milliseconds(), m.passes[0]); at -= step {
-		sample := api.Sample{Sample: m.sum(whose, at, value), Timestamp: at}
+	for at := last; at >= first; at -= step {
+		sample := api.Sample{Sample: m.interpolate(whose, at, value), Timestamp: at}
 		to.Samples = append(to.Samples, sample)
 		total += float64(sample.Sample)
 	}
@@ -204,13 +234,17 @@ func (m *meter) samples(to *api.Rate, now int64, span api.Range, whose []subject
 	}
 }
 
-// sampleQueues takes samples until ctx is done.
+// sampleQueues takes samples until ctx is done. It starts once the node is ready: before that the
+// queues are still being replayed, which would look like empty queues and a burst of traffic.
 func (c *Cluster) sampleQueues(ctx context.Context) {
-	for {
-		began := time.Now()
-		c.sample(began)
+	for started := false; ; {
+		began, wait := time.Now(), readyPoll
+		if started = started || c.o.Ready() == nil; started {
+			c.sample(began)
+			wait = max(time.Until(began.Truncate(sampleEvery).Add(sampleEvery)), sampleShare*time.Since(began))
+		}
 		select {
-		case <-time.After(max(sampleEvery-time.Since(began), sampleShare*time.Since(began))):
+		case <-time.After(wait):
 		case <-ctx.Done():
 			return
 		}

@@ -3,6 +3,7 @@ package management
 import (
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -107,5 +108,29 @@ func TestSamplesOfManyQueuesAreFewEach(t *testing.T) {
 	}
 	if all > samplesAll || len(m.series) != len(many) || slices.Max(m.series[many[0]].at) != 1_060_000 {
 		t.Errorf("%d samples of %d queues", all, len(m.series))
+	}
+}
+
+// Passes come late, are skipped, and are forgotten early where there are many queues. None of that
+// may show as a dip or a spike in a steady rate.
+func TestASteadyRateHasSteadySamplesHoweverThePassesFall(t *testing.T) {
+	q := subject{"queue", "/", "q"}
+	for seed := range uint64(20) {
+		m, rng, now := &meter{series: map[subject]*series{}}, rand.New(rand.NewPCG(seed, 0)), int64(1e9)
+		for i := range seed % 2 * 20_000 {
+			m.series[subject{name: fmt.Sprint(i)}] = &series{seen: math.MaxInt64}
+		}
+		for range 60 {
+			now += 4_000 + rng.Int64N(9_000)
+			m.begin(now)
+			m.note(now, q, []count{{name: "n", value: uint64(now)}})
+			m.end(now)
+		}
+		m.begin(now + 6_000) // a pass that has not reached the queue yet
+		span := api.Range{Age: 10 * time.Minute, Step: 5 * time.Second}
+		samples := rateOf(m.stats(time.UnixMilli(now+7_000), span, []subject{q}, 0, []count{{name: "n"}}), "n").Samples
+		if len(samples) < 15 || slices.ContainsFunc(samples, func(s api.Sample) bool { return s.Sample != uint64(s.Timestamp) }) {
+			t.Fatalf("seed %d: a counter of milliseconds has the samples %v", seed, samples)
+		}
 	}
 }
