@@ -174,6 +174,7 @@ func (h *Handler) stateRoutes() router {
 		{"GET", "/api/nodes/{name}/memory", h.monitors(h.nodeMemory)},
 		{"POST", "/api/rebalance/queues", h.administrators(h.rebalance)},
 		{"GET", "/api/whoami", h.whoami},
+		{"GET", "/api/whoami/permissions", h.ownPermissions},
 		{"GET", "/api/queues", h.queues},
 		{"GET", "/api/queues/{vhost}", h.queues},
 		{"GET", "/api/queues/{vhost}/{name}", h.queue},

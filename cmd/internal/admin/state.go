@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math"
@@ -166,7 +167,16 @@ func (h *Handler) exchanges(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) exchange(w http.ResponseWriter, r *http.Request) {
 	name := exchangeName(r.PathValue("name"))
-	one(h, w, r, h.state(r).Exchanges, func(x api.Exchange) bool { return x.Name == name })
+	details := func(vhost string) (rows []api.ExchangeDetails) {
+		for _, x := range h.state(r).Exchanges(vhost) {
+			if x.Name == name {
+				may := h.o.Accounts.MayUse(caller(r).Name, vhost, cmp.Or(name, "amq.default"))
+				rows = append(rows, api.ExchangeDetails{Exchange: x, May: may})
+			}
+		}
+		return rows
+	}
+	one(h, w, r, details, func(api.ExchangeDetails) bool { return true })
 }
 
 // exchangeBindings answers the bindings that the exchange of the path is the {end} of.

@@ -158,6 +158,12 @@ func (h *Handler) permissions(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// ownPermissions lists the caller's permissions, so that the web UI offers only what is allowed.
+func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
+	rows := slices.DeleteFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return p.User != caller(r).Name })
+	list(w, r, rows, func(p api.Permission) string { return p.Vhost })
+}
+
 func (h *Handler) permission(w http.ResponseWriter, r *http.Request) {
 	all := h.o.Accounts.Permissions()
 	if i := slices.IndexFunc(all, func(p api.Permission) bool { return of(r, p.User, p.Vhost) }); i >= 0 {

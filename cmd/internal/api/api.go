@@ -206,7 +206,8 @@ type Queue struct {
 	MessagesReadyDetails          Rate `json:"messages_ready_details"`
 	MessagesUnacknowledgedDetails Rate `json:"messages_unacknowledged_details"`
 	Consumers                     int  `json:"consumers"`
-	Paused                        bool `json:"paused,omitempty"` // it hands out nothing
+	Paused                        bool `json:"paused,omitempty"`       // it hands out nothing
+	DeadLetters                   bool `json:"dead_letters,omitempty"` // the next message is one
 	// MessagesPersistent are all: see MessageBytesPersistent.
 	MessagesPersistent uint64 `json:"messages_persistent"`
 	MemoryBytes        uint64 `json:"memory"` // that the queue takes, about
@@ -264,6 +265,12 @@ type Exchange struct {
 	Policy         *string        `json:"policy"`
 	OperatorPolicy *string        `json:"operator_policy"`
 	MessageStats   map[string]any `json:"message_stats"`
+}
+
+// ExchangeDetails is /api/exchanges/VHOST/NAME.
+type ExchangeDetails struct {
+	Exchange
+	May []string `json:"may"` // the caller's permissions for it: configure, write, read
 }
 
 // Binding is one row of /api/bindings.

@@ -109,7 +109,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *cor
 		},
 		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
 		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"),
-		Consumers:                     q.Consumers, Paused: q.Paused, MemoryBytes: q.MemoryBytes,
+		Consumers:                     q.Consumers, Paused: q.Paused, DeadLetters: q.LetterNext, MemoryBytes: q.MemoryBytes,
 		QueueBytes: api.QueueBytes{
 			MessageBytes: q.ReadyBytes + q.UnacknowledgedBytes, MessageBytesReady: q.ReadyBytes,
 			MessageBytesUnacknowledged: q.UnacknowledgedBytes, MessageBytesPersistent: q.ReadyBytes + q.UnacknowledgedBytes,

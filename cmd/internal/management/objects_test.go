@@ -139,3 +139,20 @@ func TestTheAPIChangesOnlyWhatItsCallerMay(t *testing.T) {
 		{"DELETE", "/api/queues/%2F/dev-q", "", 204, ""},
 	})
 }
+
+func TestACallerLearnsItsOwnPermissionsAndNobodyElses(t *testing.T) {
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	adminCall(t, n, "PUT", "/api/users/ann", `{"password":"secret","tags":"management"}`, 201)
+	permit(t, n, "ann", "", `^amq\.default$`, `^amq\.topic$`, 201)
+	for path, want := range map[string]string{
+		"/api/whoami/permissions":        `[{"user":"ann","vhost":"/","configure":"","write":"^amq\\.default$","read":"^amq\\.topic$"}]`,
+		"/api/exchanges/%2F/amq.default": `"may":["write"]`,
+		"/api/exchanges/%2F/amq.topic":   `"may":["read"]`,
+		"/api/exchanges/%2F/amq.fanout":  `"may":[]`,
+	} {
+		if status, got := request(t, n, "ann:secret", "GET", path, ""); status != 200 || !strings.Contains(got, want) {
+			t.Errorf("%s: %d %s, want %s", path, status, got, want)
+		}
+	}
+}

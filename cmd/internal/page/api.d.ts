@@ -143,6 +143,7 @@ declare namespace api {
     messages_unacknowledged_details: Rate;
     consumers: number;
     paused?: boolean;
+    dead_letters?: boolean;
     messages_persistent: number;
     memory: number;
     policy: string | null;
@@ -183,6 +184,9 @@ declare namespace api {
     policy: string | null;
     operator_policy: string | null;
     message_stats: Record<string, any>;
+  }
+  interface ExchangeDetails extends Exchange {
+    may: string[];
   }
   interface Binding {
     source: string;
@@ -911,5 +915,7 @@ declare namespace api {
     step_seconds: number;
     fields: string[];
     nodes: Record<string, number[][]>;
+    totals: number[][];
+    total_fields: string[];
   }
 }
