@@ -1,17 +1,17 @@
-// Package checker keeps the history of a load on a broker and judges it: what was confirmed must come, once, in order and
-// unchanged.
+// Package checker records the history of a load and checks it: every confirmed message must arrive
+// once, in order and unchanged.
 //
-// Guarantees: a History that Check finds good has no message that was confirmed and is missing, none that nobody
-// published or that was refused, none that the broker doubled, none out of its order and none with another body. The
-// rules are under Report. What CheckMixed finds good has each confirmed message consumed, or a dead letter for a reason that
-// its queue has, or dropped for newer ones where that may be; transactions whole; and the drain by priority.
+// Guarantees: a History that passes Check has no lost, phantom, duplicated, reordered or changed
+// message, and none that was refused; Report lists the rules. CheckMixed also requires that each
+// confirmed message was consumed, dead-lettered for a valid reason or dropped by an overflow, that
+// transactions are atomic, and that the final drain is in priority order.
 //
-// Not guaranteed: anything about publishes whose outcome is unknown (their connection broke first): they may have come
-// or not, but never twice. A stale delivery is excused: a node that was stopped after it handed a message to a socket's
-// buffer says so late, and no broker can take that back; it counts only if its consumer was heard of again.
+// Not guaranteed: the arrival of a publish whose connection broke before its confirm, although it
+// must not arrive twice. A stale delivery, which a paused node had already written to a socket
+// buffer, counts only if its consumer was heard from again.
 //
-// Concurrency: each Producer and each Consumer belongs to one goroutine, their counters may be read from any. Check is
-// called once they have all ended.
+// Concurrency: each Producer and Consumer belongs to one goroutine; any goroutine may read their
+// counters. Call Check after all have ended.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package checker

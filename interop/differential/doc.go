@@ -1,17 +1,21 @@
-// Package differential walks two brokers through the same random conversations and compares all that they say.
+// Package differential runs the same random conversations against two brokers and compares
+// everything that they send.
 //
-// A conversation is made from a seed: moves of one or a few methods over two connections with two channels each, right ones and
-// wrong ones, about a handful of queues and exchanges. Behind each move both brokers are asked until they have said the same: replies,
-// codes and texts, deliveries of each queue in their order, returns, confirms, and the counts of every queue; at the end also what is left in
-// the queues. What they do not agree on within Pair.Patience is a difference. Shrink leaves out of its conversation what it does not need.
+// A random seed generates a conversation: valid and invalid methods on two connections with two
+// channels each, about a few queues and exchanges. After each step, both brokers are polled until
+// they agree on replies, error texts, deliveries, returns, confirms and queue counts, and at the
+// end on the remaining messages. A disagreement that outlasts Pair.Patience is a difference. Shrink
+// minimizes its conversation.
 //
-// Guarantees: a seed makes the same conversation again, as long as the second broker says the same. A difference between the brokers in
-// what is compared is found, be it in one word of a reply (the tests plant such). What they may differ in is listed in accepted.go.
+// Guarantees: the same random seed gives the same conversation, as long as the second broker gives
+// the same replies. Any difference in the compared data is found, even one word of a reply.
+// accepted.go lists the allowed differences.
 //
-// Not guaranteed: anything about what depends on time (expiry, time-outs), about the order in which messages of different queues
-// come to one channel (such a conversation is broken off as unclear), and about what the conversation does not come to.
+// Not guaranteed: behaviour that depends on time, the order of deliveries from different queues on
+// one channel (such a conversation is abandoned), and states that no conversation reaches.
 //
-// Concurrency: a Pair plays one conversation at a time; several Pairs with vhosts of their own may play at once.
+// Concurrency: a Pair plays one conversation at a time. Pairs with separate vhosts may play at
+// once.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package differential

@@ -1,22 +1,22 @@
-// Package programs runs programs that are written with a client library in its own language, and judges what they print.
-// Every family of clients has the same programs, so that what is asked of one is asked of all:
+// Package programs runs client programs in other languages and checks their output. Every client
+// family has the same programs:
 //
-//	basics              one conversation through every part of the protocol, a line per step; see transcript
-//	failover COUNT      publishes COUNT numbered messages with confirms and consumes them while a node dies; see Failover
-//	                    (those of AMQP 1.0 have a conversation of their own: transcript10, Basics10, Failover10)
-//	session             works in a named session while nodes die, and a whole cluster; see Session and TakeOver
-//	hello, work, logs, rpc, confirms     RabbitMQ's tutorials 1 to 7; see Tutorials
+//	basics          every part of the protocol, one line per step; see Basics and Basics10
+//	failover COUNT  publishes and consumes while a node dies; see Failover and Failover10
+//	session         uses a named session while nodes or a cluster die; see Session and TakeOver
+//	hello, work, logs, rpc, confirms  RabbitMQ's tutorials 1 to 7; see Tutorials
 //
-// A program finds the broker in AMQP_URL; where there are several nodes, they are in AMQP_URLS (separated by commas), and
-// AMQP_BALANCED is a balancer before them. It knows nothing else of the broker. With INTEROP_FRAMES=DIR in the tests'
-// environment each of them is a balancer, and every frame is written down in the folder, which is to exist.
+// A program knows only AMQP_URL or, for several nodes, AMQP_URLS (comma-separated) and the balancer
+// AMQP_BALANCED. With INTEROP_FRAMES=DIR every address is a balancer that logs the frames to that
+// existing directory.
 //
-// Guarantees: a program that prints anything but what it should, a traceback for instance, fails the test with the whole
-// of what it said. No program outlives its test. Install leaves either a complete folder or none that is used.
+// Guarantees: unexpected output, such as a traceback, fails the test and is printed. No program
+// outlives its test. An incomplete Install is never used.
 //
-// Not guaranteed: how fast a client reconnects; it must within a minute.
+// Not guaranteed: how fast a client reconnects, as long as it takes less than a minute.
 //
-// Concurrency: a Program belongs to one test. Several test processes may install the same thing at once.
+// Concurrency: a Program belongs to one test. Several test processes may install the same client at
+// once.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package programs

@@ -1,16 +1,16 @@
-// Package rawclient speaks AMQP 0-9-1 over a socket where a client library will not do. Conn loads a broker more than one
-// can: frames are written and read in large blocks and nothing is allocated per message. Frames sends whatever its caller
-// wants, right or wrong, and reads what comes, one event at a time. Tap puts the frames of somebody else's connection into words.
-// ServeNull is the other end: a broker that does no work, to measure others against.
+// Package rawclient speaks AMQP 0-9-1 where a client library does not suffice. Conn generates load:
+// it reads and writes frames in large blocks, without allocating per message. Frames sends
+// arbitrary, also invalid, frames and reads one event at a time. Tap prints another connection's
+// frames. ServeNull is a broker that does no work, as a baseline.
 //
-// Guarantees: what the broker closes is, for Conn, an error with its code and text, for Frames an event. Frames that come
-// are checked for their end octet, with Frames also for the agreed size. Every read and write of Frames is bounded in time.
+// Guarantees: a close by the broker is an error with its code and text for Conn, and an event for
+// Frames. Incoming frames are checked for their end byte, and by Frames for the negotiated size.
+// Every read and write of Frames has a timeout.
 //
-// Not guaranteed: heartbeats (Conn negotiates none, Frames sends none by itself); with Conn more than channel 1, and a
-// server that speaks out of turn.
+// Not guaranteed: heartbeats. Conn supports only channel 1 and no unsolicited methods.
 //
-// Concurrency: one goroutine may write (Publish, Ack, Flush; Write, Send) while another reads (Confirm, Next). A
-// Tap belongs to the goroutine that writes to it, in which Say is called.
+// Concurrency: one goroutine may write (Publish, Ack, Flush; Write, Send) while another reads
+// (Confirm, Next). A Tap calls Say in the goroutine that writes to it.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package rawclient

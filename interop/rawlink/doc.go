@@ -1,14 +1,15 @@
-// Package rawlink speaks AMQP 1.0 over a socket to load a broker more than a client library can: frames are written and read
-// in large blocks, and nothing is allocated per message. It is what rawclient.Conn is for AMQP 0-9-1, call by call.
+// Package rawlink is the AMQP 1.0 counterpart of rawclient.Conn: it generates load in large blocks,
+// without allocating per message. A Worker runs transactions over many links instead. ServeNull is
+// a broker that does almost no work.
 //
-// Guarantees: credit and the session's window are kept. What the broker ends is an error with its condition and description.
+// Guarantees: credit and the session window are respected. A close by the broker is an error with
+// its condition and description.
 //
-// A Worker has many links and transactions over them instead, for tests of what becomes of those. ServeNull is the other end: a broker
-// that does next to nothing.
+// Not guaranteed: heartbeats, multi-frame messages, or several links per connection except in a
+// Worker.
 //
-// Not guaranteed: signs of life (a connection has traffic), more than one link per connection but for a Worker, messages of many frames.
-//
-// Concurrency: one goroutine may write (Publish, Ack, Flush) while another reads (Confirm, Next). A Worker is one goroutine's.
+// Concurrency: one goroutine may write (Publish, Ack, Flush) while another reads (Confirm, Next). A
+// Worker belongs to one goroutine.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package rawlink

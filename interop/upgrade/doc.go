@@ -1,11 +1,11 @@
-// Package upgrade proves that one version of the broker can take the place of another: releases.txt names every release,
-// and Release.Binary builds one from the repository's history, so that its nodes can run beside this version's.
+// Package upgrade tests that this version can replace every release. releases.txt lists the
+// releases, and Release.Binary builds one, so that its nodes can run with this version's.
 //
-// Guarantees: a release is built once, whoever asks, and kept in the user's cache folder under its commit.
+// Guarantees: each release is built once, and kept under its commit in the user's cache directory.
 //
-// Not guaranteed: anything about versions that were never released.
+// Not guaranteed: versions that were never released.
 //
-// Concurrency: everything may be called from several tests, and processes, at once.
+// Concurrency: safe for use by several tests and processes at once.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package upgrade

@@ -1,12 +1,12 @@
-// Package amqp091go holds the black-box tests with the Go client library: the integration tests that ship in its module,
-// and our own of what RabbitMQ's tutorials and applications rely on.
+// Package amqp091go tests the broker with the Go client library: the library's own integration
+// tests, RabbitMQ's tutorials, and behaviour that applications rely on.
 //
-// Guarantees: each test runs against the built broker over real sockets. A shipped test that fails without being listed
-// in shipped.go fails ours, and so does a listed one that passes.
+// Guarantees: each test runs against the built broker over real sockets. One of the library's tests
+// must fail if, and only if, shipped.go lists it.
 //
-// Not guaranteed: what other client libraries do with the same answers.
+// Not guaranteed: how other libraries react to the same replies.
 //
-// Concurrency: tests share one node per file at most and use queues of their own names.
+// Concurrency: the tests of a file may share a node, and use their own queue names.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package amqp091go

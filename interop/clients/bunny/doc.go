@@ -1,10 +1,11 @@
-// Package bunny runs programs with the Ruby client bunny, as anybody would write them, against the built broker.
+// Package bunny runs ordinary programs with the Ruby client bunny against the built broker.
 //
-// Guarantees: the library is Debian's package ruby-bunny. The programs know of the broker only its addresses.
+// Guarantees: the library is Debian's package ruby-bunny. The programs know only the broker's
+// addresses.
 //
-// Not guaranteed: anything about other versions of it or of Ruby.
+// Not guaranteed: other versions of the library or of Ruby.
 //
-// Concurrency: every program is a process; a test talks to its own.
+// Concurrency: each test runs its own processes.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package bunny

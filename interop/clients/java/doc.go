@@ -1,12 +1,12 @@
-// Package java runs programs with RabbitMQ's client for Java and with Spring AMQP's listener container, as anybody would
-// write them, against the built broker.
+// Package java runs ordinary programs with RabbitMQ's client for Java and with Spring AMQP's
+// listener container against the built broker.
 //
-// Guarantees: both are pinned releases from Maven's central repository (programs/pom.xml). The programs know of the broker
-// only its addresses.
+// Guarantees: both are pinned releases from Maven's central repository (programs/pom.xml). The
+// programs know only the broker's addresses.
 //
-// Not guaranteed: anything about other versions of them or of Java (17 or later).
+// Not guaranteed: other versions of the libraries or of Java (17 or later).
 //
-// Concurrency: every program is a process; a test talks to its own.
+// Concurrency: each test runs its own processes.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package java

@@ -1,10 +1,11 @@
-// Package php runs programs with php-amqplib, as anybody would write them, against the built broker.
+// Package php runs ordinary programs with php-amqplib against the built broker.
 //
-// Guarantees: the library is Debian's package php-amqplib. The programs know of the broker only its addresses.
+// Guarantees: the library is Debian's package php-amqplib. The programs know only the broker's
+// addresses.
 //
-// Not guaranteed: anything about other versions of it or of PHP.
+// Not guaranteed: other versions of the library or of PHP.
 //
-// Concurrency: every program is a process; a test talks to its own.
+// Concurrency: each test runs its own processes.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package php

@@ -1,10 +1,9 @@
-// Package durability looks from outside at what a confirm costs: the system calls by which a node puts a message on
-// disk.
+// Package durability counts the system calls with which a node writes a message to disk.
 //
-// Guarantees: a confirm that was sent without a sync of its own batch on a majority of the nodes is found, since
+// Guarantees: it detects a confirm that was sent before a majority had synced its batch, because
 // sequential publishes share no batch.
 //
-// Not guaranteed: that the disk keeps what it was told to sync.
+// Not guaranteed: that the disk keeps synced data.
 //
 // Concurrency: one cluster per test.
 //

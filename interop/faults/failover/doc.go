@@ -1,15 +1,17 @@
-// Package failover puts three nodes under confirmed load, a plain one and one of all that makes messages end otherwise than
-// by being consumed, half of the clients over AMQP 1.0, does something bad to them, and has the checker judge what became of the messages.
+// Package failover injects faults into three nodes under a plain and a mixed load, with half of the
+// clients on AMQP 1.0, and runs the checker on the history.
 //
-// A round is one fault. It counts only if the fault was seen to bite (the leader changed, connections broke, a node fell
-// behind, confirms slowed) and at least 1,000 messages were confirmed during or after it.
+// Each round has one fault. It counts only if the fault had a visible effect (a new leader, broken
+// connections, a lagging node, slower confirms) and at least 1,000 messages were confirmed during
+// or after it.
 //
-// Guarantees: a round that passes had no confirmed message lost, none doubled by the broker, none out of order or
-// changed, each dead letter dead for a reason that its queue has, no transaction torn, and all nodes in the same state
-// afterwards; and each of those ends came. A failing round prints the command that replays its fault with
-// its choices (seed); the timing of processes and sockets is the machine's and not the seed's.
+// Guarantees: in a passing round no confirmed message was lost, duplicated, reordered or changed,
+// each dead letter had a valid reason, transactions were atomic, every kind of outcome occurred,
+// and all nodes ended in the same state. A failing round prints a command that replays its random
+// choices, but not the timing.
 //
-// Not guaranteed: that a fault which did not bite in its round is harmless, or anything about disks that lose what they synced.
+// Not guaranteed: that a fault without a visible effect is harmless, or anything about disks that
+// lose synced data.
 //
 // Concurrency: rounds run one after the other.
 //

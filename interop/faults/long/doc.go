@@ -1,12 +1,11 @@
-// Package long holds the black-box tests of what takes gigabytes or minutes: a large backlog, a forgotten unacknowledged
-// message, a follower far behind, a dead node replaced, a thousand vhosts, a million messages deleted at once,
-// thousands of clients that come back at once.
+// Package long has the tests that take gigabytes or minutes: a large backlog, a forgotten
+// unacknowledged message, a follower far behind, a node replacement, a thousand vhosts, a million
+// deletions at once, and thousands of reconnecting clients.
 //
-// Guarantees: with -long the sizes are those that the project promises something for, and the promise is checked; without
-// it the same steps are taken with a hundredth of the messages, so that `go test ./...` walks them too. Figures are
-// logged.
+// Guarantees: with -long, the tests use the documented sizes and check the documented bounds.
+// Without it they take the same steps with a hundredth of the messages. Figures are logged.
 //
-// Not guaranteed: speed; interop/bench measures that.
+// Not guaranteed: speed, which interop/bench measures.
 //
 // Concurrency: one cluster per test.
 //

@@ -1,12 +1,13 @@
-// Package sessions tests what outlives a connection, from outside: named sessions over raw frames and through session/resume,
-// on three nodes whose connections are cut, taken over and killed.
+// Package sessions tests named sessions, with raw frames and with session/resume, on three nodes
+// whose connections are cut, replaced and killed.
 //
-// Guarantees: a conversation's trace has everything that an application sees, and nothing of the connections underneath, so that
-// one that was cut and resumed anywhere is the same as one that was not. Every wait is bounded.
+// Guarantees: a conversation's trace contains what the application sees and nothing about
+// connections, so the trace must be the same wherever the conversation was cut. Every wait is
+// bounded.
 //
-// Not guaranteed: that a cut falls on the same octet of the conversation twice: the broker's answers gather as they may.
+// Not guaranteed: that a cut hits the same byte twice, because the broker batches its replies.
 //
-// Concurrency: a talk belongs to one goroutine; many run at once over one cluster.
+// Concurrency: a conversation belongs to one goroutine; many run at once on one cluster.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package sessions

@@ -1,8 +1,9 @@
-// Package streams tests streams from outside, with real processes, clients and faults.
+// Package streams tests streams with real processes, clients and faults.
 //
-// Guarantees: a confirmed message that a stream has not, or has on some nodes only, is found, and one in another place than elsewhere.
+// Guarantees: it detects a confirmed message that is missing on any node, or has different offsets
+// on different nodes.
 //
-// Not guaranteed: anything about speed.
+// Not guaranteed: speed.
 //
 // Concurrency: one cluster per test.
 //

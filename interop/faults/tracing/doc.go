@@ -1,12 +1,13 @@
-// Package tracing proves that a message's trace goes on whatever happens to the nodes that have it: with real nodes that are killed, restarted,
-// promoted and upgraded, and the spans that they send.
+// Package tracing checks that a message's trace stays complete while real nodes are killed,
+// restarted, promoted and upgraded.
 //
-// Guarantees: each case of the design is a test by its number. Those that need one node are beside the code, in cmd/internal/node and
-// cmd/internal/tracing.
+// Guarantees: each numbered case is a test. Those that need only one node are in cmd/internal/node
+// and cmd/internal/tracing.
 //
-// Not guaranteed: anything about others' collectors. Tests with the tag interop have instrumented clients of other languages.
+// Not guaranteed: other collectors. Instrumented clients in other languages run only with the tag
+// interop.
 //
-// Concurrency: tests run one by one.
+// Concurrency: tests run one after the other.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package tracing

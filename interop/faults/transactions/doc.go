@@ -1,14 +1,15 @@
-// Package transactions kills nodes with -9 while a transaction of AMQP 1.0 is being committed.
+// Package transactions kills nodes while an AMQP 1.0 transaction is being committed.
 //
-// A round is one transaction over six queues on three nodes. Its client moves messages: it accepts what came from some
-// queues and sends to others. The leader of the vhost's group, or the node that the client is connected to, dies a moment before
-// the client says `discharge`, while the answer is under way, or when it is there.
+// A round is one transaction over six queues on three nodes, which accepts deliveries from some
+// queues and sends to others. The vhost's leader or the client's node is killed just before, during
+// or after the reply to `discharge`.
 //
-// Guarantees: after a round that passes, either all of the transaction is there or nothing, and all if its client had heard
-// so. What was delivered and not accepted by it, or accepted in vain, comes again, once and in order. A client whose
-// node lives gets an answer. A failing round prints the command that replays its choices (seed); the timing of processes is the machine's.
+// Guarantees: in a passing round all of the transaction took effect or none of it, and all of it if
+// the client saw success. Unsettled deliveries return once and in order. A client whose node
+// survives gets a reply. A failing round prints a command that replays its random choices, but not
+// the timing.
 //
-// Not guaranteed: anything about disks that lose what they had synced.
+// Not guaranteed: anything about disks that lose synced data.
 //
 // Concurrency: rounds run one after the other.
 //

@@ -1,11 +1,13 @@
-// Package compose plays the compose file and the Helm chart: their containers run as processes on this machine, with addresses in the place of names.
+// Package compose tests the Compose files and the Helm chart by running their containers as local
+// processes, with addresses instead of names.
 //
-// Guarantees: what a container is started with is what the files say, but for addresses, data folders and what the user sets.
+// Guarantees: each process gets the files' settings, except for addresses, data directories and
+// user-supplied values.
 //
-// Not guaranteed: anything about an engine of containers, or about Kubernetes. Helm, Debian's
-// docker-compose and the schemas of Kubernetes judge the files' form.
+// Not guaranteed: the behaviour of a container engine or of Kubernetes. Helm, Debian's
+// docker-compose and the Kubernetes schemas validate the files.
 //
-// Concurrency: tests run one by one.
+// Concurrency: tests run one after the other.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package compose

@@ -1,12 +1,14 @@
-// Package release installs Understudy in the ways that docs/install.md names, from a release made of the last commit: by Go from a folder
-// and from a repository, as a package in a root of its own, as an image. After each a node serves, and a message goes through it.
+// Package release builds a release of the last commit and installs it as docs/install.md describes:
+// with Go from a directory and from a repository, as a package and as an image. Each installation
+// must then pass a message.
 //
-// Guarantees: nothing is installed on the machine: packages go into a layer over its root that is gone afterwards, in namespaces with a
-// loopback network alone.
+// Guarantees: nothing is installed on the host. Packages go into a temporary overlay of its root,
+// in namespaces with only a loopback network.
 //
-// Not guaranteed: that systemd, docker or podman take what they are given; files are checked as far as tools without a daemon can.
+// Not guaranteed: that systemd, Docker or Podman accept the files; they are checked with tools that
+// need no daemon.
 //
-// Concurrency: one release is made for all tests, which run one after the other.
+// Concurrency: the tests share one release and run one after the other.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package release

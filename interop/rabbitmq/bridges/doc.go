@@ -1,9 +1,9 @@
-// Package bridges has shovels, federation and `migrate follow` work with the RabbitMQ that is installed, and between clusters whose leaders are
-// killed.
+// Package bridges tests shovels, federation and `migrate follow` with RabbitMQ, and between
+// clusters whose leaders are killed.
 //
-// Guarantees: a message that is lost, or comes more often than the prefetch explains, fails the test.
+// Guarantees: a lost message fails the test, as do more duplicates than the prefetch explains.
 //
-// Not guaranteed: that a RabbitMQ of another version does the same.
+// Not guaranteed: other versions of RabbitMQ.
 //
 // Concurrency: each test has its own nodes.
 //

@@ -1,9 +1,10 @@
-// Command collector receives spans with the OpenTelemetry Collector's own OTLP receiver, over gRPC at its first argument and HTTP at its second, and
-// passes what it has understood on to the URL that is its third. It is a module of its own: nobody else needs what the Collector does.
+// Command collector receives spans with the OpenTelemetry Collector's OTLP receiver, over gRPC at
+// its first argument and HTTP at its second, and forwards them to the URL in its third. It is a
+// separate module, to keep the Collector's dependencies out of the broker's.
 //
-// Guarantees: what it has answered is passed on.
+// Guarantees: every acknowledged span is forwarded.
 //
-// Not guaranteed: an order.
+// Not guaranteed: their order.
 //
 // Concurrency: one process, one receiver.
 package main

@@ -1,10 +1,11 @@
-// Command rabbithole drives a broker's admin API through rabbit-hole v2, RabbitMQ's Go client for it, as the Terraform provider
-// does: it declares one of each kind of thing, reads it back, changes it, and deletes it.
+// Command rabbithole uses a broker's HTTP API through rabbit-hole v2, as the Terraform provider
+// does: it creates, reads, changes and deletes one object of each kind. It is a separate module, so
+// that the broker does not depend on the client.
 //
-// Guarantees: it prints what was not as it should be, a line each, and exits with 1; else it exits with 0. What it makes it
-// deletes.
+// Guarantees: it prints each mismatch and exits with 1, or else exits with 0. It deletes what it
+// created.
 //
-// Not guaranteed: anything of the broker while it runs twice at once.
+// Not guaranteed: two concurrent runs against one broker.
 //
-// Concurrency: one goroutine. It is a module of its own, so that the client under test is no dependency of the broker's.
+// Concurrency: one goroutine.
 package main
