@@ -3,25 +3,36 @@ package endpoint
 import (
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Commands is a Session that gathers what a read burst asks for: settlements of consecutive deliveries become one,
-// and what nobody waits for is handed on some milliseconds later, in company. It belongs to the reading goroutine.
+// Commands is a Session that batches the commands of a read burst. It merges the settlements of
+// consecutive deliveries, and defers commands that nobody waits for, so that they share an entry
+// with later ones. It belongs to the reading goroutine.
 type Commands struct {
 	Session
-	settled  settlement
-	ackDelay ackDelay
-	linger   *linger // nil: no publish waits
-	waited   bool    // the last burst was not urgent
+	settled settlement
+	paced   *pacing.Pacer // use pacer
+	lingers bool          // publishes may be deferred too
 }
 
-// NewCommands gathers the commands of s.
+// NewCommands batches the commands of s. Its publishes are never deferred.
 func NewCommands(s Session) *Commands { return &Commands{Session: s} }
 
-// Commands gathers those of the connection's own session, whose publishes may wait for each other too.
-func (c *Status) Commands(s Session) *Commands { return &Commands{Session: s, linger: &c.linger} }
+// Commands batches the commands of the connection's own session, including its publishes.
+func (c *Status) Commands(s Session) *Commands {
+	return &Commands{Session: s, paced: &c.pacer, lingers: true}
+}
+
+// pacer returns the connection's Pacer, or a separate one for any other session.
+func (c *Commands) pacer() *pacing.Pacer {
+	if c.paced == nil {
+		c.paced = new(pacing.Pacer)
+	}
+	return c.paced
+}
 
 // Do encodes a command.
 func (c *Commands) Do(cmd entry.Addressed) {
@@ -37,11 +48,11 @@ func (c *Commands) DoLater(cmd entry.Addressed) {
 
 // Publish encodes a publish; rec is copied.
 func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
-	if c.linger == nil {
-		c.urgent()
-	} else {
+	if c.lingers {
 		c.settled.flush(c.Session)
-		c.linger.published++
+		c.paced.Published()
+	} else {
+		c.urgent()
 	}
 	c.Session.Publish(channel, mandatory, fragmented, rec)
 }
@@ -67,38 +78,31 @@ func (c *Commands) FragmentOf(channel uint16, pieces [][]byte) {
 // urgent says that a command comes which somebody waits for, behind the settlements before it.
 func (c *Commands) urgent() {
 	c.settled.flush(c.Session)
-	c.ackDelay.urgent = true
+	c.pacer().Urgent()
 }
 
 // Settle encodes the fate of deliveries. The client gets credit for them: Credited says how much.
 func (c *Commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
-	c.ackDelay.urgent = c.ackDelay.urgent || o != entry.Accepted // another consumer may wait for it
+	if o != entry.Accepted {
+		c.pacer().Urgent() // another consumer may be waiting for the message
+	}
 	c.settled.add(c.Session, settlement{channel: channel, outcome: o, first: first, last: last}, multiple)
 }
 
 // Credited says of how many deliveries a settlement was, about, and how many the client was ever sent to settle.
 func (c *Commands) Credited(o entry.Outcome, settled, delivered uint64) {
-	c.ackDelay.decide(o, settled, delivered)
+	c.pacer().Settled(o, settled, delivered)
 }
 
 // Prefetch says how many unsettled deliveries a client asks for at most, 0 for any number.
-func (c *Commands) Prefetch(n uint64) { c.ackDelay.asked(n) }
+func (c *Commands) Prefetch(n uint64) { c.pacer().Prefetch(n) }
 
 // Flush hands on what was encoded: at once, or later where nobody waits for it.
 func (c *Commands) Flush() error {
 	c.settled.flush(c.Session)
-	l, now := c.linger, time.Now()
-	if l != nil && l.waits() && l.over(now) {
-		c.ackDelay.urgent = true
-	}
-	if !c.ackDelay.take() {
-		c.waited = true
+	if !c.pacer().EndBurst(time.Now()) {
 		return c.Session.FlushLater()
 	}
-	if l != nil {
-		l.end(now, c.waited)
-	}
-	c.waited = false
 	return c.Session.Flush()
 }
 

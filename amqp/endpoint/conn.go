@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -65,8 +66,8 @@ type Status struct {
 	Channels atomic.Int32  // that are open
 	FrameMax atomic.Uint32 // as agreed
 
-	linger linger
-	owed   uint64 // the reader's
+	pacer pacing.Pacer
+	owed  uint64 // the reader's
 }
 
 // Owes says how many octets of a body the client has announced and the receiver has not seen. It is for the reading goroutine, and
@@ -81,11 +82,9 @@ type Conn struct {
 	name     string
 	log      *slog.Logger
 	since    time.Time
-	due      time.Time // until then the client must be attached; the reader's
-	attached bool      // the reader's
-	in       socket    // the reader's
-	mark     lowWater  // the reader's
-	throttle throttle
+	due      time.Time     // until then the client must be attached; the reader's
+	attached bool          // the reader's
+	in       socket        // the reader's
 	clock    pace          // the writer's
 	written  chan struct{} // closed when nothing is written any more
 	out      *Outbox
@@ -202,9 +201,7 @@ func (c *Conn) part() {
 // Events takes what the machine told. It never blocks.
 func (c *Conn) Events(events []session.Event) {
 	defer c.contain() // the caller is the group's apply goroutine
-	if n := c.throttle.heed(events); n > 0 {
-		c.status.linger.answered.Add(n)
-	}
+	c.status.pacer.Observe(events)
 	c.out.Push(events)
 }
 

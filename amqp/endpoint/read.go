@@ -4,25 +4,23 @@ import (
 	"errors"
 	"os"
 	"time"
+
+	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 )
 
-// read takes frames until the connection is over.
+// read processes frames until the connection ends.
 func (c *Conn) read() error {
 	defer c.contain()
-	receiver, in, mark, linger := c.protocol.Receiver, &c.in, &c.mark, &c.status.linger
+	receiver, in := c.protocol.Receiver, &c.in
 	receiver.Start()
 	in.open(c.nc)
-	*mark = lowWaterOf(c.nc)
 	defer in.change(nil)
-	for {
+	for !receiver.Finished() {
 		in.arrange(receiver.FrameSize(in.octets()))
-		soon := mark.raised() || linger.waits()
-		if c.expectOctets(soon) {
+		timeout := c.status.pacer.BeforeRead()
+		if called := c.setReadDeadline(timeout); called {
 			c.answerCalls()
 			c.burst()
-			if receiver.Finished() {
-				return nil
-			}
 			continue
 		}
 		n, err := in.receive()
@@ -31,27 +29,36 @@ func (c *Conn) read() error {
 		if n > 0 {
 			in.taken(receiver.Input(in.octets()))
 			c.burst()
-			linger.silent = false
 		}
+		timedOut := timeout > 0 && errors.Is(err, os.ErrDeadlineExceeded)
 		switch {
 		case receiver.Finished():
 			return nil
-		case errors.Is(err, os.ErrDeadlineExceeded) && soon:
-			mark.lower()
-			if linger.silent = true; linger.waits() {
-				c.burst()
-			}
-		case err != nil && !c.interrupted(err):
+		case err != nil && !timedOut && !c.interrupted(err):
 			return err
-		case c.attached && !c.Ending():
-			now := time.Now()
-			mark.lingers(linger.lasts)
-			mark.came(n, now)
-			in.bulk = mark.owed(int(min(c.status.owed, 2*readBytesBulk)) - len(in.octets()))
-			if d := c.throttle.pause(n, now); c.throttle.takes(d, linger.published) {
-				time.Sleep(d)
-			}
 		}
+		c.follow(c.status.pacer.AfterRead(pacing.Read{
+			Bytes:    n,
+			Missing:  int(min(c.status.owed, 2*readBytesBulk)) - len(in.octets()),
+			TimedOut: timedOut,
+			Open:     c.attached && !c.Ending(),
+			Markable: in.markable(),
+		}, time.Now()))
+	}
+	return nil
+}
+
+// follow carries out a pacing plan.
+func (c *Conn) follow(plan pacing.Plan) {
+	c.in.bulk = plan.Bulk
+	if plan.LowWater > 0 {
+		c.in.setLowWater(plan.LowWater)
+	}
+	if plan.EndBurst {
+		c.burst()
+	}
+	if plan.Pause > 0 {
+		time.Sleep(plan.Pause)
 	}
 }
 
@@ -128,10 +135,10 @@ func (c *Conn) takeCalls() []func() {
 	return calls
 }
 
-// expectOctets sets until when the client must be heard of: any octet counts. The time that the broker itself kept
-// the connection waiting does not. Where some may lie in the socket unnoticed, or publishes linger, it is waited for a moment only. It
-// answers whether the reader is called: that comes first.
-func (c *Conn) expectOctets(soon bool) bool {
+// setReadDeadline sets the deadline of the next read: the handshake's, else the pacing timeout if
+// there is one, else two heartbeats from now. So time in which the broker did not read does not
+// count against the client. If the reader has been called, it reports that and sets no deadline.
+func (c *Conn) setReadDeadline(timeout time.Duration) (called bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.calls {
@@ -142,8 +149,8 @@ func (c *Conn) expectOctets(soon bool) bool {
 	switch d := time.Duration(c.silence.Load()); {
 	case !c.attached && !c.Ending():
 		until = c.due
-	case soon:
-		until = time.Now().Add(c.mark.wait())
+	case timeout > 0:
+		until = time.Now().Add(timeout)
 	case d > 0:
 		until = time.Now().Add(2 * d)
 	}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -27,6 +28,17 @@ func (s *socket) open(nc net.Conn) {
 			s.raw, s.try = raw, s.attempt
 		}
 	}
+}
+
+// markable reports whether the socket may have a low-water mark. TLS buffers bytes that the socket
+// does not know of, and the mark's effect on the poller has been verified on Linux only.
+func (s *socket) markable() bool { return s.raw != nil && runtime.GOOS == "linux" }
+
+// setLowWater sets SO_RCVLOWAT. If that fails, the reader is woken for every write.
+func (s *socket) setLowWater(bytes int) {
+	_ = s.raw.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVLOWAT, bytes)
+	})
 }
 
 // receive waits for octets and puts them into the room.

@@ -1,4 +1,4 @@
-package endpoint
+package pacing
 
 import (
 	"testing"
@@ -31,23 +31,24 @@ func TestAcknowledgementsWaitOnlyWhileTheClientHasCreditEnough(t *testing.T) {
 		{"nor does a rejection", nil, 9, ack{entry.Rejected, 1}, true},
 		{"nor a failed delivery", nil, 9, ack{entry.Modified, 1}, true},
 	} {
-		var p ackDelay
+		var p Pacer
 		for _, n := range c.prefetch {
-			p.asked(n)
+			p.Prefetch(n)
 		}
-		p.decide(c.ack.o, c.ack.settled, c.delivered)
-		if got := p.take(); got != c.urgent || p.take() {
+		p.Settled(c.ack.o, c.ack.settled, c.delivered)
+		if got := p.EndBurst(epoch); got != c.urgent || p.EndBurst(epoch) {
 			t.Errorf("%s: urgent %v", c.name, got)
 		}
 	}
 }
 
 func TestOneAcknowledgementInSomeHandsTheOthersOn(t *testing.T) {
-	p := ackDelay{prefetch: 100}
+	var p Pacer
+	p.Prefetch(100)
 	urgent := 0
 	for tag := uint64(1); tag <= 1000; tag++ { // a client that settles each delivery as it comes
-		p.decide(entry.Accepted, 1, tag)
-		if p.take() {
+		p.Settled(entry.Accepted, 1, tag)
+		if p.EndBurst(epoch) {
 			urgent++
 		}
 	}
@@ -57,9 +58,10 @@ func TestOneAcknowledgementInSomeHandsTheOthersOn(t *testing.T) {
 }
 
 func TestTagsThatWereNeverSentCannotMakeTheClientWaitLonger(t *testing.T) {
-	p := ackDelay{prefetch: 4}
-	p.decide(entry.Accepted, 1<<63, 1)
-	if p.take(); p.settled > 1 {
-		t.Fatalf("%d settled of 1 delivered", p.settled)
+	var p Pacer
+	p.Prefetch(4)
+	p.Settled(entry.Accepted, 1<<63, 1)
+	if p.EndBurst(epoch); p.acks.settled > 1 {
+		t.Fatalf("%d settled of 1 delivered", p.acks.settled)
 	}
 }

@@ -1,0 +1,52 @@
+package pacing
+
+import "time"
+
+// lowWater computes the socket's low-water mark (SO_RCVLOWAT, see socket(7)), so that a busy
+// client wakes the reader once per span and not once per write. A wake-up costs both sides more
+// than a small message does.
+//
+// The mark follows the byte rate. It therefore stays below a client's window of unconfirmed
+// publishes, and below one message for a client that waits for each reply. Bytes under the mark
+// wake nobody, so every read needs a timeout while there is a mark.
+type lowWater struct {
+	mark  int  // bytes; 0 for none
+	bulk  bool // the mark was set for a large body
+	bytes int  // read in the current measurement
+	since time.Time
+	extra time.Duration // added to lowWaterSpan and quietTimeout
+}
+
+// widen fits the span to the interval at which commands are submitted: two reads in it suffice.
+func (l *lowWater) widen(interval time.Duration) {
+	l.extra = max(min(interval/2, lowWaterSpanMax)-lowWaterSpan, 0)
+}
+
+// record counts a read. The mark falls with the rate at once, but rises only when the rate has
+// doubled, because each change is a system call.
+func (l *lowWater) record(bytes int, now time.Time) {
+	l.bytes += bytes
+	took, span := now.Sub(l.since), lowWaterSpan+l.extra
+	if took < lowWaterSpans*span {
+		return
+	}
+	mark := int(min(int64(l.bytes)*int64(span)/int64(took), lowWaterBytesMax))
+	l.bytes, l.since = 0, now
+	switch {
+	case mark < lowWaterBytesMin:
+		l.mark = 0
+	case mark < l.mark || mark > 2*l.mark:
+		l.mark = mark
+	}
+}
+
+// expect raises the mark while much of a body is missing, but never above the missing bytes.
+func (l *lowWater) expect(missing int) {
+	l.bulk = missing > lowWaterBytesMax
+	switch {
+	case l.bulk:
+		l.mark = min(missing, lowWaterBulk)
+	case l.mark > lowWaterBytesMax:
+		l.mark = 0
+	}
+}
