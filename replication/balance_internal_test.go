@@ -1,6 +1,10 @@
 package replication
 
-import "testing"
+import (
+	"testing"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
 
 type emptyLog struct{ GroupLog }
 
@@ -27,5 +31,21 @@ func TestTheGroupIsHandedOverThatOwnClientsHaveLatelySentLeastTo(t *testing.T) {
 				t.Errorf("group %d is quiet, and group %d is asked %d times to hand over", quiet, id, len(events))
 			}
 		}
+	}
+}
+
+// A transfer would end the snapshot's stream, and the next leader would start it again.
+func TestLeadershipIsNotHandedOverForBalanceWhileAFollowerIsSentASnapshot(t *testing.T) {
+	g := elected(t)
+	g.raw.ApplyConfChange(&pb.ConfChange{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(uint64(3))})
+	overloaded := map[uint64]int{1: 3}
+
+	kept := g.retain(2, 1)
+	if g.handTo(overloaded); g.raw.BasicStatus().LeadTransferee != 0 {
+		t.Fatal("leadership is transferred while node 2 is sent a snapshot")
+	}
+	g.endRetention(2, kept)
+	if g.handTo(overloaded); g.raw.BasicStatus().LeadTransferee != 3 {
+		t.Error("leadership is not transferred to node 3 after the snapshot has ended")
 	}
 }

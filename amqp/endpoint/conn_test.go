@@ -415,36 +415,3 @@ func TestAnIdleConnectionHasNoWriterAndIsServedAllTheSame(t *testing.T) {
 		x.finish()
 	})
 }
-
-func TestNothingIsLeftWhereAWriterGoes(t *testing.T) {
-	o := NewOutbox()
-	taken := make(chan int, 1)
-	o.writer = func() {
-		for n := 0; ; {
-			<-o.wake
-			events, _, last := o.Take(nil, nil)
-			if n += len(events); last {
-				taken <- n
-				return
-			}
-			if o.rest() {
-				taken <- n
-				return
-			}
-		}
-	}
-	o.resting.Store(true)
-	const limit = 20_000
-	total := 0
-	for range limit {
-		o.Push(make([]session.Event, 1))
-		select {
-		case n := <-taken:
-			total += n
-		default:
-		}
-	}
-	for total < limit {
-		total += <-taken
-	}
-}

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"bytes"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -73,4 +74,66 @@ func BenchmarkOutbox(b *testing.B) {
 		held, _, _ = o.Take(held, nil)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/100, "ns/msg")
+}
+
+// An event may arrive at any moment while the writer decides to exit. Exactly one writer must take
+// it, without the help of a later event.
+func TestNothingIsLeftWhereAWriterGoes(t *testing.T) {
+	const events = 12
+	synctest.Test(t, func(t *testing.T) {
+		o := NewOutbox()
+		taken := 0
+		o.writer = func() {
+			for rests := false; !rests; rests = o.rest() {
+				<-o.wake
+				got, _, last := o.Take(nil, nil)
+				if taken += len(got); last {
+					return
+				}
+				if taken%4 == 1 { // the worst moment: after Take, before rest
+					o.Push(make([]session.Event, 1))
+				}
+			}
+		}
+		o.resting.Store(true)
+		defer o.close()
+		for pushed := 0; pushed < events; pushed += 4 {
+			for _, want := range []int{pushed + 2, pushed + 3, pushed + 4} {
+				o.Push(make([]session.Event, 1))
+				if synctest.Wait(); taken != want || !o.resting.Load() {
+					t.Fatalf("%d of %d events were taken; the writer has exited: %v", taken, want, o.resting.Load())
+				}
+			}
+		}
+	})
+}
+
+// The same with real concurrency, for the moments within rest.
+func TestConcurrentEventsAreTakenByOneWriterAtATime(t *testing.T) {
+	const events = 20_000
+	synctest.Test(t, func(t *testing.T) {
+		o := NewOutbox()
+		var taken, writers atomic.Int64
+		o.writer = func() {
+			for rests := false; !rests; rests = o.rest() {
+				<-o.wake
+				if writers.Add(1) > 1 {
+					t.Error("two writers run at once")
+				}
+				got, _, last := o.Take(nil, nil)
+				taken.Add(int64(len(got)))
+				if writers.Add(-1); last {
+					return
+				}
+			}
+		}
+		o.resting.Store(true)
+		defer o.close()
+		for range events {
+			o.Push(make([]session.Event, 1))
+		}
+		if synctest.Wait(); taken.Load() != events {
+			t.Errorf("%d of %d events were taken", taken.Load(), events)
+		}
+	})
 }
