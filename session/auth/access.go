@@ -46,7 +46,7 @@ type Access struct {
 
 	of      *snapshot // the decisions are of this one
 	grant   *grant    // nil: nothing is allowed any more
-	decided map[decision]bool
+	decided map[decision]verdict
 
 	published []byte // the exchange published to last
 	name      string // the same
@@ -83,65 +83,61 @@ func (a *Access) refresh() {
 	if s == a.of {
 		return
 	}
-	a.of, a.grant, a.decided = s, a.grantIn(s), map[decision]bool{}
+	a.of, a.grant, a.decided = s, a.grantIn(s), map[decision]verdict{}
 	a.published, a.may, a.topic = nil, false, nil
 }
 
-// May judges an operation on a queue or exchange (kind); the default exchange's name is empty. It answers "", or the text
-// of the refusal in RabbitMQ's words.
+// May authorises an operation on a queue or exchange (kind); the default exchange's name is empty.
+// It returns "" if the operation is allowed, and otherwise the refusal in RabbitMQ's words.
 func (a *Access) May(op Operation, kind, name string) string {
 	if kind == Exchange && name == "" {
 		name = "amq.default"
 	}
-	if a.decide(op, kind, name) {
+	return a.refusal(a.decide(op, kind, name), op, kind, name)
+}
+
+func (a *Access) refusal(v verdict, op Operation, kind, name string) string {
+	if v == allowed {
 		return ""
 	}
-	return a.refusal(op, kind, name)
+	return v.refusal(op, fmt.Sprintf("%s '%s'", kind, name), a.vhost, a.user)
 }
 
-func (a *Access) refusal(op Operation, kind, name string) string {
-	return fmt.Sprintf("%s access to %s '%s' in vhost '%s' refused for user '%s'", op, kind, name, a.vhost, a.user)
-}
-
-func (a *Access) decide(op Operation, kind, name string) bool {
+func (a *Access) decide(op Operation, kind, name string) verdict {
 	a.refresh()
 	d := decision{op, kind, name}
-	may, ok := a.decided[d]
+	v, ok := a.decided[d]
 	if ok {
-		return may
+		return v
 	}
-	if g := a.grant; g != nil && op == Any {
-		may = g.allows(Configure, name) || g.allows(Write, name) || g.allows(Read, name)
-	} else if g != nil {
-		may = g.allows(op, name)
-	}
+	v = a.grant.check(op, name)
 	if len(a.decided) >= decidedMax {
 		clear(a.decided)
 	}
-	a.decided[d] = may
-	return may
+	a.decided[d] = v
+	return v
 }
 
-// MayTopic judges a routing key at an exchange, by the topic permission there is if it is a topic exchange. Answers as May
-// does.
+// MayTopic authorises a routing key by the topic permission of a topic exchange, if there is one.
+// Its result is that of May.
 func (a *Access) MayTopic(op Operation, exchange, key string) string {
 	a.refresh()
-	if a.grant == nil || exchange == "" {
+	if a.grant == nil || exchange == "" || a.grant.topics[exchange] == nil {
 		return ""
 	}
-	t := a.grant.topics[exchange]
-	if t == nil || t.allows(op, key) || !a.isTopic(exchange) {
+	v := a.grant.topics[exchange].check(op, key)
+	if v == allowed || !a.isTopic(exchange) {
 		return ""
 	}
-	return a.topicRefusal(op, exchange, key)
+	return a.topicRefusal(v, op, exchange, key)
 }
 
-func (a *Access) topicRefusal(op Operation, exchange, key string) string {
-	return fmt.Sprintf("%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'", op, key, exchange, a.vhost, a.user)
+func (a *Access) topicRefusal(v verdict, op Operation, exchange, key string) string {
+	return v.refusal(op, fmt.Sprintf("topic '%s' in exchange '%s'", key, exchange), a.vhost, a.user)
 }
 
-// MayPublish judges a publish, as May and MayTopic do. topics says whether further routing keys are to be asked about with
-// MayTopic. One publish after the other to the same exchange allocates nothing.
+// MayPublish authorises a publish, as May and MayTopic do. topics reports whether further routing
+// keys must be checked with MayTopic. Consecutive publishes to one exchange allocate nothing.
 func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) {
 	if a.registry.current.Load() != a.of || a.published == nil || !bytes.Equal(exchange, a.published) {
 		a.aim(exchange)
@@ -152,7 +148,7 @@ func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) 
 	case a.topic == nil || !a.isTopic(a.name):
 		return "", false
 	case a.topic.patterns[Write] == nil || !a.topic.patterns[Write].Match(key):
-		return a.topicRefusal(Write, string(exchange), string(key)), true
+		return a.topicRefusal(a.topic.check(Write, string(key)), Write, a.name, string(key)), true
 	}
 	return "", true
 }
@@ -192,10 +188,7 @@ func (a *Access) Standing() Standing {
 
 // StillReads answers "" if a queue may be read now, or the text of a refusal.
 func (a *Access) StillReads(queue string) string {
-	if g := a.grantIn(a.registry.current.Load()); g != nil && g.allows(Read, queue) {
-		return ""
-	}
-	return a.refusal(Read, Queue, queue)
+	return a.refusal(a.grantIn(a.registry.current.Load()).check(Read, queue), Read, Queue, queue)
 }
 
 // Tagged says whether the user has a tag.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/pattern"
+	"github.com/understudy-mq/understudy/internal/limits"
 )
 
 // PatternBytesMax bounds a permission's pattern.
@@ -174,7 +175,42 @@ func (r *Registry) compile(old map[string]*pattern.Pattern, text string) *patter
 	return re
 }
 
-func (g *grant) allows(op Operation, name string) bool {
-	re := g.patterns[op]
-	return re != nil && re.MatchString(name)
+// verdict is the result of matching a name against a permission.
+type verdict uint8
+
+// The order lets max combine the verdicts of permissions of which any one suffices.
+const (
+	denied    verdict = iota
+	undecided         // denied, because the pattern reached its backtracking limit
+	allowed
+)
+
+// check matches a name against the pattern of an operation. A nil grant denies everything.
+func (g *grant) check(op Operation, name string) verdict {
+	switch {
+	case g == nil:
+		return denied
+	case op == Any:
+		return max(g.check(Configure, name), g.check(Write, name), g.check(Read, name))
+	case g.patterns[op] == nil:
+		return denied
+	case g.patterns[op].MatchString(name):
+		return allowed
+	}
+	// A limit of 0 stops a linear pattern at once. A backtracking one ignores it, and runs again.
+	if _, steps := g.patterns[op].Evaluate(name, 0); g.patterns[op].GaveUp(steps) {
+		return undecided
+	}
+	return denied
+}
+
+// refusal returns RabbitMQ's text for a refused operation, and adds the limit if that caused it.
+func (v verdict) refusal(op Operation, object, vhost, user string) string {
+	text := fmt.Sprintf("%s access to %s in vhost '%s' refused for user '%s'", op, object, vhost, user)
+	if v == undecided {
+		// The cause comes first, because AMQP 0-9-1 cuts a reply text at 255 bytes.
+		return "the permission's pattern reached the backtracking limit of " + limits.PatternSteps.Value +
+			" instructions (simplify the pattern): " + text
+	}
+	return text
 }
