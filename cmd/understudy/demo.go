@@ -326,7 +326,7 @@ func (n *demoNode) start(data string, args ...string) error {
 		return err
 	}
 	n.cmd = exec.Command(program, append([]string{"serve", "--data", data, "--amqp", n.amqp, "--admin", n.admin, "--peer", n.peer}, args...)...)
-	n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	n.cmd.SysProcAttr = childAttributes()
 	if err := n.cmd.Start(); err != nil {
 		return err
 	}

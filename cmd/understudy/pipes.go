@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/sys/unix"
 )
 
 // pipeBytesMax limits what is read from one pipe. It equals the limit for definitions.
@@ -49,12 +48,7 @@ func copyToMemory(path string) (string, error) {
 	if len(text) > pipeBytesMax {
 		return "", fmt.Errorf("it has more than %d bytes", pipeBytesMax)
 	}
-	fd, err := unix.MemfdCreate("setting", unix.MFD_CLOEXEC)
-	if err != nil {
-		return "", err
-	}
-	kept := fmt.Sprintf("/proc/self/fd/%d", fd)
-	return kept, errors.Join(unix.Fchmod(fd, 0o600), os.WriteFile(kept, text, 0o600))
+	return memoryFile(text)
 }
 
 // keepAll calls keep for each path.

@@ -4,21 +4,18 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"runtime"
-	"syscall"
-	_ "unsafe" // for go:linkname
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 )
 
-// The two calls that every confirm waits for go to the kernel directly where the file system is the kernel's. Any other one, as tests have
-// them, sees one WriteAt and one SyncData.
+// Every confirm waits for one write and one sync. On the real file system both may bypass vfs. Any
+// other file system, such as those of tests, sees one WriteAt and one SyncData.
 
 // piecesMax is how many pieces one pwritev takes (IOV_MAX).
 const piecesMax = 1024
 
-// writeAt writes pieces one behind the other, and uses the list up.
+// writeAt writes pieces consecutively, and consumes the list.
 func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
 	if fs != vfs.Default {
 		_, err := f.WriteAt(bytes.Join(pieces, nil), offset)
@@ -27,7 +24,7 @@ func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
 	return writeAll(pieces, offset, func(pieces [][]byte, offset int64) (int, error) { return unix.Pwritev(int(f.Fd()), pieces, offset) })
 }
 
-// writeAll repeats a write that may take only a part of what it is given.
+// writeAll repeats a write until it has taken all pieces.
 func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, error)) error {
 	for len(pieces) > 0 {
 		n, err := write(pieces[:min(len(pieces), piecesMax)], offset)
@@ -50,34 +47,10 @@ func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, e
 	return nil
 }
 
-// syncData makes a file's data durable. With handOver, other goroutines get the processor meanwhile.
+// syncData makes a file's data durable. With handOver, it releases the processor meanwhile.
 func syncData(fs vfs.FS, f vfs.File, handOver bool) error {
 	if fs != vfs.Default || !handOver {
 		return f.SyncData()
 	}
-	defer runtime.KeepAlive(f)
-	if errno := fdatasync(f.Fd()); errno != 0 {
-		return errno
-	}
-	return nil
+	return syncHandingOver(f)
 }
-
-// fdatasync tells the runtime that it will block, so that other goroutines get its processor at once. After a usual call they wait
-// until the runtime's monitor notices, which then polls every 20 us for a while. The runtime keeps both names for such use (go.dev/issue/67401).
-// Between the two the stack must not grow.
-//
-//go:nosplit
-//go:norace
-//go:noinline
-func fdatasync(fd uintptr) syscall.Errno {
-	entersyscallblock()
-	_, _, errno := syscall.RawSyscall6(syscall.SYS_FDATASYNC, fd, 0, 0, 0, 0, 0)
-	exitsyscall()
-	return errno
-}
-
-//go:linkname entersyscallblock runtime.entersyscallblock
-func entersyscallblock()
-
-//go:linkname exitsyscall runtime.exitsyscall
-func exitsyscall()

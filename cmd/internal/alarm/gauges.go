@@ -11,7 +11,7 @@ import (
 
 // System reads the process's memory and the disk of a folder.
 func System(folder string) Gauges {
-	total := memoryTotal("/")
+	total := systemMemory()
 	return func() Reading {
 		r := Reading{MemoryUsed: memoryUsed("/proc/self/statm"), MemoryTotal: total}
 		if disk, err := vfs.Default.GetDiskUsage(folder); err == nil {
