@@ -17,7 +17,7 @@ PACKAGES := $(GO) list ./...
 RUNTESTS := $(GO) run ./cmd/internal/tidy/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
-test check lint lint-go race: export GOGC ?= 400
+test check lint lint-go macos race: export GOGC ?= 400
 
 # A profile guides the compiler of the binary (make profile), for which it compiles every package a second time. Lint and the tests beside the code do without.
 beside check lint lint-go race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off
@@ -96,7 +96,12 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 10 $(MAKE) --no-print-directory lint
+	@nice -n 10 $(MAKE) --no-print-directory lint macos
+
+# Nobody runs this binary, so it is built without optimisation, which is faster.
+.PHONY: macos
+macos: ## check that the binary compiles and links for macOS
+	GOOS=darwin GOARCH=arm64 $(GO) build -pgo=off -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/understudy
 
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code

@@ -25,22 +25,24 @@ type entry struct {
 	owner int
 }
 
-// archive writes the program with its licence and the settings that packages have.
+// archive writes the binary and its licence; for Linux also the settings, unit and compose files.
 func (r *release) archive(b build) error {
 	folder := strings.TrimSuffix(filepath.Base(r.file(b, "")), ".tar.gz")
 	f, err := os.Create(r.file(b, ".tar.gz"))
 	if err != nil {
 		return err
 	}
-	packed := gzip.NewWriter(f)
-	return errors.Join(r.tar(packed, []entry{
+	entries := []entry{
 		{name: folder + "/" + program, path: b.binary, mode: 0o755},
 		{name: folder + "/LICENSE", path: filepath.Join(r.source, "LICENSE"), mode: 0o644},
-		{name: folder + "/" + program + ".yaml", path: "files/understudy.yaml", mode: 0o644},
-		{name: folder + "/" + program + ".service", path: "files/understudy.service", mode: 0o644},
-		{name: folder + "/compose.yaml", path: "files/compose.yaml", mode: 0o644},
-		{name: folder + "/compose.standby.yaml", path: "files/compose.standby.yaml", mode: 0o644},
-	}), packed.Close(), f.Close())
+	}
+	if b.os == "linux" {
+		for _, name := range []string{program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml"} {
+			entries = append(entries, entry{name: folder + "/" + name, path: "files/" + name, mode: 0o644})
+		}
+	}
+	packed := gzip.NewWriter(f)
+	return errors.Join(r.tar(packed, entries), packed.Close(), f.Close())
 }
 
 func (r *release) tar(out io.Writer, entries []entry) error {

@@ -44,7 +44,7 @@ func (r *release) git(ctx context.Context, args ...string) ([]byte, error) {
 }
 
 // build has `go install` make the program of the module at its version, as everybody can.
-func (r *release) build(ctx context.Context, archs []string) ([]build, error) {
+func (r *release) build(ctx context.Context, systems, archs []string) ([]build, error) {
 	if err := r.publish(ctx); err != nil {
 		return nil, fmt.Errorf("pack the module: %w", err)
 	}
@@ -54,26 +54,34 @@ func (r *release) build(ctx context.Context, archs []string) ([]build, error) {
 	}
 	cache, upstream, _ := strings.Cut(strings.TrimSpace(string(goenv)), "\n")
 	var builds []build
-	for _, arch := range archs {
+	for _, system := range systems {
+		for _, arch := range archs {
+			builds = append(builds, build{os: system, arch: arch, binary: r.installed(system, arch)})
+		}
+	}
+	for _, b := range builds {
 		cmd := exec.CommandContext(ctx, "go", "install", "-trimpath", "-ldflags=-s -w", programPath+"@v"+r.version)
 		cmd.Dir = r.work
 		cmd.Stderr = os.Stderr
 		cmd.Env = append(os.Environ(), "GOPATH="+filepath.Join(r.work, "go"), "GOMODCACHE="+filepath.Join(r.work, "modules"), "GOBIN=",
 			"GOPROXY=file://"+r.proxy+",file://"+filepath.Join(cache, "cache", "download")+","+upstream,
-			"GOSUMDB=off", "GOFLAGS=", "GOWORK=off", "CGO_ENABLED=0", "GOOS=linux", "GOARCH="+arch)
+			"GOSUMDB=off", "GOFLAGS=", "GOWORK=off", "CGO_ENABLED=0", "GOOS="+b.os, "GOARCH="+b.arch)
 		if err := cmd.Run(); err != nil {
-			return nil, fmt.Errorf("go install for %s: %w", arch, err)
-		}
-		b := build{arch: arch, binary: filepath.Join(r.work, "go", "bin", "linux_"+arch, program)}
-		if arch == runtime.GOARCH && runtime.GOOS == "linux" {
-			b.binary = filepath.Join(r.work, "go", "bin", program)
+			return nil, fmt.Errorf("go install for %s/%s: %w", b.os, b.arch, err)
 		}
 		if err := r.check(ctx, b); err != nil {
 			return nil, err
 		}
-		builds = append(builds, b)
 	}
 	return builds, nil
+}
+
+// installed returns the path at which `go install` leaves a binary.
+func (r *release) installed(system, arch string) string {
+	if system == runtime.GOOS && arch == runtime.GOARCH {
+		return filepath.Join(r.work, "go", "bin", program)
+	}
+	return filepath.Join(r.work, "go", "bin", system+"_"+arch, program)
 }
 
 // publish writes the module at its version as a proxy has it.

@@ -31,10 +31,10 @@ type release struct {
 	proxy   string // has the module as Go's proxies have it
 }
 
-// build is the program for one processor.
+// build is the binary for one operating system and architecture.
 type build struct {
-	arch   string
-	binary string
+	os, arch string
+	binary   string
 }
 
 func main() {
@@ -44,17 +44,18 @@ func main() {
 	flag.StringVar(&r.commit, "commit", "HEAD", "what of it is released")
 	flag.StringVar(&r.dist, "dist", "../dist", "folder to write, which is emptied first")
 	flag.StringVar(&r.proxy, "proxy", "", "folder to leave the module in, for GOPROXY=file://FOLDER")
+	systems := flag.String("os", "linux,darwin", "operating systems")
 	archs := flag.String("arch", "amd64,arm64", "processors")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := r.write(ctx, strings.Split(*archs, ",")); err != nil {
+	if err := r.write(ctx, strings.Split(*systems, ","), strings.Split(*archs, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-func (r *release) write(ctx context.Context, archs []string) (err error) {
+func (r *release) write(ctx context.Context, systems, archs []string) (err error) {
 	r.version = strings.TrimPrefix(r.version, "v")
 	if v := "v" + r.version; semver.Canonical(v) != v {
 		return fmt.Errorf("-version %q is none: it has three numbers, as in 0.2.0 or 0.2.0-rc.1", r.version)
@@ -72,7 +73,7 @@ func (r *release) write(ctx context.Context, archs []string) (err error) {
 	if err := errors.Join(os.RemoveAll(r.dist), os.MkdirAll(r.dist, 0o755)); err != nil {
 		return err
 	}
-	builds, err := r.build(ctx, archs)
+	builds, err := r.build(ctx, systems, archs)
 	if err != nil {
 		return err
 	}
@@ -80,16 +81,20 @@ func (r *release) write(ctx context.Context, archs []string) (err error) {
 		return fmt.Errorf("help: %w", err)
 	}
 	for _, b := range builds {
-		for _, part := range []func(build) error{r.archive, r.bom, r.packages, r.image} {
+		parts := []func(build) error{r.archive, r.bom}
+		if b.os == "linux" {
+			parts = append(parts, r.packages, r.image)
+		}
+		for _, part := range parts {
 			if err := part(b); err != nil {
-				return fmt.Errorf("%s: %w", b.arch, err)
+				return fmt.Errorf("%s/%s: %w", b.os, b.arch, err)
 			}
 		}
 	}
 	return r.sums()
 }
 
-// file is the path in dist of a part for one processor.
+// file is the path in dist of a part of one build.
 func (r *release) file(b build, ending string) string {
-	return filepath.Join(r.dist, program+"_"+r.version+"_linux_"+b.arch+ending)
+	return filepath.Join(r.dist, program+"_"+r.version+"_"+b.os+"_"+b.arch+ending)
 }

@@ -4,6 +4,7 @@ package release
 
 import (
 	"bytes"
+	"debug/macho"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 	}
 	made.first, made.second, made.proxy = filepath.Join(dir, "1"), filepath.Join(dir, "2"), filepath.Join(dir, "proxy")
 	code := 1
-	if release(version, made.first, "amd64,arm64", "-proxy", made.proxy) && release(later, made.second, runtime.GOARCH) {
+	if release(version, made.first, "amd64,arm64", "-proxy", made.proxy) && release(later, made.second, runtime.GOARCH, "-os", "linux") {
 		code = m.Run()
 	}
 	_ = os.RemoveAll(dir)
@@ -57,13 +58,26 @@ func TestTheSameCommitGivesTheSameBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !bytes.Equal(sums[0], sums[1]) || bytes.Count(sums[0], []byte("\n")) != 10 {
+	if !bytes.Equal(sums[0], sums[1]) || bytes.Count(sums[0], []byte("\n")) != 14 {
 		t.Errorf("the same commit gave\n%sand\n%s", sums[0], sums[1])
 	}
 	check := exec.Command("sha256sum", "-c", "SHA256SUMS")
 	check.Dir = made.first
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
+	}
+}
+
+func TestTheMacOSArchivesHaveABinaryForTheirArchitecture(t *testing.T) {
+	for arch, cpu := range map[string]macho.Cpu{"amd64": macho.CpuAmd64, "arm64": macho.CpuArm64} {
+		name := "understudy_" + version + "_darwin_" + arch
+		binary, err := exec.Command("tar", "-xOzf", part(t, made.first, name+".tar.gz"), name+"/understudy").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f, err := macho.NewFile(bytes.NewReader(binary)); err != nil || f.Cpu != cpu || f.Type != macho.TypeExec {
+			t.Errorf("%s has no macOS executable for %s: %v", name, arch, err)
+		}
 	}
 }
 
