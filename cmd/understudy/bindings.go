@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -10,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 )
 
 // binding is an api.Binding whose arguments keep their exact numbers.
@@ -68,12 +68,24 @@ func deleteBinding(c *client, path string, want api.NewBinding) error {
 	if err := c.fetch(path, &all); err != nil {
 		return err
 	}
-	same := func(a, b json.RawMessage) bool { return definitions.SameJSON(a, b) }
 	for _, b := range all {
-		if b.RoutingKey == want.RoutingKey && maps.EqualFunc(b.Arguments, want.Arguments, same) {
+		if b.RoutingKey == want.RoutingKey && maps.EqualFunc(b.Arguments, want.Arguments, sameValue) {
 			return remove(c, path+"/"+url.PathEscape(b.PropertiesKey))
 		}
 	}
 	return fmt.Errorf("no such binding with routing key %q and arguments %s: understudy bindings list shows the existing ones",
 		want.RoutingKey, compact(want.Arguments))
+}
+
+// sameValue compares JSON values. It compares numbers as written, because a float64 would make
+// neighbouring 64-bit IDs equal.
+func sameValue(a, b json.RawMessage) bool {
+	canonical := func(raw []byte) string {
+		var v any
+		d := json.NewDecoder(bytes.NewReader(raw))
+		d.UseNumber()
+		_ = d.Decode(&v) // both were parsed before
+		return compact(v)
+	}
+	return canonical(a) == canonical(b)
 }

@@ -1,7 +1,7 @@
 // Package config loads, parses and validates a node's settings.
 //
 // Guarantees: flags override the environment (UNDERSTUDY_*), which overrides the YAML file, which
-// overrides the defaults. All three sources take the same forms, which depend only on the setting's
+// overrides the defaults. All three take the same forms, which depend only on the setting's
 // kind (kinds.go). Passwords, names and paths are kept verbatim, and an empty value never means 0. An
 // unknown key in the file is an error. An error names the setting, its file and line or its variable,
 // and the expected form; it never quotes a parser. Validate lists all faults at once. The output of

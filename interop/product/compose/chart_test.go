@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +21,8 @@ import (
 )
 
 const chart = "../../../deploy/chart"
+
+const oldestKubernetes = "--kube-version=1.28.0"
 
 // helm runs Helm on the chart, with values changed: the one that is installed, or one that is built from its module.
 func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
@@ -33,7 +36,7 @@ func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 	}
 	values, err := json.Marshal(change)
 	must(t, err)
-	cmd := exec.CommandContext(t.Context(), program, append(args, chart, "--values=-", "--namespace=apps", "--kube-version=1.28.0")...)
+	cmd := exec.CommandContext(t.Context(), program, append(args, chart, "--values=-", "--namespace=apps")...)
 	cmd.Stdin, cmd.Env = bytes.NewReader(values), []string{"HOME=" + t.TempDir()} // it knows of no cluster
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -43,7 +46,7 @@ func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 }
 
 func render(t *testing.T, change map[string]any) (string, error) {
-	return helm(t, change, "template", "mq")
+	return helm(t, change, "template", "mq", oldestKubernetes)
 }
 
 // everything are values that turn on all that the chart has.
@@ -73,7 +76,7 @@ func TestAChartWithoutAnImageOrAPasswordSaysWhatIsMissing(t *testing.T) {
 func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
 	for besides, more := range map[string]map[string]any{"": nil, "Deployment\n": everything} {
-		_, err := helm(t, needed(more), "lint", "--strict")
+		_, err := helm(t, needed(more), "lint", "--strict", oldestKubernetes)
 		must(t, err)
 		text, err := render(t, needed(more))
 		if err != nil {
@@ -102,7 +105,10 @@ type workload struct {
 }
 
 type container struct {
-	Args   []string
+	Args      []string
+	Lifecycle struct {
+		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
+	}
 	Mounts []struct {
 		Path string `yaml:"mountPath"`
 	} `yaml:"volumeMounts"`
@@ -119,7 +125,7 @@ type container struct {
 // play is the container of a pod. Whatever it mounts is one folder.
 func (c *container) play(name, index, folder string) *service {
 	fields := map[string]string{"metadata.name": name, "metadata.labels['apps.kubernetes.io/pod-index']": index}
-	s := &service{Environment: map[string]string{}}
+	s := &service{Environment: map[string]string{}, hook: slices.Clone(c.Lifecycle.PreStop.Exec.Command)}
 	for _, e := range c.Env {
 		s.Environment[e.Name] = e.Value + fields[e.ValueFrom.FieldRef.FieldPath]
 	}
@@ -151,7 +157,7 @@ func pods(t *testing.T, values map[string]any, folder string) map[string]*servic
 	}
 	place(t, all, func(name string) string { return name + ".mq-nodes.apps.svc.cluster.local" })
 	for _, s := range all {
-		s.replace("mq.apps.svc.cluster.local:15672", all["mq-1"].admin)
+		s.replace("mq.apps.svc.cluster.local:15672", all["mq-1"].admin, "=mq-nodes.apps.svc.cluster.local", "=127.0.0.1")
 	}
 	return all
 }

@@ -4,8 +4,8 @@
 // Guarantees: each process gets the files' settings, except for addresses, data directories and
 // user-supplied values.
 //
-// Not guaranteed: the behaviour of a container engine or of Kubernetes. Helm, Debian's
-// docker-compose and the Kubernetes schemas validate the files.
+// Not guaranteed: the behaviour of a container engine, a kubelet or Kubernetes' controllers. Helm,
+// docker-compose and a real kube-apiserver check only that the files are accepted.
 //
 // Concurrency: tests run one after the other.
 //

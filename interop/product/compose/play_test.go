@@ -27,6 +27,7 @@ const password = "a-password"
 type service struct {
 	Command     []string
 	Environment map[string]string
+	hook        []string // the preStop command
 	dir         string
 	amqp, admin string
 	process     *exec.Cmd
@@ -43,7 +44,7 @@ func place(t *testing.T, all map[string]*service, host func(name string) string)
 		if s.Environment["UNDERSTUDY_LINK_TLS_CERT"]+s.Environment["UNDERSTUDY_LINK_TLS_CA"] != "" {
 			s.Environment["UNDERSTUDY_LINK"] = free[3]
 		}
-		s.replace("=:15692", "="+free[4], "=:5671", "="+free[5])
+		s.replace("=:15692", "="+free[4], "127.0.0.1:15692", free[4], "=:5671", "="+free[5])
 		t.Cleanup(s.kill)
 	}
 	for _, s := range all {
@@ -56,6 +57,9 @@ func (s *service) replace(pairs ...string) {
 	r := strings.NewReplacer(pairs...)
 	for i := range s.Command {
 		s.Command[i] = r.Replace(s.Command[i])
+	}
+	for i := range s.hook {
+		s.hook[i] = r.Replace(s.hook[i])
 	}
 	for key := range s.Environment {
 		s.Environment[key] = r.Replace(s.Environment[key])
