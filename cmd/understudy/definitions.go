@@ -76,7 +76,7 @@ func importDefinitions() *cobra.Command {
 func (x *definitionsImport) run() error {
 	text, err := os.ReadFile(x.file)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot read the definitions: %w", err)
 	}
 	x.activity = "checking " + x.file
 	response, err := x.post(text, true)

@@ -6,12 +6,14 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/units"
 )
 
 // Exit codes.
@@ -84,12 +86,29 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
 			if !cmd.HasParent() {
-				return usageError{fmt.Errorf("%w (see understudy help)", err)}
+				return usageError{fmt.Errorf("%w%s (see understudy help)", err, suggestion(cmd, args[0]))}
+			}
+			if slices.ContainsFunc(args, isSwitchValue) && cmd.Flags().NFlag() > 0 {
+				err = fmt.Errorf("%w; a switch takes its value after =, as in --FLAG=yes", err)
 			}
 			return usageError{fmt.Errorf("%w (usage: %s)", err, cmd.UseLine())}
 		}
 		return nil
 	}
+}
+
+func isSwitchValue(arg string) bool {
+	_, ok := units.Switch(arg)
+	return ok && len(arg) > 1
+}
+
+// suggestion names the subcommand that a mistyped name may have meant.
+func suggestion(cmd *cobra.Command, typed string) string {
+	cmd.SuggestionsMinimumDistance = 2
+	if names := cmd.SuggestionsFor(typed); len(names) > 0 {
+		return "; did you mean " + names[0] + "?"
+	}
+	return ""
 }
 
 // group is a command that only holds others.
@@ -98,7 +117,7 @@ func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usageError{fmt.Errorf("unknown subcommand %q of %s (see %s)", args[0], cmd.Name(), helpFor(cmd))}
+				return usageError{fmt.Errorf("unknown subcommand %q of %s%s (see %s)", args[0], cmd.Name(), suggestion(cmd, args[0]), helpFor(cmd))}
 			}
 			return cmd.Help()
 		},

@@ -79,6 +79,9 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		says string
 	}{
 		{[]string{"frobnicate"}, 2, "unknown command"},
+		{[]string{"quues"}, 2, "did you mean queues?"},
+		{[]string{"queues", "lsit"}, 2, "did you mean list?"},
+		{[]string{"serve", "--standby", "yes"}, 2, "as in --FLAG=yes"},
 		{[]string{"serve", "--no-such-flag"}, 2, "unknown flag"},
 		{[]string{"queues", "list", "--no-such-flag"}, 2, "(see understudy help queues list)"},
 		{[]string{"permissions", "topic", "frobnicate"}, 2, "(see understudy help permissions topic)"},
@@ -412,7 +415,7 @@ func wantVariables(t *testing.T, s *server) {
 	}
 }
 
-// declare makes a queue, which no verb does yet.
+// declare declares a queue over AMQP.
 func declare(t *testing.T, url, queue string) {
 	t.Helper()
 	err := withChannel(url, func(ch *amqp.Channel) error {
