@@ -31,21 +31,21 @@ const (
 	answerBytesMax = 256 << 20
 )
 
-// client asks a node's admin API.
+// client calls a node's admin API.
 type client struct {
 	url, user string
 	ca        string // file with the CA of the admin port's certificate
 	hint      string // added to a connection error; "" for the default
 	json      bool
 	out       io.Writer
-	progress  io.Writer     // of long work, where somebody may read along
-	timeout   time.Duration // for an answer
+	progress  io.Writer     // standard error
+	timeout   time.Duration // for a response
 	status    reporter      // of slow requests
 	activity  string        // describes a request that is expected to take long
-	web       *http.Client  // made at the first request
+	web       *http.Client  // created by the first request
 }
 
-// flags declares the flags of every verb that asks the admin API.
+// flags declares the flags of every subcommand that calls the admin API.
 func (c *client) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.url, "admin-url", "http://127.0.0.1:15672", "URL of a running node's admin API (or UNDERSTUDY_ADMIN_URL)")
 	c.credentials(cmd)
@@ -57,8 +57,8 @@ func (c *client) credentials(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.ca, "admin-ca", "", "CA that verifies an https:// --admin-url (PEM; or UNDERSTUDY_ADMIN_CA; default: the system's CAs)")
 }
 
-// fromEnvironment gives flags of the verbs that were not given the values of their variables: --admin-url that of UNDERSTUDY_ADMIN_URL.
-// A password in an argument can be seen by every user of the machine.
+// fromEnvironment sets the connection flags that were not given from their variables, such as
+// UNDERSTUDY_ADMIN_URL. Unlike an argument, a variable is hidden from other users of the host.
 func fromEnvironment(cmd *cobra.Command, _ []string) error {
 	protectOutput(cmd)
 	for _, name := range []string{"admin-url", "admin-ca", "user", "amqp-url"} {
@@ -74,7 +74,7 @@ func fromEnvironment(cmd *cobra.Command, _ []string) error {
 	return nil
 }
 
-// verb is a command that asks the admin API.
+// verb returns a subcommand that calls the admin API.
 func verb(use, short string, args cobra.PositionalArgs, run func(c *client, args []string) error) *cobra.Command {
 	c := &client{}
 	cmd := &cobra.Command{Use: use, Short: short, Args: arguments(args)}
@@ -86,7 +86,8 @@ func verb(use, short string, args cobra.PositionalArgs, run func(c *client, args
 	return cmd
 }
 
-// do sends a request and answers the body of a success. Errors carry the reason that the node gave.
+// do sends a request and returns the body of a successful response. An error holds the node's
+// reason.
 func (c *client) do(method, path string, body any) ([]byte, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -146,7 +147,7 @@ func (c *client) request(ctx context.Context, method, path string, body any) (*h
 		}
 	}
 	if strings.Contains(path, "//") || strings.HasSuffix(path, "/") {
-		return nil, usageError{errors.New("a name is empty")} // no path of the API can say it
+		return nil, usageError{errors.New("a name is empty")} // the API's paths cannot express it
 	}
 	if u, err := url.Parse(c.url); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, usageError{fmt.Errorf("--admin-url: %q is not http://HOST:PORT", c.url)}
@@ -164,7 +165,7 @@ func (c *client) request(ctx context.Context, method, path string, body any) (*h
 	return r, nil
 }
 
-// notFound is RabbitMQ's reason where a path names something that is not there. It does not say what.
+// notFound is RabbitMQ's reason for a missing object. It does not name the object.
 const notFound = "Not Found"
 
 func (c *client) refused(path string, answer *http.Response, body []byte) error {
@@ -186,7 +187,8 @@ func (c *client) refused(path string, answer *http.Response, body []byte) error 
 	return fmt.Errorf("%s: %s", status, e.Reason)
 }
 
-// get asks for path into v; with --json it prints the answer as it is and says so.
+// get decodes the response to a GET into v. With --json it prints the response instead, and reports
+// that it did.
 func (c *client) get(path string, v any) (printed bool, err error) {
 	b, err := c.do(http.MethodGet, path, nil)
 	if err != nil {
@@ -230,7 +232,7 @@ func table(out io.Writer, titles []string, rows [][]any) error {
 	return w.Flush()
 }
 
-// cell keeps control characters of names from the terminal.
+// cell formats a value, and replaces control characters so that a name cannot control the terminal.
 func cell(v any) string {
 	text := fmt.Sprint(v)
 	return strings.Map(func(r rune) rune {

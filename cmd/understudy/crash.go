@@ -13,13 +13,14 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// In the data folder:
+// Files in the data directory.
 const (
-	crashFile     = "crash.txt"      // what Go says of this process's crash; empty while it runs
-	lastCrashFile = "last-crash.txt" // of the latest one before it that crashed
+	crashFile     = "crash.txt"      // the runtime's crash output; empty while the process runs
+	lastCrashFile = "last-crash.txt" // the most recent earlier crash
 )
 
-// crashBytesMax is what stays of a crash. Its beginning tells the reason, and where it was; what follows may be every goroutine there was.
+// crashBytesMax limits the kept crash output. The cause comes first, and the other goroutines
+// follow.
 const crashBytesMax = 1 << 20
 
 // crashBySignal makes a panic or a fatal error end the process with SIGABRT. Go would exit with 2,
@@ -32,8 +33,9 @@ func crashBySignal() {
 	debug.SetTraceback("crash")
 }
 
-// keepCrashes has what Go says of a crash written to the data folder too: standard error, where nobody keeps it, takes it along. What an
-// earlier process left there is set aside and named. Nobody has the folder locked yet, but a process that runs there has said nothing.
+// keepCrashes also sends the runtime's crash output to the data directory, because standard error
+// may not be kept. It renames and logs the output of an earlier crash. The directory is not locked
+// yet, but the file of a running process is empty.
 func keepCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 	if err := durable.MakeDir(fs, data, 0o755); err != nil {
 		return err

@@ -19,12 +19,12 @@ import (
 // importTimeout bounds the import of definitions, which may be many.
 const importTimeout = 5 * time.Minute
 
-// definitionsCommand are the verbs of definitions.
+// definitionsCommand returns the subcommands for definitions.
 func definitionsCommand() *cobra.Command {
 	return group("definitions", "Export and import everything but messages, in RabbitMQ's JSON format", exportDefinitions(), importDefinitions())
 }
 
-// definitionsPath is the API's path, of one vhost where one is named.
+// definitionsPath returns the API path for one vhost, or for all if vhost is empty.
 func definitionsPath(vhost string) string {
 	if vhost == "" {
 		return "/api/definitions"

@@ -18,7 +18,8 @@ import (
 
 const tracedQueue = "orders"
 
-// trace shows one message's way: its consumer has a session on the leader, which is killed before the message is acknowledged.
+// trace shows the spans of one message. Its consumer has a session on the leader, which is killed
+// before the message is acknowledged.
 func (d *demo) trace(ctx context.Context, endpoint string) error {
 	r, err := spans.Listen("127.0.0.1:0")
 	if err != nil {
@@ -78,7 +79,7 @@ func (d *demo) trace(ctx context.Context, endpoint string) error {
 	return forward(ctx, r, endpoint)
 }
 
-// has says whether there are spans of these names, as often as they are named.
+// has returns a check that spans with these names exist, each as often as it is listed.
 func has(names ...string) func([]spans.Span) bool {
 	return func(all []spans.Span) bool {
 		left := map[string]int{}
@@ -110,7 +111,7 @@ func (d *demo) startTraced(ctx context.Context, endpoint string) error {
 	return d.await(ctx, "the cluster is ready", func() bool { return d.sourceReady(ctx) })
 }
 
-// leader declares the queue and answers which node leads its group.
+// leader declares the queue and returns the index of the node that leads its Raft group.
 func (d *demo) leader(ctx context.Context) (at int, err error) {
 	err = d.channel(0, func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare(tracedQueue, true, false, false, false, nil)
@@ -128,7 +129,7 @@ func (d *demo) leader(ctx context.Context) (at int, err error) {
 	return at - 1, err
 }
 
-// from are the nodes' URLs, beginning with one.
+// from returns the nodes' URLs, starting with the given one.
 func (d *demo) from(first int) (urls []string) {
 	for i := range d.source {
 		urls = append(urls, "amqp://guest:guest@"+d.source[(first+i)%len(d.source)].amqp+"/")
@@ -136,7 +137,7 @@ func (d *demo) from(first int) (urls []string) {
 	return urls
 }
 
-// channel has f use a channel on a node.
+// channel runs f with a channel on a node.
 func (d *demo) channel(node int, f func(*amqp.Channel) error) error {
 	c, err := amqp.Dial(d.from(node)[0])
 	if err != nil {
@@ -166,7 +167,7 @@ func (d *demo) publishOne(ctx context.Context, node int) error {
 	})
 }
 
-// forward sends a collector what r has got.
+// forward sends the spans that r has received to a collector.
 func forward(ctx context.Context, r *spans.Receiver, endpoint string) error {
 	if endpoint == "" {
 		return nil

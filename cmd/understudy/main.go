@@ -22,13 +22,13 @@ const (
 	exitUsage   = 2
 )
 
-// usageError is a failure of the caller's: wrong flags, settings or arguments.
+// usageError marks wrong flags, settings or arguments.
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
 
 func main() {
-	syscall.Umask(0o077) // data folders hold messages, and hashes of passwords
+	syscall.Umask(0o077) // data directories hold messages and password hashes
 	err := root().Execute()
 	if err == nil {
 		return
@@ -40,7 +40,7 @@ func main() {
 	os.Exit(exitFailure)
 }
 
-// root is the command with all subcommands.
+// root returns the command with all subcommands.
 func root() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "understudy",
@@ -67,7 +67,7 @@ func root() *cobra.Command {
 	return cmd
 }
 
-// prepare completes a command's flags.
+// prepare completes a command's flags from the environment and from pipes.
 func prepare(cmd *cobra.Command, args []string) error {
 	if err := fromEnvironment(cmd, args); err != nil || cmd.Name() == "serve" { // serve has more sources of settings
 		return err
@@ -126,16 +126,16 @@ func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// helpFor is the command that tells about a command.
+// helpFor returns the command line that prints a command's help.
 func helpFor(cmd *cobra.Command) string {
 	program, verb, _ := strings.Cut(cmd.CommandPath(), " ")
 	return strings.TrimSpace(program + " help " + verb)
 }
 
-// unreleased is the version of a build that does not know its own: one without version control, or of a test.
+// unreleased is the version of a test, or of a build without version control.
 const unreleased = "devel"
 
-// version is that of the module which the program was built from: a release's, or one made from the commit.
+// version returns the main module's version: a release, or a pseudo-version of the commit.
 func version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

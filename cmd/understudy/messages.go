@@ -83,7 +83,8 @@ The command fails if the message is not routed to any queue.`,
 	return cmd
 }
 
-// publish publishes as mandatory and waits for the confirm. The return of an unroutable message comes before it.
+// publish publishes with the mandatory flag and waits for the confirm. The broker returns an
+// unroutable message before it confirms it.
 func publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
@@ -125,7 +126,7 @@ type received struct {
 	Text        string         `json:"payload"`
 }
 
-// show prints a message: its body and a line end, or with --json one object a line.
+// show prints a message's body and a newline, or with --json one object per line.
 func show(out io.Writer, asJSON bool, d *amqp.Delivery) error {
 	if !asJSON {
 		_, err := fmt.Fprintf(forBodies(out), "%s\n", d.Body)
@@ -192,7 +193,7 @@ func getMessages(out io.Writer, ch *amqp.Channel, queue string, count int, reque
 	} else if err := last.Ack(true); err != nil {
 		return err
 	}
-	return ch.Close() // its reply says that the acknowledgements are committed
+	return ch.Close() // the reply shows that the acknowledgements are committed
 }
 
 func consumeCommand() *cobra.Command {
@@ -281,7 +282,8 @@ func consume(ctx context.Context, out io.Writer, ch *amqp.Channel, queue string,
 	return ch.Close()
 }
 
-// ended says why deliveries have stopped. A closed channel is told before its deliveries end.
+// ended returns the reason why deliveries stopped. The client library reports a closed channel
+// before it ends the deliveries.
 func ended(closed <-chan *amqp.Error) error {
 	select {
 	case err := <-closed:

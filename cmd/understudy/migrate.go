@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/migrate"
 )
 
-// migrateCommand are the verbs for who comes from RabbitMQ.
+// migrateCommand returns the subcommands for a migration from RabbitMQ.
 func migrateCommand() *cobra.Command {
 	return group("migrate", "Migrate from a running RabbitMQ", checkMigration(), followCommand())
 }

@@ -52,7 +52,7 @@ that arrive while it runs are not moved.`
 	return cmd
 }
 
-// moveAll asks until all has moved.
+// moveAll repeats the request until all messages have moved.
 func moveAll(c *client, path string, x api.Move, dry bool) error {
 	total := api.Moved{Queues: []api.MovedTo{}}
 	for {
@@ -89,12 +89,12 @@ func moveAll(c *client, path string, x api.Move, dry bool) error {
 	})
 }
 
-// addMoved adds the answer of one more call.
+// addMoved adds one response to the total.
 func addMoved(total *api.Moved, part api.Moved) {
 	total.Messages += part.Messages
 	total.More, total.Until = part.More, part.Until
 	for i := range total.Queues {
-		total.Queues[i].Left = 0 // the last answer knows
+		total.Queues[i].Left = 0 // only the last response counts
 	}
 	for _, q := range part.Queues {
 		at := slices.IndexFunc(total.Queues, func(x api.MovedTo) bool { return x.Name == q.Name && x.Reason == q.Reason })
@@ -107,7 +107,7 @@ func addMoved(total *api.Moved, part api.Moved) {
 	}
 }
 
-// orDash is a text for a table.
+// orDash returns the text, or a dash for an empty table cell.
 func orDash(s string) string { return cmp.Or(s, "-") }
 
 func pauseQueue(paused bool) *cobra.Command {

@@ -10,18 +10,18 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
-// A service manager that has started the process (systemd's Type=notify) waits until it hears that the node is up, and ends it if that takes
-// too long: a log to read, or a snapshot to fetch, may take any time. So it is asked for more, again and again.
+// systemd (Type=notify) kills a service that does not report readiness in time. Replaying a log or
+// loading a snapshot can take any time, so the node keeps extending the timeout.
 
 const (
 	heraldEvery = 5 * time.Second
-	heraldMore  = 30 * time.Second // that is asked for each time
-	// aloneTimeout is how long a node without a majority counts as starting. Then it counts as up: the manager, or a person, may be about
-	// to start the others one after the other.
+	heraldMore  = 30 * time.Second // the length of each extension
+	// aloneTimeout is how long a node without a quorum counts as starting. It then reports
+	// readiness, because the other nodes may be started one after the other.
 	aloneTimeout = 2 * heraldEvery
 )
 
-// tell tells the service manager something, if there is one; what cannot be told is not worth a word.
+// tell notifies the service manager, if there is one. Errors are ignored.
 func tell(what string) {
 	address := os.Getenv("NOTIFY_SOCKET")
 	if address == "" {
@@ -37,12 +37,12 @@ func tell(what string) {
 	}
 }
 
-// needs asks the service manager for time.
+// needs returns the notification that extends the service manager's timeout.
 func needs(more time.Duration) string {
 	return fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d\n", more.Microseconds())
 }
 
-// herald tells the service manager once a node is up.
+// herald notifies the service manager once the node has started.
 func herald(ctx context.Context, n *node.Node) {
 	look := time.NewTicker(heraldEvery)
 	defer look.Stop()

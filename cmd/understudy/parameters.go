@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// parametersCommand are the verbs of rabbitmqctl's set_parameter and its like.
+// parametersCommand returns the equivalents of rabbitmqctl's parameter commands.
 func parametersCommand() *cobra.Command {
 	return group("parameters", "Manage vhost parameters: shovels and federation upstreams", listParameters(), setParameter(), clearParameter())
 }

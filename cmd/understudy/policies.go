@@ -11,12 +11,13 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// policiesCommand are the verbs of policies, and with --operator of operator policies.
+// policiesCommand returns the subcommands for policies and operator policies.
 func policiesCommand() *cobra.Command {
 	return group("policies", "Manage policies and operator policies", listPolicies(), setPolicy(), deletePolicy())
 }
 
-// policyFlags declares --operator and --vhost; the answer is the API's path that they and a policy's name stand for.
+// policyFlags declares --operator and --vhost. It returns a function from a policy's name to its
+// API path.
 func policyFlags(cmd *cobra.Command, vhost string) func(name string) string {
 	operator := cmd.Flags().Bool("operator", false, "use operator policies instead of policies")
 	usage := "vhost"
@@ -98,7 +99,7 @@ func deletePolicy() *cobra.Command {
 	return cmd
 }
 
-// named refuses a name that no path of the API can say.
+// named rejects an empty name, which the API's paths cannot express.
 func named(name string) error {
 	if name == "" {
 		return usageError{errors.New("NAME is empty")}

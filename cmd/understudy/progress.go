@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 )
 
-// instant is a moment that --at takes, "" for none.
+// instant formats a time in UTC, as --at accepts it. The zero time is empty.
 func instant(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -21,7 +21,7 @@ func instant(t time.Time) string {
 	return moment(t.UnixMilli())
 }
 
-// inBytes is a size for people.
+// inBytes formats a size with a binary unit.
 func inBytes(n int64) string {
 	const step = 1024
 	size, unit := float64(n), 0
@@ -44,10 +44,10 @@ func counted(n int, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
-// progressPause is between two lines that say how far something is, for people and for logs.
+// progressPause is the minimum time between two lines of progress.
 const progressPause = 2 * time.Second
 
-// progress tells how far long work is, in one line that is written over on a terminal.
+// progress returns a callback that reports bytes done of a total. On a terminal it reuses one line.
 func progress(out *os.File, what string) func(done, total int64) {
 	began, shown, screen := time.Now(), time.Now(), isScreen(out)
 	return func(done, total int64) {

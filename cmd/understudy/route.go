@@ -47,12 +47,12 @@ matching bindings and the queues. Nothing is published. The default exchange is 
 	return cmd
 }
 
-// headerValue is a number, a truth value or the like where the text is JSON, else the text.
+// headerValue returns the text if it is valid JSON, and otherwise the text as a JSON string.
 func headerValue(text string) json.RawMessage {
 	if json.Valid([]byte(text)) {
 		return json.RawMessage(text)
 	}
-	quoted, _ := json.Marshal(text) // a text can be
+	quoted, _ := json.Marshal(text) // a string always encodes
 	return quoted
 }
 

@@ -88,7 +88,7 @@ func serve(cfg config.Config, warnings []string, restless error) error {
 		collectGarbage()
 	}
 	if limit := cfg.Alarms().MemoryBytes(alarm.System(cfg.Data)()); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(int64(limit)) // garbage goes before there is an alarm for it
+		debug.SetMemoryLimit(int64(limit)) // collect garbage before it raises the alarm
 	}
 	signals := stops()
 	n, err := start(cfg, logger, signals)
@@ -115,10 +115,11 @@ func serve(cfg config.Config, warnings []string, restless error) error {
 	return drain(n, cfg, signals, logger)
 }
 
-// echo is how long after a signal another one counts for the same: some who end a process send it one by itself and one with its group.
+// echo is the time in which a further signal counts as a duplicate. Some supervisors signal both
+// the process and its group.
 const echo = 100 * time.Millisecond
 
-// stops are the signals by which the process is told to stop.
+// stops returns a channel of stop signals, without duplicates.
 func stops() chan os.Signal {
 	all, meant := make(chan os.Signal, 2), make(chan os.Signal, 2)
 	signal.Notify(all, syscall.SIGTERM, syscall.SIGINT)
@@ -137,7 +138,8 @@ func stops() chan os.Signal {
 	return meant
 }
 
-// start starts a node. A signal ends the attempt, which may be a long one (joining a cluster, a seed).
+// start starts a node. A signal cancels the start, which can be long while the node joins a cluster
+// or loads its initial snapshot.
 func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*node.Node, error) {
 	ctx, giveUp := context.WithCancel(context.Background())
 	defer giveUp()
@@ -150,7 +152,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 			select {
 			case s := <-signals:
 				giveUp()
-				signals <- s // once more, for a node that came up all the same
+				signals <- s // again, in case the node has started anyway
 				return
 			case <-started:
 				return
@@ -165,13 +167,14 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	}
 	unkept := keepCrashes(fs, cfg.Data, logger)
 	n, err := node.Start(ctx, node.Options{Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer})
-	if err == nil && unkept != nil { // else the folder's own fault is told
+	if err == nil && unkept != nil { // otherwise err reports the directory's fault
 		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)
 	}
 	return n, err
 }
 
-// fatal ends the process: going on after a failed fsync could lose what was confirmed.
+// fatal returns a callback that ends the process. Continuing after a failed fsync could lose
+// confirmed messages.
 func fatal(logger *slog.Logger) func(error) {
 	return func(err error) {
 		logger.Error("the node stops because of a fatal error", "error", err)
@@ -180,8 +183,8 @@ func fatal(logger *slog.Logger) func(error) {
 	}
 }
 
-// drain stops the node in good order; a second signal ends the process at once. What a drain did not get done in its
-// time is no failure: a restart makes it good.
+// drain stops the node gracefully; a second signal ends the process at once. Running out of time is
+// not a failure, because the next start recovers from the log.
 func drain(n *node.Node, cfg config.Config, signals <-chan os.Signal, logger *slog.Logger) error {
 	ctx, cancel := context.WithTimeout(context.Background(), cfg.Drain())
 	defer cancel()

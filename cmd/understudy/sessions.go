@@ -52,7 +52,7 @@ func closeSession() *cobra.Command {
 		})
 }
 
-// sessionVerb is a verb for one session, which vhost, id and where needed its user name.
+// sessionVerb returns a subcommand for one session, identified by vhost, ID and optionally user.
 func sessionVerb(use, short string, run func(c *client, path string) error) *cobra.Command {
 	var vhost, of string
 	cmd := verb(use, short, cobra.ExactArgs(1), func(c *client, args []string) error {

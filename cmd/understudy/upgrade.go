@@ -36,7 +36,7 @@ func upgradeStatus(c *client, _ []string) error {
 	return table(c.out, []string{"NAME", "VERSION", "READS LEVEL"}, rows)
 }
 
-// outlook is what will happen, and when.
+// outlook describes the next step of an upgrade.
 func outlook(u api.Upgrade) string {
 	switch {
 	case len(u.HeldBy) > 0:

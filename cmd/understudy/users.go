@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
-// accountCommands are the verbs about who may do what.
+// accountCommands returns the subcommands for vhosts, definitions, users and permissions.
 func accountCommands() []*cobra.Command {
 	return []*cobra.Command{
 		vhostsCommand(), definitionsCommand(),
@@ -86,7 +86,7 @@ func topicsCommand() *cobra.Command {
 			}))
 }
 
-// vhostVerb is a verb with the flag --vhost.
+// vhostVerb returns a subcommand with the flag --vhost.
 func vhostVerb(use, short string, args cobra.PositionalArgs, run func(c *client, vhost string, args []string) error) *cobra.Command {
 	var vhost string
 	cmd := verb(use, short, args, func(c *client, args []string) error { return run(c, vhost, args) })

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// vhostsCommand are the verbs of vhosts.
+// vhostsCommand returns the subcommands for vhosts.
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(),
 		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
@@ -24,7 +24,7 @@ func listVhosts() *cobra.Command {
 	return verb("list", "List virtual hosts", cobra.NoArgs, func(c *client, _ []string) error {
 		return list(c, "/api/vhosts", []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS"}, func(v api.Vhost) []any {
 			state := ""
-			for _, s := range v.ClusterState { // of the node that answers
+			for _, s := range v.ClusterState { // the responding node's
 				state = s
 			}
 			return []any{v.Name, v.Group, v.Messages, state, v.Description, strings.Join(v.Tags, ",")}

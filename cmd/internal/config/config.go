@@ -19,13 +19,13 @@ const GroupsMax = 64
 // MessageBytesMax bounds what --max-message-bytes may be set to.
 const MessageBytesMax = 128 << 20
 
-// What a standby does with AMQP clients until it is promoted.
+// How a standby treats AMQP clients until it is promoted.
 const (
 	ClientsRefuse = "refuse" // closes them with 320 once they have opened a vhost
 	ClientsPark   = "park"   // lets them wait
 )
 
-// NoLoopbackUsers has everybody log in from everywhere.
+// NoLoopbackUsers lets every user connect from any host.
 const NoLoopbackUsers = "none"
 
 // linkDefault is where the link is served when --link is not given.
@@ -46,7 +46,7 @@ type Config struct {
 
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
-	Groups  int    `yaml:"groups"`               // data groups, beside the system group
+	Groups  int    `yaml:"groups"`               // data groups, in addition to the system group
 
 	TLSCert      string `yaml:"tls-cert" as:"path"`
 	TLSKey       string `yaml:"tls-key" as:"path"`
@@ -102,7 +102,7 @@ type Config struct {
 	LogFormat string `yaml:"log-format" as:"choice"`
 }
 
-// Default is a node alone, with no set-up.
+// Default returns the settings of a single node that needs no setup.
 func Default() Config {
 	return Config{
 		Data:           "./understudy-data",
@@ -134,7 +134,7 @@ func Default() Config {
 	}
 }
 
-// former are names that settings had once, and still go by.
+// former maps the old names of settings, which still work, to their current names.
 var former = map[string]string{"prometheus": "metrics"}
 
 // bind declares the flags; each sets its field of c.
@@ -206,25 +206,25 @@ func (c *Config) Files() []*string {
 	}
 }
 
-// Drain is how long a drain may take.
+// Drain returns the time limit for a graceful shutdown.
 func (c Config) Drain() time.Duration { return time.Duration(c.DrainSeconds * float64(time.Second)) }
 
-// Alarms are the limits of memory and disk.
+// Alarms returns the limits for memory and disk.
 func (c Config) Alarms() alarm.Limits {
-	floors, _ := alarm.ParseFloors(c.DiskFreeMin) // Validate has looked
+	floors, _ := alarm.ParseFloors(c.DiskFreeMin) // Validate has checked it
 	return alarm.Limits{MemoryHigh: c.MemoryHigh, DiskFree: floors}
 }
 
-// LinkHold is how long the log is kept for a standby that is silent.
+// LinkHold returns how long the log is retained for an unreachable standby.
 func (c Config) LinkHold() time.Duration {
 	return time.Duration(c.LinkHoldSeconds * float64(time.Second))
 }
 
-// LinkSources is --link-source as a list.
+// LinkSources returns --link-source as a list.
 func (c Config) LinkSources() []string { return list(c.LinkSource) }
 
-// LinkAddress is where standbys are served, "" for nowhere: without a token or an authority nobody could come. Without TLS
-// an address that names no host is loopback's.
+// LinkAddress returns the listen address for replication. It is empty without a token or a CA,
+// because no standby could authenticate. Without TLS, an address without a host means loopback.
 func (c Config) LinkAddress() string {
 	if c.LinkServeTokenFile == "" && c.LinkFenceTokenFile == "" && c.LinkTLSCA == "" {
 		return ""
@@ -236,7 +236,7 @@ func (c Config) LinkAddress() string {
 	return address
 }
 
-// LoopbackUsers is --loopback-users as a list.
+// LoopbackUsers returns --loopback-users as a list.
 func (c Config) LoopbackUsers() []string {
 	if c.Loopback == NoLoopbackUsers {
 		return nil
@@ -244,13 +244,13 @@ func (c Config) LoopbackUsers() []string {
 	return list(c.Loopback)
 }
 
-// BridgeHostList is --bridge-hosts as a list.
+// BridgeHostList returns --bridge-hosts as a list.
 func (c Config) BridgeHostList() []string { return list(c.BridgeHosts) }
 
-// JoinURLs is --join as a list.
+// JoinURLs returns --join as a list.
 func (c Config) JoinURLs() []string { return list(c.Join) }
 
-// Members is --cluster by node id; this node alone, by its peer address, if it is empty.
+// Members returns the addresses of --cluster by node ID, or only this node's if it is empty.
 func (c Config) Members() (map[uint64]string, error) {
 	if c.Cluster == "" {
 		return map[uint64]string{c.NodeID: c.Peer}, nil
@@ -269,7 +269,7 @@ func (c Config) Members() (map[uint64]string, error) {
 	return members, nil
 }
 
-// ParseAddresses reads HOST:PORT,... of others; an error names the first that is none.
+// ParseAddresses parses HOST:PORT,... of remote nodes. An error names the first invalid address.
 func ParseAddresses(text string) ([]string, error) {
 	addresses := list(text)
 	for _, a := range addresses {
@@ -280,7 +280,7 @@ func ParseAddresses(text string) ([]string, error) {
 	return addresses, nil
 }
 
-// ParseMember reads ID=HOST:PORT.
+// ParseMember parses ID=HOST:PORT.
 func ParseMember(s string) (id uint64, address string, err error) {
 	left, address, ok := strings.Cut(s, "=")
 	if !ok {

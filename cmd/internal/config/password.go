@@ -15,7 +15,7 @@ const guest = "guest"
 // passKey is the setting that is a password.
 const passKey = "default-pass"
 
-// passwordBytesMax bounds what a file with a password holds.
+// passwordBytesMax limits the size of a password file.
 const passwordBytesMax = 1024
 
 // Password returns the password of --default-user, reading --default-pass-file if it is set. An error

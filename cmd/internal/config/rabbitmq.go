@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// equivalent says what stands here for a setting of rabbitmq.conf: one of ours by its key, which takes the value as it is unless convert
-// makes another of it, or else words. docs/rabbitmq.md has the same table.
+// equivalent maps a key of rabbitmq.conf to one of our settings, or to advice. The value is kept
+// unless convert is set. docs/rabbitmq.md has the same table.
 type equivalent struct {
 	theirs  string // * stands for the rest
 	ours    string
@@ -61,7 +61,7 @@ var equivalents = []equivalent{
 	{"collect_statistics*", "nothing to set: leave it out", nil},
 }
 
-// address is a port, or an address with one, as settings of ours have it.
+// address turns a bare port into a listen address.
 func address(text string) string {
 	if strings.Contains(text, ":") {
 		return text
@@ -72,7 +72,7 @@ func address(text string) string {
 // theirLine is a setting of rabbitmq.conf.
 var theirLine = regexp.MustCompile(`(?m)^[ \t]*([a-z][\w.$-]*)[ \t]*=[ \t]*(.*?)[ \t\r]*$`)
 
-// ofRabbitMQ answers, for a file of RabbitMQ's settings, what to write instead; "" for another file.
+// ofRabbitMQ returns what to write instead of a rabbitmq.conf, or "" if the text is not one.
 func ofRabbitMQ(text string) string {
 	lines := theirLine.FindAllStringSubmatch(text, -1)
 	if len(lines) == 0 {
@@ -82,7 +82,7 @@ func ofRabbitMQ(text string) string {
 	b.WriteString("this is RabbitMQ's file format (KEY = VALUE), but Understudy reads YAML (KEY: VALUE). The equivalent settings are")
 	for _, line := range lines {
 		if strings.Contains(line[1], "pass") {
-			line[2] = "..." // it may go to a log
+			line[2] = "..." // the error may be logged
 		}
 		fmt.Fprintf(&b, "\n  %s = %s\n      %s", line[1], line[2], equivalentOf(line[1], line[2]))
 	}

@@ -106,7 +106,7 @@ func (c Config) checkAddresses(f *Faults) {
 	}
 }
 
-// checkAddress wants HOST:PORT; HOST may be empty unless others are to dial it.
+// checkAddress checks for HOST:PORT. An address that is dialled needs a host and a port above 0.
 func checkAddress(address string, dialled bool) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -208,7 +208,7 @@ func (c Config) checkLink(f *Faults) {
 	}
 }
 
-// loopback says whether only this machine reaches an address to listen on.
+// loopback reports whether a listen address is reachable only from this host.
 func loopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {

@@ -6,4 +6,6 @@
 // Not guaranteed: the exact wording of any output.
 //
 // Concurrency: tests run in parallel, each with its own node.
+//
+// Not a supported API: it has only tests.
 package cli
