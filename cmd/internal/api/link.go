@@ -146,7 +146,7 @@ const DrainSecondsMax = 100
 // Check refuses a drain that no switch can have.
 func (s Switchover) Check() error {
 	if !(s.DrainSeconds >= 0 && s.DrainSeconds <= DrainSecondsMax) { // neither is NaN
-		return fmt.Errorf("a drain of %v seconds is not from 0 to %d", s.DrainSeconds, DrainSecondsMax)
+		return fmt.Errorf("the drain time is %v seconds, and must be from 0 to %d", s.DrainSeconds, DrainSecondsMax)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func (b *Bool) UnmarshalJSON(text []byte) error {
 	case "false":
 		*b = false
 	default:
-		return fmt.Errorf("%s is neither true nor false", text)
+		return fmt.Errorf("%s must be true or false", text)
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ type Int int
 func (n *Int) UnmarshalJSON(text []byte) error {
 	v, err := strconv.Atoi(string(bytes.Trim(text, `"`)))
 	if err != nil {
-		return fmt.Errorf("%s is no whole number", text)
+		return fmt.Errorf("%s must be an integer", text)
 	}
 	*n = Int(v)
 	return nil

@@ -34,13 +34,13 @@ const LoginLasts = 8 * time.Hour
 
 // ExchangeTypes are the types that a client can declare.
 var ExchangeTypes = []Named{
-	{Name: "direct", Description: "by equal routing key", Enabled: true},
-	{Name: "fanout", Description: "to all that is bound", Enabled: true},
+	{Name: "direct", Description: "by exact routing key", Enabled: true},
+	{Name: "fanout", Description: "to all bindings", Enabled: true},
 	{Name: "topic", Description: "by patterns over the routing key", Enabled: true},
 	{Name: "headers", Description: "by headers", Enabled: true},
 	{Name: "x-consistent-hash", Description: "by a hash of the routing key, weighted", Enabled: true},
 	{Name: "x-modulus-hash", Description: "by a hash of the routing key", Enabled: true},
-	{Name: "x-random", Description: "to one of what is bound, by chance", Enabled: true},
-	{Name: "x-local-random", Description: "to one of what is bound, by chance: every node has all queues", Enabled: true},
+	{Name: "x-random", Description: "to one random binding", Enabled: true},
+	{Name: "x-local-random", Description: "to one random binding; every node has all queues", Enabled: true},
 	{Name: "x-delayed-message", Description: "as another type, after a delay", Enabled: true},
 }

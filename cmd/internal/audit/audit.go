@@ -122,7 +122,7 @@ func (l *Log) renew() error {
 		}
 	}
 	if torn > 0 {
-		l.o.Logger.Warn("audit log: lines were torn by a power cut and are gone", "lines", torn)
+		l.o.Logger.Warn("audit log: discarded lines that a power failure left incomplete", "lines", torn)
 	}
 	return durable.Replace(l.o.FS, l.numbered(0), whole)
 }
@@ -180,7 +180,7 @@ func (l *Log) add(e Event) (over <-chan struct{}) {
 		b.lines = append(append(b.lines, line...), '\n')
 	}
 	if l.closed {
-		l.settle(b, errors.New("it is closed"))
+		l.settle(b, errors.New("the log is closed"))
 		l.next = newBatch()
 	} else {
 		nudge(l.wake)

@@ -31,10 +31,10 @@ func openFolder(path string) (Place, error) {
 	}
 	info, err := os.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("there is no folder %s: mount the volume that it should be on, or make it", path)
+		return nil, fmt.Errorf("the directory %s does not exist: mount its volume, or create it", path)
 	}
 	if err == nil && !info.IsDir() {
-		err = fmt.Errorf("%s is no folder", path)
+		err = fmt.Errorf("%s is not a directory", path)
 	}
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (f folder) at(name string) string { return f.fs.PathJoin(f.path, filepath.F
 func (f folder) Put(_ context.Context, name string, from io.Reader, size int64) error {
 	at := f.at(name)
 	if _, err := f.fs.Stat(at); err == nil {
-		return placeError{fmt.Errorf("%s is there already", at)}
+		return placeError{fmt.Errorf("%s already exists", at)}
 	}
 	if err := durable.MakeDir(f.fs, f.fs.PathDir(at), 0o700); err != nil {
 		return placeError{err}
@@ -80,7 +80,7 @@ func (f folder) fill(name string, from io.Reader, size int64) error {
 	}
 	n, err := io.Copy(written{to}, from)
 	if err == nil && n != size {
-		err = fmt.Errorf("%s: %d bytes came, not %d", name, n, size)
+		err = fmt.Errorf("%s: received %d bytes, expected %d", name, n, size)
 	}
 	if err == nil {
 		err = asPlace(to.Sync())

@@ -29,7 +29,7 @@ func (r *run) follow(ctx context.Context) error {
 			if fresh != nil { // until then the former one goes on
 				t.retire()
 				t = fresh
-				r.o.Logger.Info("another backup is whole, and goes on", "backup", t.id, "until", t.until)
+				r.o.Logger.Info("the next backup is complete, and continues with new entries", "backup", t.id, "until", t.until)
 				r.pruneSoon(t.m.Seed.Cluster)
 			}
 		}
@@ -37,7 +37,7 @@ func (r *run) follow(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, errGap), errors.Is(err, errHistory), errors.Is(err, errReplaced):
-			r.o.Logger.Warn("this backup ends: another one has to begin", "backup", t.id, "until", t.until, "reason", err)
+			r.o.Logger.Warn("this backup cannot continue; starting a new one", "backup", t.id, "until", t.until, "reason", err)
 			t.retire()
 			// Not too soon after the last beginning: where they always break off, snapshots would be all that the source does.
 			pause(ctx, r.o.Pace.Again-time.Since(r.began))
@@ -45,7 +45,7 @@ func (r *run) follow(ctx context.Context) error {
 				return nil
 			}
 		case err != nil:
-			r.o.Logger.Error("the backup has to wait", "backup", t.id, "until", t.until, "error", err)
+			r.o.Logger.Error("the backup failed temporarily; retrying", "backup", t.id, "until", t.until, "error", err)
 			pause(ctx, r.o.Pace.Retry)
 		}
 	}
@@ -86,9 +86,9 @@ func (t *taking) tell() {
 	switch {
 	case len(list) == 0 && !t.alone:
 		why, _ := t.watch.why()
-		t.o.Logger.Warn("the backup waits for its source", "backup", t.id, "until", t.until, "reason", why)
+		t.o.Logger.Warn("the backup is waiting for the cluster", "backup", t.id, "until", t.until, "reason", why)
 	case len(list) > 0 && t.alone:
-		t.o.Logger.Info("the backup goes on", "backup", t.id)
+		t.o.Logger.Info("the backup has resumed", "backup", t.id)
 	}
 	t.alone = len(list) == 0
 }
@@ -119,7 +119,7 @@ func (t *taking) suspend() error {
 // retire ends a backup, in whose place another one comes.
 func (t *taking) retire() {
 	if err := t.conclude(); err != nil {
-		t.o.Logger.Warn("a backup ends early", "error", err)
+		t.o.Logger.Warn("the backup ended before the cluster's last entry", "error", err)
 	}
 	t.leave()
 }
@@ -129,7 +129,7 @@ func (r *run) anew(ctx context.Context, tries int) (*taking, error) {
 	r.began = time.Now()
 	t, err := r.begin(ctx, tries)
 	if err == nil {
-		r.o.Logger.Info("a backup is whole, and goes on", "backup", t.id, "cluster", t.m.Seed.Cluster, "until", t.until)
+		r.o.Logger.Info("the backup is complete, and continues with new entries", "backup", t.id, "cluster", t.m.Seed.Cluster, "until", t.until)
 		r.pruneSoon(t.m.Seed.Cluster)
 	}
 	return t, err
@@ -148,7 +148,7 @@ func (r *run) aside(ctx context.Context) *beginning {
 	go func() {
 		t, err := r.begin(ctx, 1)
 		if err != nil && ctx.Err() == nil {
-			r.o.Logger.Warn("the next backup came to nothing; this one goes on", "error", err)
+			r.o.Logger.Warn("the next backup failed; continuing the current one", "error", err)
 		}
 		b.whole <- t
 	}()
@@ -204,7 +204,7 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 		t.whole = true
 		t.watch.restorable(t.until)
 		r.pruneSoon(b.Cluster) // the last run may have been stopped while it pruned
-		r.o.Logger.Info("a backup goes on", "backup", t.id, "cluster", b.Cluster, "until", t.until)
+		r.o.Logger.Info("resuming an existing backup", "backup", t.id, "cluster", b.Cluster, "until", t.until)
 		return t, nil
 	}
 	return nil, nil

@@ -84,7 +84,7 @@ func unseal(name string, from io.Reader, bytesMax int64) ([]byte, error) {
 		return nil, err
 	}
 	if int64(len(b)) > bytesMax || !strings.HasSuffix(strings.TrimSuffix(name, path.Ext(name)), seal(b)) {
-		return nil, damaged{name, "it is not what was written"}
+		return nil, damaged{name, "the file is corrupt"}
 	}
 	return b, nil
 }
@@ -164,7 +164,7 @@ func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
 }
 
 // errHead is a piece whose head does not fit it.
-var errHead = errors.New("its head does not fit it")
+var errHead = errors.New("its header does not match its content")
 
 // decodePiece hands on a piece's entries, the groups' in turn.
 func decodePiece(b []byte, each func(group uint64, item wire.Item) error) (h pieceHead, err error) {

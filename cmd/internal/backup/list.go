@@ -138,7 +138,7 @@ func (b *Backup) validate() {
 	case b.State == Damaged:
 		return
 	case m.Format == 0:
-		b.State, b.Fault = Unfinished, "it has no manifest: it is being taken, or was broken off"
+		b.State, b.Fault = Unfinished, "it has no manifest: it is in progress or was interrupted"
 		return
 	case m.Format > format:
 		b.State = Newer
@@ -171,7 +171,7 @@ func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 	}
 	h, err := decodePiece(text, nil)
 	if err == nil && len(h.At) != len(b.manifest.Seed.Files) {
-		err = fmt.Errorf("it is not of %d groups", len(b.manifest.Seed.Files))
+		err = fmt.Errorf("it does not have %d Raft groups", len(b.manifest.Seed.Files))
 	}
 	if err != nil {
 		return h, damaged{x.Name, err.Error()}

@@ -63,7 +63,7 @@ func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
 	newest := usable[len(usable)-1]
 	kin := family(usable, newest.Cluster)
 	if i := slices.IndexFunc(usable, func(b *Backup) bool { return !kin[b.Cluster] }); i >= 0 {
-		return nil, fmt.Errorf("there are backups of several clusters, such as %s of %s and %s of %s: name the one to restore (--backup)",
+		return nil, fmt.Errorf("there are backups of several clusters, such as %s of %s and %s of %s: choose one with --backup",
 			usable[i].ID, usable[i].Cluster, newest.ID, newest.Cluster)
 	}
 	if at.IsZero() {
@@ -74,7 +74,7 @@ func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
 			return b, nil
 		}
 	}
-	return nil, fmt.Errorf("no backup has the state of %s; there are %s", moment(at), ranges(usable))
+	return nil, fmt.Errorf("no backup covers %s; the backups cover %s", moment(at), ranges(usable))
 }
 
 func nothing(list []*Backup, id string) error {
@@ -137,7 +137,7 @@ func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 		return err
 	}
 	if n != f.Bytes || hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-		return damaged{name, "it is not what was written"}
+		return damaged{name, "the file is corrupt"}
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 	}, p.meter)
 	if bad := (damaged{}); errors.As(err, &bad) {
 		if i := slices.IndexFunc(p.b.pieces, func(x pieceFile) bool { return x.Name == bad.Name }); i > 0 {
-			err = fmt.Errorf("%w; what comes before can be restored: --at %s --backup %s", err, moment(p.b.pieces[i-1].until), p.b.ID)
+			err = fmt.Errorf("%w; the earlier part can be restored with --at %s --backup %s", err, moment(p.b.pieces[i-1].until), p.b.ID)
 		}
 	}
 	return err

@@ -63,7 +63,7 @@ func (r *run) prune(ctx context.Context, cluster string) {
 		return
 	}
 	for _, b := range surplus(list, cluster, r.o.Keep, lastWritten(list)) {
-		r.o.Logger.Info("a backup is removed", "backup", b.ID, "state", b.State, "keep", r.o.Keep)
+		r.o.Logger.Info("removed an old backup", "backup", b.ID, "state", b.State, "keep", r.o.Keep)
 		if err := remove(ctx, r.o.To, b.ID); err != nil {
 			r.o.Logger.Warn("a backup could not be removed", "backup", b.ID, "error", err)
 		}

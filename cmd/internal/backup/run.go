@@ -86,15 +86,15 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 		}
 		t.leave()
 		if left := t.discard(); left != nil {
-			err = fmt.Errorf("%w; what there is of the backup %s could not be removed, and is of no use: %w", err, t.id, left)
+			err = fmt.Errorf("%w; the incomplete backup %s could not be removed: %w", err, t.id, left)
 		}
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("interrupted: there is no backup of this run: %w", cmp.Or(context.Cause(ctx), err))
+			return nil, fmt.Errorf("interrupted: no backup was taken: %w", cmp.Or(context.Cause(ctx), err))
 		}
 		if tries > 0 && (try == tries || ofPlace(err) || errors.Is(err, errNobody)) {
 			return nil, err
 		}
-		r.o.Logger.Warn("the backup has to begin anew", "error", err)
+		r.o.Logger.Warn("the backup must start again", "error", err)
 		pause(ctx, r.o.Pace.Retry)
 	}
 }

@@ -41,15 +41,15 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 		return nil, errors.New("an s3:// URL takes no credentials: write s3://BUCKET/PATH, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
 	if name == "" {
-		return nil, fmt.Errorf("%s names no bucket: s3://BUCKET/PATH does", where)
+		return nil, fmt.Errorf("%s names no bucket: write s3://BUCKET/PATH", where)
 	}
 	endpoint, err := url.Parse(cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "https" && endpoint.Scheme != "http" {
-		return nil, errors.New("AWS_ENDPOINT_URL is not https://HOST[:PORT]")
+		return nil, errors.New("AWS_ENDPOINT_URL must have the form https://HOST[:PORT]")
 	}
 	who := credentials.NewChainCredentials([]credentials.Provider{new(credentials.EnvAWS), new(credentials.FileAWSCredentials)})
 	if v, err := who.GetWithContext(nil); err != nil || v.AccessKeyID == "" {
-		return nil, errors.New("who asks the S3 store is not known: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or have them in ~/.aws/credentials (AWS_PROFILE)")
+		return nil, errors.New("no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials (AWS_PROFILE)")
 	}
 	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
 	if err != nil {
@@ -72,7 +72,7 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 		return nil, fmt.Errorf("%s at %s: %w", where, endpoint.Host, err)
 	}
 	if !there {
-		return nil, fmt.Errorf("there is no bucket %s at %s: make it first", name, endpoint.Host)
+		return nil, fmt.Errorf("the bucket %s does not exist at %s: create it first", name, endpoint.Host)
 	}
 	return b, nil
 }
@@ -84,7 +84,7 @@ func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int6
 	if size <= wholeBytes {
 		all, err := io.ReadAll(io.LimitReader(from, size+1))
 		if err == nil && int64(len(all)) != size {
-			err = fmt.Errorf("%s: %d bytes came, not %d", name, len(all), size)
+			err = fmt.Errorf("%s: received %d bytes, expected %d", name, len(all), size)
 		}
 		if err != nil {
 			return err
@@ -172,7 +172,7 @@ func (d *download) Read(p []byte) (int, error) {
 		return n, err
 	}
 	if d.tries++; d.tries > s3Tries {
-		return n, fmt.Errorf("%s/%s broke off after %d of %d bytes: %w", d.b.where, d.name, d.at, d.size, err)
+		return n, fmt.Errorf("%s/%s was interrupted after %d of %d bytes: %w", d.b.where, d.name, d.at, d.size, err)
 	}
 	_ = d.body.Close()
 	pause(d.ctx, time.Duration(d.tries)*100*time.Millisecond)

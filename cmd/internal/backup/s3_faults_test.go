@@ -130,7 +130,7 @@ func TestFollowingGoesOnWhileOldBackupsAreDeletedInBulk(t *testing.T) {
 	nodetest.Eventually(t, "pruning has begun", func() bool { return deletes.Load() > 0 })
 	files := list(t, o.To)[1].Files
 	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	nodetest.Eventually(t, "the backup goes on", func() bool {
+	nodetest.Eventually(t, "the backup has resumed", func() bool {
 		for _, b := range list(t, o.To) {
 			if b.ID == newest.ID {
 				return b.Files > files

@@ -53,9 +53,9 @@ type taking struct {
 
 // Errors that end a backup for good: another one has to begin.
 var (
-	errGap      = errors.New("the source has dropped entries that the backup lacks")
-	errReplaced = errors.New("another cluster serves in the source's place")
-	errHistory  = errors.New("the source has another history than the backup: its data was restored, or it is another cluster")
+	errGap      = errors.New("the cluster no longer retains the log entries that the backup needs")
+	errReplaced = errors.New("another cluster has become the primary")
+	errHistory  = errors.New("the cluster's history differs from the backup's: its data was restored, or it is another cluster")
 )
 
 // begin takes the snapshots, and what the source has come to since. With the manifest it is a backup.
@@ -73,7 +73,7 @@ func (t *taking) begin(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("no node of the source has made a snapshot: %w", err)
+		return fmt.Errorf("no node of the cluster provided a snapshot: %w", err)
 	}
 	if len(at) == 0 {
 		return errNobody
@@ -143,7 +143,7 @@ func (t *taking) snapshot(ctx context.Context, address string, i int, progress f
 		sum := sha256.New()
 		err := t.tap.File(ctx, address, t.m.Seed, f, io.MultiWriter(in, sum), progress)
 		if err == nil && hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-			err = fmt.Errorf("%w: it has another checksum than was announced", wire.ErrDamaged)
+			err = fmt.Errorf("%w: its checksum differs from the announced one", wire.ErrDamaged)
 		}
 		came <- err
 		_ = in.CloseWithError(err)
@@ -170,7 +170,7 @@ func (t *taking) catchUp(ctx context.Context) error {
 		complete := !t.watch.complete(t.at).IsZero()
 		t.unproven = !complete && !more && time.Now().After(end)
 		if t.unproven {
-			t.o.Logger.Warn("the source cannot prove that it has told everything: a majority of its nodes does not answer. The backup has what the others have.")
+			t.o.Logger.Warn("the cluster has no quorum, so the backup may be missing its newest entries; it has all entries of the reachable nodes")
 		}
 		if complete || t.unproven {
 			return t.write(ctx)
@@ -216,7 +216,7 @@ func (t *taking) read(ctx context.Context, i int) error {
 			return nil
 		}
 		if err != nil {
-			t.o.Logger.Debug("a node of the source cannot be read from", "address", t.o.Sources[n], "error", err)
+			t.o.Logger.Debug("cannot read from a node of the cluster", "address", t.o.Sources[n], "error", err)
 		}
 		tally[head.Status]++
 	}
@@ -230,7 +230,7 @@ func (t *taking) read(ctx context.Context, i int) error {
 	case t.lost[i].IsZero():
 		t.lost[i] = time.Now()
 	case time.Since(t.lost[i]) > 4*t.o.Pace.Timeout:
-		return fmt.Errorf("%w: no node is as far any more (group %d, entry %d)", errHistory, at.Group, at.Index)
+		return fmt.Errorf("%w: no node has reached this entry (group %d, entry %d)", errHistory, at.Group, at.Index)
 	}
 	return nil
 }

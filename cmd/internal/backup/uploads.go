@@ -69,7 +69,7 @@ func (b *bucket) abortIfIdle(ctx context.Context, u minio.ObjectMultipartInfo, b
 	if !active.Before(before) {
 		return nil
 	}
-	b.log.Info("an abandoned upload is removed", "file", name, "last_active", active)
+	b.log.Info("removed an abandoned upload", "file", name, "last_active", active)
 	return b.client.AbortMultipartUpload(ctx, b.name, u.Key, u.UploadID)
 }
 

@@ -127,9 +127,9 @@ func (s *sight) unfit() string {
 	case s.asked.IsZero():
 		return "it has not answered yet"
 	case !s.Backups:
-		return "it is of a version that cannot tell a backup from a standby, for which confirms may wait: upgrade the source first"
+		return "its version treats a backup as a standby, so confirms could wait for the backup: upgrade the cluster first"
 	case s.Fenced:
-		return "its cluster has handed over to another one: name that one's nodes"
+		return "its cluster is no longer the primary: put the new primary's nodes in --source"
 	}
 	return ""
 }
@@ -154,7 +154,7 @@ func (w *watch) serving(cluster string) (list []int, answer wire.BeatAnswer) {
 	return list, answer
 }
 
-var errNobody = errors.New("no node of the source can be backed up from")
+var errNobody = errors.New("no node of the cluster is available for a backup")
 
 // why says what is wrong with each node, and whether any of that may pass.
 func (w *watch) why() (err error, passes bool) {

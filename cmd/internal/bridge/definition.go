@@ -24,7 +24,7 @@ func read(value []byte) (*definition, error) {
 	d.UseNumber()
 	x := &definition{}
 	if err := d.Decode(&x.values); err != nil || x.values == nil {
-		return nil, fmt.Errorf("the value is a JSON object")
+		return nil, fmt.Errorf("the value must be a JSON object")
 	}
 	maps.DeleteFunc(x.values, func(_ string, v any) bool { return v == nil })
 	return x, nil

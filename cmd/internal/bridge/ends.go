@@ -13,9 +13,9 @@ const (
 
 var (
 	errStream     = errors.New("the queue is a stream, which only a shovel can read")
-	errDeleted    = errors.New("the queue is gone")
-	errFull       = errors.New("it refuses a message, as a full queue does")
-	errUnroutable = errors.New("it returns a message")
+	errDeleted    = errors.New("the queue no longer exists")
+	errFull       = errors.New("the destination rejected a message; its queue may be full")
+	errUnroutable = errors.New("the destination returned a message as unroutable")
 )
 
 // end is a connection to a source or a destination.

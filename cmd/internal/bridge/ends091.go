@@ -206,7 +206,7 @@ func (d *destination091) handle(m wire.Method, _ *parcel) {
 	var a answer
 	switch m := m.(type) {
 	case *wire.ConnectionBlocked:
-		d.blocked.Store(new("it blocks publishers: " + m.Reason))
+		d.blocked.Store(new("the destination blocks publishers: " + m.Reason))
 		return
 	case *wire.ConnectionUnblocked:
 		d.blocked.Store(nil)

@@ -258,7 +258,7 @@ func refusalOf(state []byte) error {
 	case wire.Decode(state, &modified) == nil && modified.UndeliverableHere:
 		return &failure10{condition: "amqp:not-allowed", text: "the message is undeliverable here"}
 	}
-	return errors.New("it released a message, as it does when no queue takes it")
+	return errors.New("the destination released a message; it may be unroutable")
 }
 
 func (d *destination10) answers() <-chan answer { return d.outcome }
@@ -273,7 +273,7 @@ func (d *destination10) obstacle() string {
 	if d.ready() {
 		return ""
 	}
-	return "it grants no credit, as it does when it blocks publishers"
+	return "the destination grants no credit; it may be blocking publishers"
 }
 
 // messageConditions are the errors that a message itself causes.
@@ -299,7 +299,7 @@ func (d *destination10) send(m *parcel, _ bool) error {
 	}
 	head, body := out.encode()
 	if size := uint64(len(head) + len(body)); d.sizeMax > 0 && size > d.sizeMax {
-		return fmt.Errorf("the message has %d bytes, and the destination takes at most %d", size, d.sizeMax)
+		return fmt.Errorf("the message has %d bytes, and the destination accepts at most %d", size, d.sizeMax)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

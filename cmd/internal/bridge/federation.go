@@ -91,7 +91,7 @@ func readUpstream(name string, value []byte) (*upstream, error) {
 func checkSet(name string, value []byte) error {
 	var members []json.RawMessage
 	if json.Unmarshal(value, &members) != nil || members == nil {
-		return errors.New(`the value is a list like [{"upstream": "NAME"}]`)
+		return errors.New(`the value must be a list like [{"upstream": "NAME"}]`)
 	}
 	var errs []error
 	for _, m := range members {

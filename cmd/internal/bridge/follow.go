@@ -49,10 +49,10 @@ func NewFollower(from, to string, prefetch int) (*Follower, error) {
 	}{{"--from", from, &f.from}, {"--to", to, &f.to}} {
 		p, err := parseURI(x.uri, amqp091)
 		if err == nil && p.here() {
-			err = errors.New("it names no host")
+			err = errors.New("the URI has no host")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s is no URI such as amqp://USER:PASSWORD@HOST/VHOST: %w", x.name, err)
+			return nil, fmt.Errorf("%s must be a URI such as amqp://USER:PASSWORD@HOST/VHOST: %w", x.name, err)
 		}
 		*x.at = p
 	}
@@ -88,7 +88,7 @@ func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, mov
 	said := ""
 	to.report = func(_, reason string) {
 		if reason != "" && reason != said {
-			f.note(queue, "waits for the "+reason)
+			f.note(queue, "waiting for the "+reason)
 			said = reason
 		}
 	}

@@ -41,7 +41,7 @@ func NewGuard(hosts []string) (*Guard, error) {
 		case err == nil:
 			g.networks = append(g.networks, prefix.Masked())
 		case host == "" || strings.ContainsAny(strings.TrimPrefix(host, "*."), "*/: "):
-			return nil, fmt.Errorf("%q is no name, *.DOMAIN, address or network such as 10.0.0.0/8", host)
+			return nil, fmt.Errorf("%q must be a host name, *.DOMAIN, an address, or a network such as 10.0.0.0/8", host)
 		default:
 			g.names = append(g.names, strings.ToLower(host))
 		}
@@ -81,7 +81,7 @@ func (g *Guard) refuses(host string, at netip.Addr) string {
 			return ""
 		}
 	}
-	return "--bridge-hosts does not name it"
+	return "it is not listed in --bridge-hosts"
 }
 
 // connect opens a connection to a host. What the name stands for is looked up once, so that what is judged is what is connected to.

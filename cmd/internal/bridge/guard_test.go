@@ -48,13 +48,13 @@ func TestBridgesConnectWhereTheyMay(t *testing.T) {
 		{"", "both.example", "10.1.2.4:5672"},
 		{"", "none.example", "has no address"},
 		{"a.example", "A.example.", "has no address"}, // of the fake: the name is let through
-		{"b.example", "a.example", "--bridge-hosts does not name it"},
+		{"b.example", "a.example", "it is not listed in --bridge-hosts"},
 		{"*.example", "a.example", "10.1.2.3:5672"},
-		{"*.other.example", "a.example", "--bridge-hosts does not name it"},
+		{"*.other.example", "a.example", "it is not listed in --bridge-hosts"},
 		{"10.0.0.0/8", "a.example", "10.1.2.3:5672"},
 		{"10.1.2.3", "a.example", "10.1.2.3:5672"},
-		{"10.1.2.4", "a.example", "--bridge-hosts does not name it"},
-		{"10.0.0.0/8", "192.0.2.1", "--bridge-hosts does not name it"},
+		{"10.1.2.4", "a.example", "it is not listed in --bridge-hosts"},
+		{"10.0.0.0/8", "192.0.2.1", "it is not listed in --bridge-hosts"},
 	} {
 		g, connected := guarded(t, strings.Fields(c.hosts), names)
 		_, err := g.connect(t.Context(), c.host, "5672", 0)

@@ -25,7 +25,7 @@ func (r *Rights) checkKeyFiles(p place, owner string) error {
 	if r == nil || p.certFile == "" || r.IsAdministrator(owner) {
 		return nil
 	}
-	return fmt.Errorf("certfile uses a private key of the node, and user '%s' is no administrator: have an administrator create this bridge", owner)
+	return fmt.Errorf("certfile uses a private key of the node, and user '%s' is not an administrator: have an administrator create this bridge", owner)
 }
 
 // checkLogin refuses a login over loopback as a user that is restricted to loopback, unless that
@@ -49,6 +49,6 @@ func (r *Rights) checkLogin(p place, owner string, peer net.Addr) error {
 	if !restricted || user == owner || !own && r.IsAdministrator(owner) {
 		return nil
 	}
-	return fmt.Errorf("user '%s' may log in only from the broker's own machine, and a bridge of user '%s' may not log in as that user: "+
+	return fmt.Errorf("user '%s' may log in only from the broker's own host, and a bridge of user '%s' may not log in as that user: "+
 		"name another user in the URI, or use amqp:///VHOST for this cluster", user, owner)
 }

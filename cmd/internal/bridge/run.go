@@ -50,7 +50,7 @@ type transit struct {
 type counts struct{ forwarded, pending, left atomic.Int64 }
 
 // errDone means that a bridge has moved all that it was to move.
-var errDone = errors.New("all is moved")
+var errDone = errors.New("all messages were moved")
 
 // move moves messages until ctx ends, the source is lost, or all is moved.
 func (r *run) move(ctx context.Context) error {
@@ -182,7 +182,7 @@ func (r *run) advance(ctx context.Context) error {
 			return nil
 		}
 		if err := r.setAside(ctx, r.held[0].parcel, r.held[0].hopeless); err != nil {
-			r.to.pause(fmt.Errorf("a message cannot pass (%w) and cannot be set aside: %w", r.held[0].hopeless, err))
+			r.to.pause(fmt.Errorf("a message cannot be forwarded (%w) and cannot be set aside: %w", r.held[0].hopeless, err))
 			return ctx.Err()
 		}
 		r.held[0].done = true
@@ -323,8 +323,8 @@ func (r *run) watch(now time.Time) {
 		r.to.waits(errors.New(obstacle))
 	case waited > silence:
 		r.to.cut()
-		r.interrupt(fmt.Errorf("it has confirmed nothing for %v", silence))
+		r.interrupt(fmt.Errorf("the destination has confirmed nothing for %v", silence))
 	case waited > silentAfter:
-		r.to.waits(errors.New("it confirms nothing"))
+		r.to.waits(errors.New("the destination confirms nothing"))
 	}
 }

@@ -128,7 +128,7 @@ func readShovel(name string, value []byte) (*shovel, error) {
 	case s.ackMode == noAck && s.deleteAfter >= 0:
 		x.fault("Cannot specify 'no-ack' and numerical 'delete-after'")
 	case src.protocol == amqp10 && s.deleteAfter == queueLength:
-		x.fault("src-delete-after should be a number greater than or equal to 0 or \"never\": AMQP 1.0 does not tell how long a queue is")
+		x.fault("src-delete-after should be a number greater than or equal to 0 or \"never\": AMQP 1.0 does not report a queue's length")
 	}
 	return s, x.err(name, shovelKeys)
 }
@@ -290,11 +290,11 @@ func (s *shovel) circular(vhost string) string {
 	switch {
 	case dest.queue != "" && dest.queue == src.queue,
 		dest.queue == "" && src.queue != "" && dest.exchange != nil && *dest.exchange == "" && (dest.key == nil || *dest.key == src.queue):
-		return fmt.Sprintf("it would publish into its own source, the queue '%s'", src.queue)
+		return fmt.Sprintf("the shovel would publish to its own source queue '%s'", src.queue)
 	case dest.queue == "" && dest.exchange == nil:
-		return "it would publish each message where that came from: it needs a dest-queue or a dest-exchange"
+		return "the shovel would publish each message back to its origin: set dest-queue or dest-exchange"
 	case dest.queue == "" && src.exchange != nil && *src.exchange == *dest.exchange:
-		return fmt.Sprintf("it would publish into its own source, the exchange '%s'", *src.exchange)
+		return fmt.Sprintf("the shovel would publish to its own source exchange '%s'", *src.exchange)
 	}
 	return ""
 }

@@ -51,7 +51,7 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 		return fmt.Errorf("source: %w", err)
 	}
 	w.say(Running, "")
-	w.log.Info("bridge runs", "from", from.String(), "to", w.Status().To.URI)
+	w.log.Info("bridge is running", "from", from.String(), "to", w.Status().To.URI)
 	w.counts.left.Store(int64(left))
 	r := &run{
 		from: src, to: to, ackMode: s.ackMode, prefetch: s.prefetch, left: left, counts: &w.counts,

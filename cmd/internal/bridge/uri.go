@@ -28,7 +28,7 @@ var ports = map[string]string{"amqp": "5672", "amqps": "5671"}
 func parseURI(text, protocol string) (place, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return place{}, errors.New("reserved characters in names and passwords are written as %2F and the like")
+		return place{}, errors.New("percent-encode reserved characters in names and passwords, such as %2F for /")
 	}
 	p, err := placeOf(u)
 	if err != nil {
@@ -48,13 +48,13 @@ func placeOf(u *url.URL) (place, error) {
 	port, known := ports[u.Scheme]
 	switch {
 	case !known:
-		return place{}, errors.New("it begins with neither amqp:// nor amqps://")
+		return place{}, errors.New("the scheme must be amqp:// or amqps://")
 	case u.Fragment != "", u.Opaque != "":
 		return place{}, errors.New("it is not of the form amqp://USER:PASSWORD@HOST:PORT/VHOST")
 	}
 	p := place{user: u.User, secure: u.Scheme == "amqps", vhost: strings.TrimPrefix(u.Path, "/")}
 	if strings.Contains(strings.TrimPrefix(u.EscapedPath(), "/"), "/") {
-		return place{}, errors.New("a vhost's name has its slashes as %2F")
+		return place{}, errors.New("write a slash in a vhost's name as %2F")
 	}
 	if p.host = u.Hostname(); p.host != "" {
 		p.port = cmp.Or(u.Port(), port)

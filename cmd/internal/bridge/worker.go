@@ -39,8 +39,8 @@ func (t *terminus) shown(at place) End {
 
 var (
 	errRemoved   = errors.New("it was removed")
-	errElsewhere = errors.New("another node runs it, or it has changed")
-	errRestart   = errors.New("it begins anew")
+	errElsewhere = errors.New("it moved to another node, or its definition changed")
+	errRestart   = errors.New("it is restarting")
 )
 
 type worker struct {
@@ -144,7 +144,7 @@ func (w *worker) retry(ctx context.Context, j job) {
 		if errors.Is(err, errDone) {
 			err = w.s.o.Finished(ctx, w.bridge)
 			if err == nil {
-				w.log.Info("bridge has moved what it was to move", "messages", w.counts.forwarded.Load())
+				w.log.Info("bridge has moved all requested messages", "messages", w.counts.forwarded.Load())
 				return
 			}
 		}
@@ -153,7 +153,7 @@ func (w *worker) retry(ctx context.Context, j job) {
 		}
 		if j.retries() == 0 {
 			w.say(Stopped, err.Error())
-			w.log.Warn("bridge has ended, and its reconnect-delay of 0 keeps it so", "reason", err)
+			w.log.Warn("bridge has ended, and does not reconnect because its reconnect-delay is 0", "reason", err)
 			return
 		}
 		if time.Since(begun) > delayMax {

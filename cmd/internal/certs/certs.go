@@ -44,7 +44,7 @@ func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 // not checked: the authority is the cluster's own, and nodes tell each other who they are.
 func Mutual(f Files, log *slog.Logger) (*tls.Config, error) {
 	if f.CA == "" {
-		return nil, errors.New("TLS between nodes needs an authority")
+		return nil, errors.New("TLS between nodes needs a CA certificate")
 	}
 	s, err := newSource(f, log)
 	if err != nil {
@@ -78,7 +78,7 @@ func Client(ca string, log *slog.Logger) (*tls.Config, error) {
 // verify checks the other node's chain against the cluster's authority.
 func verify(c tls.ConnectionState, pool *x509.CertPool) error {
 	if len(c.PeerCertificates) == 0 {
-		return errors.New("the other node shows no certificate")
+		return errors.New("the other node presented no certificate")
 	}
 	between := x509.NewCertPool()
 	for _, cert := range c.PeerCertificates[1:] {
@@ -134,13 +134,13 @@ func (s *source) current() *loaded {
 	}
 	next, err := read(s.files)
 	if err != nil {
-		s.log.Error("TLS files changed and cannot be used; going on with the former ones", "error", err)
+		s.log.Error("the changed TLS files are invalid; keeping the previous ones", "error", err)
 		kept := *s.last
 		kept.seen = seen // reported once per change
 		s.last = &kept
 		return s.last
 	}
-	s.log.Info("TLS files read again", "cert", s.files.Cert)
+	s.log.Info("reloaded the TLS files", "cert", s.files.Cert)
 	s.last = next
 	return next
 }
@@ -156,7 +156,7 @@ func Leaf(file string) (*x509.Certificate, error) {
 			return x509.ParseCertificate(block.Bytes)
 		}
 	}
-	return nil, fmt.Errorf("%s holds no certificate", file)
+	return nil, fmt.Errorf("%s contains no PEM certificate", file)
 }
 
 func (f Files) stamps() (seen [3]stamp) {
@@ -194,7 +194,7 @@ func read(f Files) (*loaded, error) {
 	}
 	l.pool = x509.NewCertPool()
 	if !l.pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("authority %s holds no certificate", f.CA)
+		return nil, fmt.Errorf("the CA file %s contains no PEM certificate", f.CA)
 	}
 	return l, nil
 }

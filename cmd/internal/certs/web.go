@@ -21,7 +21,7 @@ func Web(ca string) (*http.Client, error) {
 // Advise adds to the error of a call by HTTPS what may help.
 func Advise(err error) error {
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
-		return fmt.Errorf("%w (--admin-ca names a file with its authority)", err)
+		return fmt.Errorf("%w (pass its CA certificate with --admin-ca)", err)
 	}
 	return err
 }

@@ -140,7 +140,7 @@ func (c *check) user(u api.DefinedUser) {
 	}
 	for limit, value := range u.Limits {
 		if limit != "max-connections" && limit != "max-channels" || value >= math.MaxUint32 {
-			c.fault("users: '%s': limit %s: %d: there are max-connections and max-channels", u.Name, limit, value)
+			c.fault("users: '%s': limit %s: %d: the limits are max-connections and max-channels", u.Name, limit, value)
 		}
 	}
 	if c.sound(before) {
@@ -174,7 +174,7 @@ func (c *check) within(section, name, vhost string) *Within {
 	have, ok := c.have.Vhost(vhost)
 	if !ok {
 		if vhost == "" {
-			c.fault("%s: '%s' names no vhost: definitions of one vhost are imported into one", section, name)
+			c.fault("%s: '%s' names no vhost: import the definitions of a single vhost with --vhost", section, name)
 		} else if c.skip || !c.partly["vhosts"] {
 			c.fault("%s: '%s': vhost '%s' not found", section, name, vhost)
 		}
@@ -203,7 +203,7 @@ func (c *check) granted(section, user, vhost string, patterns ...string) (sound 
 }
 
 // tooNew is the fault of what only nodes of a newer version than some of the cluster can read.
-const tooNew = "older versions cannot read this: it is taken once the cluster's upgrade is finished"
+const tooNew = "older versions cannot read this: finalize the upgrade first (understudy upgrade finish)"
 
 func (c *check) permission(p api.Permission) {
 	if c.granted("permissions", p.User, p.Vhost, p.Configure, p.Write, p.Read) {

@@ -168,7 +168,7 @@ func TestTheRestOfAFileIsPlannedAndWhatIsLeftOutIsNamedWithItsPlace(t *testing.T
 		t.Fatal(err)
 	}
 	want := `line 1: users: number has no place there
-line 5: spells: such definitions are not known
+line 5: spells: unknown section
 line 3: permissions: user 'x' not found
 line 4: parameters: 's' in vhost '/': component teleport not found
 line 6: exchanges: 'c': unknown exchange type 'cubic'
@@ -189,7 +189,7 @@ func TestSeveralFilesAreOneAndFaultsNameTheirs(t *testing.T) {
 	if again, err := Read("", Source{Text: d.Text()}); err != nil || len(again.Users) != 2 || len(again.faults) > 0 {
 		t.Errorf("their text is read as %+v, %v", again, err)
 	}
-	if _, err := Read("", Source{"a.json", []byte(`{}`)}, Source{"b.json", []byte("{\n,}")}); err == nil || err.Error() != "b.json: line 2, column 1: a comma too many" {
+	if _, err := Read("", Source{"a.json", []byte(`{}`)}, Source{"b.json", []byte("{\n,}")}); err == nil || err.Error() != "b.json: line 2, column 1: extra comma" {
 		t.Errorf("%v", err)
 	}
 }

@@ -41,7 +41,7 @@ func (c *check) queue(q api.DefinedQueue) {
 		}
 	})
 	if len(unsupported) > 0 && c.skip {
-		c.fault("queues: '%s': queues of its type have no %s", q.Name, strings.Join(unsupported, ", "))
+		c.fault("queues: '%s': this queue type does not support %s", q.Name, strings.Join(unsupported, ", "))
 	}
 }
 

@@ -138,7 +138,7 @@ func (f *File) read(vhost string, s Source) error {
 	known := lists(&f.Definitions)
 	d := json.NewDecoder(bytes.NewReader(text))
 	if begin, _ := d.Token(); begin != json.Delim('{') {
-		return errors.New("line 1: definitions are a JSON object: { and lists such as \"queues\": [...] in it")
+		return errors.New("line 1: definitions must be a JSON object with lists such as \"queues\": [...]")
 	}
 	firstParameter, ours, hasLevel := len(f.Parameters), false, false
 	for d.More() {
@@ -159,10 +159,10 @@ func (f *File) read(vhost string, s Source) error {
 			f.list(name, value, read, func(at int64) string { return place(begin + at) })
 		case read != nil && string(value) != "null":
 			f.partly[name] = true
-			f.faults.add("%s: %s is no list", place(begin), name)
+			f.faults.add("%s: %s must be a list", place(begin), name)
 		case read != nil, vhost != "" && name == "metadata", vhost != "" && name == "limits": // of an export of one vhost of RabbitMQ 4
 		case value[0] == '{' && string(value) != "{}", value[0] == '[' && string(value) != "[]":
-			f.faults.add("%s: %s: such definitions are not known", place(begin), name)
+			f.faults.add("%s: %s: unknown section", place(begin), name)
 		}
 	}
 	if ours && !hasLevel {
@@ -210,7 +210,7 @@ func within(d *api.Definitions, vhost string, faults *Faults) {
 		"users": len(d.Users), "vhosts": len(d.Vhosts), "permissions": len(d.Permissions), "topic_permissions": len(d.TopicPermissions),
 	} {
 		if n > 0 {
-			faults.add("%s: those belong to the whole cluster, and the definitions are to be one vhost's", name)
+			faults.add("%s: this section belongs to the whole cluster, and cannot be imported into one vhost", name)
 		}
 	}
 	d.Users, d.Vhosts, d.Permissions, d.TopicPermissions = nil, nil, nil, nil

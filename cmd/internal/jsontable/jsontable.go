@@ -160,7 +160,7 @@ func numberFrom(text string) (any, error) {
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no number that a double holds", text)
+		return nil, fmt.Errorf("%s is out of the range of a double", text)
 	}
 	return f, nil
 }

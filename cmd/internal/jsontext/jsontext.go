@@ -35,7 +35,7 @@ func Read(text []byte) ([]byte, error) {
 	s.space()
 	s.value(0)
 	if s.space(); s.fault == nil && s.at < len(s.text) {
-		s.fail(s.at, "there is more behind the end: %s", s.here())
+		s.fail(s.at, "unexpected %s after the end of the JSON value", s.here())
 	}
 	if s.fault != nil {
 		return nil, s.fault
@@ -84,7 +84,7 @@ func (s *scanner) here() string {
 }
 
 func notUTF8(b byte) string {
-	return fmt.Sprintf("a byte (%02X) that is no UTF-8: save the file with the encoding UTF-8", b)
+	return fmt.Sprintf("invalid UTF-8 (byte %02X): save the file as UTF-8", b)
 }
 
 // blank writes spaces over what lies from a place up to here, and leaves its lines.
@@ -115,7 +115,7 @@ func (s *scanner) space() {
 		case bytes.HasPrefix(rest, []byte("/*")):
 			end := bytes.Index(rest, []byte("*/"))
 			if end < 0 {
-				s.fail(from, "a comment without an end")
+				s.fail(from, "unterminated comment")
 				return
 			}
 			s.at += end + 2
@@ -129,7 +129,7 @@ func (s *scanner) space() {
 func (s *scanner) value(depth int) {
 	switch c := s.next(); {
 	case depth > depthMax:
-		s.fail(s.at, "more than %d lists or objects lie in each other", depthMax)
+		s.fail(s.at, "lists and objects are nested more than %d deep", depthMax)
 	case c == '{':
 		s.entries(depth, '}', func() { s.member(depth) })
 	case c == '[':
@@ -165,9 +165,9 @@ func (s *scanner) entries(depth int, end byte, entry func()) {
 		case c == 0 && s.at >= len(s.text):
 			s.fail(s.at, "the file ends, and the %c of line %d is not closed", s.text[from], Line(s.text, from))
 		case c == ',':
-			s.fail(s.at, "a comma too many")
+			s.fail(s.at, "extra comma")
 		case c == ']' || c == '}':
-			s.fail(s.at, "%c where the %c of line %d is to be closed", c, s.text[from], Line(s.text, from))
+			s.fail(s.at, "found %c, but the %c of line %d is not closed", c, s.text[from], Line(s.text, from))
 		}
 		entry()
 		if s.space(); s.fault != nil {
@@ -184,14 +184,14 @@ func (s *scanner) entries(depth int, end byte, entry func()) {
 
 func (s *scanner) member(depth int) {
 	if s.next() != '"' {
-		s.fail(s.at, "%s where a name in double quotes (\") belongs", s.here())
+		s.fail(s.at, "found %s, expected a name in double quotes (\")", s.here())
 		return
 	}
 	from := s.at
 	s.string()
 	s.name = s.text[from:s.at]
 	if s.space(); s.next() != ':' {
-		s.fail(s.at, "%s where a colon belongs", s.here())
+		s.fail(s.at, "found %s, expected a colon", s.here())
 		return
 	}
 	s.at++
@@ -206,14 +206,14 @@ func (s *scanner) string() {
 		r, n := utf8.DecodeRune(s.text[min(s.at, len(s.text)):])
 		switch {
 		case s.at >= len(s.text) || c == '\n' || c == '\r':
-			s.fail(from, "a text without a closing quote")
+			s.fail(from, "a string has no closing quote")
 		case c == '"':
 			s.at++
 			return
 		case c == '\\':
 			s.escape()
 		case c < ' ':
-			s.fail(s.at, "a control character (%02X) in a text", c)
+			s.fail(s.at, "a control character (%02X) in a string", c)
 		case r == utf8.RuneError && n == 1:
 			s.fail(s.at, "%s", notUTF8(c))
 		default:
@@ -229,7 +229,7 @@ func (s *scanner) escape() {
 	}
 	sequence := s.text[s.at:min(len(s.text), s.at+n)]
 	if !json.Valid(slices.Concat([]byte{'"'}, sequence, []byte{'"'})) {
-		s.fail(s.at, "%s is no escape sequence: a backslash is written \\\\", strings.ToValidUTF8(string(sequence[:min(2, len(sequence))]), "?"))
+		s.fail(s.at, "%s is not an escape sequence: write a backslash as \\\\", strings.ToValidUTF8(string(sequence[:min(2, len(sequence))]), "?"))
 		return
 	}
 	s.at += n
@@ -248,16 +248,16 @@ func (s *scanner) word() {
 	s.at = from
 	switch {
 	case len(word) == 0:
-		s.fail(from, "%s where a value belongs", s.here())
+		s.fail(from, "found %s, expected a value", s.here())
 	case secretName.Match(s.name):
-		s.fail(from, "this value belongs in double quotes (\")")
+		s.fail(from, "put this value in double quotes (\")")
 	case !utf8.Valid(word):
 		s.fail(from, "%s", s.here())
 	case bytes.HasPrefix(word, []byte("```")):
-		s.fail(from, "``` is no JSON: leave out the lines that begin with it")
+		s.fail(from, "``` is not JSON: remove the lines that begin with it")
 	case word[0] >= '0' && word[0] <= '9' || word[0] == '-' || word[0] == '+' || word[0] == '.':
-		s.fail(from, "%.40s is no number: a text belongs in double quotes (\")", word)
+		s.fail(from, "%.40s is not a number: put a string in double quotes (\")", word)
 	default:
-		s.fail(from, "%.40s is no value: a text belongs in double quotes (\"), and else there are true, false and null", word)
+		s.fail(from, "%.40s is not a JSON value: put a string in double quotes (\"), or write true, false or null", word)
 	}
 }

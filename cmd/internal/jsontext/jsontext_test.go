@@ -53,11 +53,11 @@ func TestWhatPeopleWriteIsRead(t *testing.T) {
 func TestFaultsSayWhatIsSeenAndWhere(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                       "line 1, column 1: the end of the file where a value belongs",
-		"{\n \"ä\": 1,,\n}":      "line 2, column 9: a comma too many",
-		`{"password": hush}`:     `line 1, column 14: this value belongs in double quotes (")`,
-		`{"src-uri": ['hush']}`:  `line 1, column 14: this value belongs in double quotes (")`,
+		"{\n \"ä\": 1,,\n}":      "line 2, column 9: extra comma",
+		`{"password": hush}`:     `line 1, column 14: put this value in double quotes (")`,
+		`{"src-uri": ['hush']}`:  `line 1, column 14: put this value in double quotes (")`,
 		`{"password": "a"hush"}`: "line 1, column 17: a comma is missing before unquoted text",
-		"[,1]":                   "line 1, column 2: a comma too many",
+		"[,1]":                   "line 1, column 2: extra comma",
 		"{\"a\": 1\n \"b\": 2}":  "line 2, column 2: a comma is missing before '\"'",
 		"[1 2]":                  "line 1, column 4: a comma is missing before '2'",
 		"{\n\"a\": [1\n}":        "line 3, column 1: } where the [ of line 2 is to be closed",
@@ -70,11 +70,11 @@ func TestFaultsSayWhatIsSeenAndWhere(t *testing.T) {
 		"[True]":                 "line 1, column 2: True is no value: a text belongs in double quotes (\"), and else there are true, false and null",
 		"[007]":                  "line 1, column 2: 007 is no number: a text belongs in double quotes (\")",
 		"[\"^amq\\.\"]":          "line 1, column 7: \\. is no escape sequence: a backslash is written \\\\",
-		"[\"a\nb\"]":             "line 1, column 2: a text without a closing quote",
+		"[\"a\nb\"]":             "line 1, column 2: a string has no closing quote",
 		"[\"a\tb\"]":             "line 1, column 4: a control character (09) in a text",
-		"```json\n{}\n```":       "line 1, column 1: ``` is no JSON: leave out the lines that begin with it",
+		"```json\n{}\n```":       "line 1, column 1: ``` is not JSON: remove the lines that begin with it",
 		"{}\n{}":                 "line 2, column 1: there is more behind the end: '{'",
-		"/* a":                   "line 1, column 1: a comment without an end",
+		"/* a":                   "line 1, column 1: unterminated comment",
 		"[\n\xff]":               "line 2, column 1: a byte (FF) that is no UTF-8: save the file with the encoding UTF-8",
 	} {
 		_, err := Read([]byte(text))

@@ -86,7 +86,7 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 		t.Fatalf("%d %s", status, text)
 	}
 	// What cannot be read hides only what may follow from it.
-	for _, want := range []string{"line 2: users: name: number", "spells: such definitions are not known", "vhosts: '': vhost name is empty"} {
+	for _, want := range []string{"line 2: users: name: number", "spells: unknown section", "vhosts: '': vhost name is empty"} {
 		if !strings.Contains(strings.Join(answer.Faults, "\n"), want) {
 			t.Errorf("no fault %q in %q", want, answer.Faults)
 		}

@@ -68,14 +68,14 @@ func Check(get Get, rules definitions.State) (*Report, error) {
 	}
 	r := &Report{Version: about.Version, Queues: len(queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(connections)}
 	for _, fault := range plan.LeftOut {
-		r.InTheWay = append(r.InTheWay, Finding{fault, "change it there, or leave it out: definitions import --skip-refused"})
+		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with definitions import --skip-refused"})
 	}
 	for _, q := range queues {
 		r.Messages += q.Messages
 		r.Bytes += q.Bytes
 		if q.Type == "stream" && q.Messages > 0 {
 			r.InTheWay = append(r.InTheWay, Finding{fmt.Sprintf("queue '%s' in vhost '%s' is a stream with %s", q.Name, q.Vhost, plural(q.Messages, "message")),
-				"what a stream holds does not move: have its publishers change over first, and its readers once they have read all"})
+				"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
 		}
 	}
 	r.Seconds = max(float64(r.Messages)/messagesPerSecond, float64(r.Bytes)/bytesPerSecond)
@@ -119,9 +119,9 @@ type plugin struct{ name, does, remedy string }
 
 // plugins do something for clients that nobody does here.
 var plugins = []plugin{
-	{"rabbitmq_auth_backend_ldap", "logins by LDAP", "give its users passwords or certificates here"},
-	{"rabbitmq_auth_backend_oauth2", "logins by OAuth 2", "give its users passwords or certificates here"},
-	{"rabbitmq_auth_backend_http", "another server judges logins", "give its users passwords or certificates here"},
+	{"rabbitmq_auth_backend_ldap", "LDAP authentication", "give its users passwords or client certificates in Understudy"},
+	{"rabbitmq_auth_backend_oauth2", "OAuth 2 authentication", "give its users passwords or client certificates in Understudy"},
+	{"rabbitmq_auth_backend_http", "authentication by an external server", "give its users passwords or client certificates in Understudy"},
 }
 
 // foreign are the clients that speak what is not spoken here, by protocol.
@@ -134,7 +134,7 @@ func foreign(all []connection) (list []Finding) {
 	}
 	for protocol, names := range by {
 		list = append(list, Finding{fmt.Sprintf("%s over %s", some(len(names), "client", names[0]), cmp.Or(protocol, "an unknown protocol")),
-			"have them speak AMQP 0-9-1 or 1.0"})
+			"switch these clients to AMQP 0-9-1 or 1.0"})
 	}
 	slices.SortFunc(list, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
 	return list

@@ -14,27 +14,27 @@ type difference struct {
 }
 
 var differences = []difference{
-	{"queue that is not durable", "it outlives a restart, and goes a day after it if nobody uses it",
+	{"queue that is not durable", "it survives a restart, and is deleted a day later if unused",
 		queues(func(q *api.DefinedQueue) bool { return !bool(q.Durable) })},
-	{"queue that refuses publishes when it is full", "a publish to several queues of which one refuses it enters none",
+	{"queue that refuses publishes when it is full", "if one of a message's queues rejects it, none of them receives it",
 		queues(func(q *api.DefinedQueue) bool { return argument(q, "x-overflow") == `"reject-publish"` })},
-	{"queue that is durable and auto-delete", "it stays when its consumer's node dies, until a consumer comes and leaves",
+	{"queue that is durable and auto-delete", "it survives the failure of its consumer's node, until another consumer subscribes and cancels",
 		queues(func(q *api.DefinedQueue) bool { return bool(q.Durable) && bool(q.AutoDelete) })},
-	{"queue of the type quorum with priorities", "it has as many as it says",
+	{"queue of the type quorum with priorities", "it has the number of priorities that it declares",
 		queues(func(q *api.DefinedQueue) bool {
 			return argument(q, "x-queue-type") == `"quorum"` && argument(q, "x-max-priority") != ""
 		})},
-	{"queue with priorities and a length limit", "when it is full the lowest go first",
+	{"queue with priorities and a length limit", "when it is full, the lowest priority is dropped first",
 		queues(func(q *api.DefinedQueue) bool {
 			return argument(q, "x-max-priority") != "" && argument(q, "x-max-length")+argument(q, "x-max-length-bytes") != ""
 		})},
-	{"exchange that delays", "a dead letter that comes to it again is delayed again",
+	{"exchange that delays", "a dead-lettered message that returns to it is delayed again",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-delayed-message" })},
-	{"exchange of the type x-local-random", "it chooses among all queues, for every node has every queue",
+	{"exchange of the type x-local-random", "it chooses among all bound queues, because every node has every queue",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-local-random" })},
-	{"policy whose pattern looks around", "it counts, but for names on which it would take too long",
+	{"policy whose pattern looks around", "it applies, except to names on which the pattern reaches the limit of backtracking",
 		policies(func(p *api.DefinedPolicy) bool { return p.Pattern != nil && around.MatchString(*p.Pattern) })},
-	{"policy for mirrors", "it does nothing: every queue is on all nodes",
+	{"policy for mirrors", "it has no effect: every queue is replicated to all nodes",
 		policies(func(p *api.DefinedPolicy) bool { return p.Definition["ha-mode"] != nil })},
 }
 

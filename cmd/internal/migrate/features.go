@@ -50,9 +50,9 @@ func bridgeFindings(parameters []api.Parameter) (list []Finding) {
 		what := p.Component + " " + called(p.Name, p.Vhost)
 		switch p.Component {
 		case "shovel":
-			list = append(list, Finding{what, "it starts here at the import, beside RabbitMQ's: delete it there, or its connections hold up follow --finish"})
+			list = append(list, Finding{what, "the import starts a second copy here: delete it in RabbitMQ, or its connections block migrate follow --finish"})
 		case "federation-upstream":
-			list = append(list, Finding{what, "its links start here at the import, beside RabbitMQ's: delete it there, or they hold up follow --finish"})
+			list = append(list, Finding{what, "the import starts a second copy of its links here: delete it in RabbitMQ, or its links block migrate follow --finish"})
 		default:
 			continue
 		}
@@ -62,7 +62,7 @@ func bridgeFindings(parameters []api.Parameter) (list []Finding) {
 			list = append(list, Finding{what + " has trust-user-id", "the user-id of another user is removed from its messages"})
 		}
 		if uris := fmt.Sprint(value["src-uri"], value["dest-uri"], value["uri"]); strings.Contains(uris, "localhost") || strings.Contains(uris, "127.0.0.1") {
-			list = append(list, Finding{what + " connects to localhost", "that will be the machine of a node here: use amqp:///VHOST for this cluster"})
+			list = append(list, Finding{what + " connects to localhost", "localhost will be an Understudy node's host: use amqp:///VHOST for this cluster"})
 		}
 	}
 	return list

@@ -233,7 +233,7 @@ func (f *Follow) mood(target queueID) bridge.Mood {
 func (f *Follow) prepare(q *remoteQueue, vhost string) error {
 	if local, exists := f.here[queueID{vhost, q.Name}]; exists {
 		if local.Exclusive {
-			return errors.New("its namesake here is exclusive")
+			return errors.New("the queue with the same name here is exclusive")
 		}
 		return nil
 	}

@@ -50,7 +50,7 @@ func (f *Follow) requireAdministrator() error {
 		return fmt.Errorf("--finish needs RabbitMQ's management API (--from-admin): %w", err)
 	}
 	if !slices.Contains(me.Tags, "administrator") {
-		return fmt.Errorf("user '%s' is no administrator of RabbitMQ, and may not see all its queues and clients: put an administrator into --from", me.Name)
+		return fmt.Errorf("user '%s' is not a RabbitMQ administrator, and may not see all queues and clients: use an administrator in --from", me.Name)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (f *Follow) surveyQueue(ctx context.Context, s *survey, q *remoteQueue) {
 	has := fmt.Sprintf("%s has %s", q.queueID, plural(uint64(count), "message"))
 	switch target := f.targetOf(q.Vhost); {
 	case q.Type == "stream":
-		s.stuck = append(s.stuck, has+" and is a stream, which does not move: delete it once its readers have finished")
+		s.stuck = append(s.stuck, has+" and is a stream, which is not migrated: delete it once its readers have finished")
 	case strings.HasSuffix(q.Name, ".set-aside"):
 		s.stuck = append(s.stuck, has+" that this cluster refused: see their header x-set-aside-reason, then purge the queue")
 	case target == "":

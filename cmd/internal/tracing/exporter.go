@@ -59,7 +59,7 @@ func destinationOf(setting string, log *slog.Logger) (*destination, error) {
 		return nil, nil
 	}
 	if err := CheckEndpoint(text); err != nil {
-		return nil, fmt.Errorf("where spans go: %w", err)
+		return nil, fmt.Errorf("the collector's URL: %w", err)
 	}
 	u, _ := url.Parse(text)
 	d := &destination{name: u.Host}
@@ -69,7 +69,7 @@ func destinationOf(setting string, log *slog.Logger) (*destination, error) {
 	case "http/protobuf", "http/json":
 	default:
 		if d.grpc = u.Port() == "4317"; protocol != "" {
-			log.Warn("OTEL_EXPORTER_OTLP_PROTOCOL is not supported: the collector's port decides", "value", protocol)
+			log.Warn("OTEL_EXPORTER_OTLP_PROTOCOL is not supported: the protocol is chosen by the collector's port", "value", protocol)
 		}
 	}
 	if setting != "" {
@@ -209,7 +209,7 @@ func (e *exporter) note(err error) {
 	case err != nil && !e.failing:
 		e.log.Warn("spans cannot be sent", "to", e.to, "error", withoutHeaders(plain(err)))
 	case err == nil && e.failing:
-		e.log.Info("spans are sent again", "to", e.to)
+		e.log.Info("sending spans has resumed", "to", e.to)
 	}
 	e.failing = err != nil
 }
@@ -236,12 +236,12 @@ func withoutHeaders(err error) string {
 // plain leaves out of an error what a URL may say, and says what helps where the collector speaks gRPC. That one greets and hangs up:
 // what net/http makes of it depends on how far the request was.
 func plain(err error) error {
-	const remedy = "if it speaks gRPC there, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc"
+	const remedy = "if the port serves gRPC, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc"
 	switch text := err.Error(); {
 	case strings.Contains(text, "malformed HTTP response"), strings.Contains(text, "readLoopPeekFailLocked"):
-		return errors.New("the collector does not answer by HTTP: " + remedy)
+		return errors.New("the collector's response is not HTTP: " + remedy)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, net.ErrClosed):
-		return errors.New("the collector hangs up without an answer: " + remedy)
+		return errors.New("the collector closed the connection without a response: " + remedy)
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
 		return op

@@ -16,7 +16,7 @@ import (
 // CheckSampling says what is wrong with a setting that is to say which messages are traced.
 func CheckSampling(text string) error {
 	if _, ok := core.ParseSampling(text); !ok {
-		return fmt.Errorf("%q is none of follow, off, and a share from 0 to 1 such as 0.01", text)
+		return fmt.Errorf("%q must be follow, off, or a ratio from 0 to 1 such as 0.01", text)
 	}
 	return nil
 }
@@ -37,11 +37,11 @@ func samplingOf(setting string, log *slog.Logger) (s core.Sampling, err error) {
 	case "traceidratio", "parentbased_traceidratio":
 		argument := cmp.Or(keyword("OTEL_TRACES_SAMPLER_ARG"), "1")
 		if s.Share, err = strconv.ParseFloat(argument, 64); err != nil || !(s.Share >= 0 && s.Share <= 1) {
-			log.Warn("OTEL_TRACES_SAMPLER_ARG is not a share from 0 to 1: 1 is used", "value", argument)
+			log.Warn("OTEL_TRACES_SAMPLER_ARG is not a ratio from 0 to 1: using 1", "value", argument)
 			s.Share = 1
 		}
 	default:
-		log.Warn("OTEL_TRACES_SAMPLER is not supported: the publishers' sampling is followed", "value", name)
+		log.Warn("OTEL_TRACES_SAMPLER is not supported: using the publishers' sampling decisions", "value", name)
 	}
 	return s, nil
 }

@@ -65,7 +65,7 @@ func New(o Options) (*Tracer, error) {
 	}
 	t, err := begin(o)
 	if err != nil {
-		o.Logger.Warn("nothing is traced", "error", err)
+		o.Logger.Warn("tracing is disabled", "error", err)
 		return nil, nil
 	}
 	return t, nil

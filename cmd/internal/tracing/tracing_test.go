@@ -313,7 +313,7 @@ func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
 			defer cancel()
 			said.next(ctx, t, "spans cannot be sent")
 			r.Fail(nil)
-			said.next(ctx, t, "spans are sent again")
+			said.next(ctx, t, "sending spans has resumed")
 			if _, err := r.Await(ctx, func(all []spans.Span) bool { return len(all) > 0 }); err != nil {
 				t.Fatalf("no span after the collector's return: %v", err)
 			}
