@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 )
 
 // answerBytes of a long answer are gathered before they are sent.
@@ -93,8 +94,8 @@ func decodeWith(w http.ResponseWriter, d *json.Decoder, v any) bool {
 func unreadable(w http.ResponseWriter, err error) {
 	var big *http.MaxBytesError
 	if errors.As(err, &big) {
-		fail(w, http.StatusRequestEntityTooLarge, "bad_request", fmt.Sprintf("a body has at most %d bytes", big.Limit))
+		fail(w, http.StatusRequestEntityTooLarge, "bad_request", fmt.Sprintf("the request body exceeds the limit of %d bytes", big.Limit))
 		return
 	}
-	fail(w, http.StatusBadRequest, "bad_request", "body: "+err.Error())
+	fail(w, http.StatusBadRequest, "bad_request", "body: "+jsontext.Explain(err).Error())
 }

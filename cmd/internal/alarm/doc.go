@@ -1,10 +1,12 @@
-// Package alarm judges whether a node runs short of memory or disk, so that publishers can be made to wait in time.
+// Package alarm decides whether a node is low on memory or disk, so that publishers can be blocked
+// in time.
 //
-// Guarantees: judging is a pure function of what the gauges show, of the limits, and of the alarms before; an alarm that is
-// on goes off only when its gauge is clear of the limit by some way, so that it does not flutter. A gauge that cannot be
-// read raises nothing.
+// Guarantees: Evaluate is a pure function of the readings, the limits and the previous alarms. An
+// alarm clears only when its reading is some way below the limit, so it does not flap. A gauge that
+// cannot be read raises no alarm.
 //
-// Not guaranteed: that memory or disk suffices until publishers have stopped; that is for the limits to see to.
+// Not guaranteed: that memory or disk lasts until the publishers have stopped. The limits must
+// leave room for that.
 //
 // Concurrency: pure functions; a Gauges may be called from any goroutine.
 package alarm

@@ -1,9 +1,10 @@
-// Package api is the JSON of the admin API: what the server writes and the verbs of the command line read. Field names
-// are RabbitMQ's where it has the thing.
+// Package api defines the JSON of the admin API, which the server writes and the subcommands read.
+// Fields that RabbitMQ also has use its names.
 //
-// Guarantees: fields are added, never renamed or given another meaning.
+// Guarantees: fields are added, but never renamed or given another meaning.
 //
-// Not guaranteed: that every field of RabbitMQ's is there; a field that we cannot fill truthfully is left out.
+// Not guaranteed: that every field of RabbitMQ is present. A field that cannot be filled correctly
+// is omitted.
 //
 // Concurrency: plain values.
 package api

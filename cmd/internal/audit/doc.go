@@ -1,14 +1,14 @@
-// Package audit keeps a node's record of who came in, who was turned away and who changed what users may do: one JSON
-// object a line, appended to a file.
+// Package audit writes a node's audit log: logins, refused logins and changes of permissions, as
+// one JSON object per line.
 //
-// Guarantees: a line that was kept (Keep) outlasts a power cut, and all before it. One that was noted (Note) is synced at once
-// or a tenth of a second after what was synced before it: a power cut, and a process that is killed, take the lines of a moment at most.
-// The files take a bounded amount of disk; the oldest lines go first. No line holds a password, a hash or content of a message. A
-// line is whole: what a power cut tore goes at the next start, with a warning. Note never waits for the disk, and takes a
-// bounded amount of memory.
+// Guarantees: a line written by Keep survives a power failure, as do all earlier lines. A line
+// written by Note is synced at most 100 ms after the previous sync. Note never waits for the disk,
+// and its memory is bounded. Disk use is bounded too; the oldest lines are deleted first. No line
+// contains a password, a hash or message content. The next start discards an incomplete line, with
+// a warning.
 //
-// Not guaranteed: a line that cannot be written, or noted while the disk stands still and a MiB waits for it, is told to the
-// logger and is lost: nobody is turned away for it.
+// Not guaranteed: delivery of a line that cannot be written, or that is noted while 1 MiB already
+// waits for a stalled disk. The loss is logged, and no client is refused because of it.
 //
-// Concurrency: a Log is safe for use by any number of goroutines.
+// Concurrency: a Log is safe for concurrent use.
 package audit

@@ -1,12 +1,17 @@
-// Package backup takes backups of a cluster through its standby link, and makes folders of nodes out of them.
+// Package backup takes backups of a cluster over its replication link, and restores them into data
+// directories.
 //
-// A backup is a standby that never wakes: a snapshot of every group, and the entries that follow, in files. DESIGN.md has their form.
+// A backup holds the same data as a standby: a snapshot of every Raft group and the entries after
+// it. DESIGN.md describes the files.
 //
-// Guarantees: a backup that is listed as whole was complete once, and on disk. No file is ever written over. Every file's SHA-256 is
-// known beforehand (from its name, or from the manifest), every entry's place in its log is checked, and a restore uses nothing that does not fit. Two runs into
-// one place disturb each other in nothing. Memory is bounded by a piece's size.
+// Guarantees: a backup that is listed as complete was once complete and on disk. No file is
+// overwritten. Every file's SHA-256 is known from its name or the manifest, every entry's log
+// position is checked, and a restore uses nothing that fails these checks. Two runs can share a
+// location. Memory is bounded by the size of one log piece.
 //
-// Not guaranteed: secrecy. The files hold messages and hashes of passwords as they are.
+// Not guaranteed: secrecy. The files contain messages, password hashes and shovel passwords
+// unencrypted.
 //
-// Concurrency: Run, List, Verify and a Past belong to one goroutine each; any number of them may use one Place.
+// Concurrency: Run, List, Verify and a Past each belong to one goroutine; any number of them may
+// share a Place.
 package backup

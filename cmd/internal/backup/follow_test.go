@@ -92,7 +92,7 @@ func TestAQueueThatWasDeletedIsBackWithItsMessagesAtTheMomentBefore(t *testing.T
 	}
 
 	for at, says := range map[time.Time]string{
-		before.Add(-time.Hour): "no backup has the state of", before.Add(time.Hour): "no backup has the state of",
+		before.Add(-time.Hour): "no backup covers", before.Add(time.Hour): "no backup covers",
 	} {
 		if _, err := restored(t, o.To, at, nodetest.Settings(t, 1)); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("restored to %v: %v", at, err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -107,7 +108,7 @@ func (b *Backup) take(ctx context.Context, f File, name string) error {
 	case strings.HasPrefix(name, manifestName) && path.Ext(name) == manifestEnd:
 		text, err := b.read(ctx, f.Name, manifestBytesMax)
 		if err == nil {
-			err = json.Unmarshal(text, &b.manifest)
+			err = jsontext.Explain(json.Unmarshal(text, &b.manifest))
 		} else if !errors.As(err, new(damaged)) {
 			return err
 		}

@@ -86,7 +86,7 @@ func TestASourceThatDoesNotKnowBackupsIsToldNothingAndRefused(t *testing.T) {
 	defer old.Close()
 	_, o := source(t)
 	o.Sources = []string{old.Listener.Addr().String()}
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "upgrade the source first") {
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "upgrade the cluster first") {
 		t.Errorf("it was backed up: %v", err)
 	}
 }

@@ -1,10 +1,10 @@
-// Package certs makes TLS settings from PEM files that are read again when they change, so that a renewed certificate
-// needs no restart.
+// Package certs builds TLS configurations from PEM files and reloads the files when they change, so
+// that a renewed certificate needs no restart.
 //
-// Guarantees: a handshake uses the files as they are; files that have become unreadable or do not fit each other leave
-// the last good ones in use and are reported once per change.
+// Guarantees: a handshake uses the current files. If they are unreadable or do not match, the last
+// valid files stay in use, and the error is logged once per change.
 //
-// Not guaranteed: that connections made earlier learn of a change.
+// Not guaranteed: that existing connections notice a change.
 //
 // Concurrency: safe for any number of handshakes.
 package certs

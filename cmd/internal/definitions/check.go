@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
@@ -224,7 +225,7 @@ func (c *check) parameter(p api.Parameter) {
 	case api.ComponentOperatorPolicy:
 		var policy api.NewPolicy
 		if err := json.Unmarshal(p.Value, &policy); err != nil {
-			c.fault("parameters: operator policy '%s': %v", p.Name, misfit(err))
+			c.fault("parameters: operator policy '%s': %v", p.Name, jsontext.Explain(err))
 			return
 		}
 		c.policy("operator policies", p.Vhost, p.Name, policy, true, exactIn(p.Exact))
@@ -256,7 +257,7 @@ func (c *check) bridge(p api.Parameter) {
 func (c *check) limits(p api.Parameter) {
 	var values map[string]int64
 	if err := json.Unmarshal(p.Value, &values); err != nil {
-		c.fault("parameters: limits of vhost '%s': %v", p.Vhost, misfit(err))
+		c.fault("parameters: limits of vhost '%s': %v", p.Vhost, jsontext.Explain(err))
 		return
 	}
 	w := c.within("parameters", "limits", p.Vhost)

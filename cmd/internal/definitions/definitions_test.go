@@ -104,19 +104,19 @@ var place = regexp.MustCompile(`^line \d+(, column \d+)?: `)
 
 func TestAFaultDoesNotHideTheNext(t *testing.T) {
 	for _, c := range []struct{ name, text, vhost, want string }{
-		{"no JSON", `{`, "", "the file ends, and the { of line 1"}, {"no object", `[]`, "", "definitions are a JSON object"}, {"more", `{}{}`, "", "there is more behind the end"},
-		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "", "queues is no list|users is no list|exchanges: number has no place|exchanges: name: number has no place there"},
+		{"no JSON", `{`, "", "the file ends, and the { of line 1"}, {"no object", `[]`, "", "definitions must be a JSON object"}, {"more", `{}{}`, "", "after the end of the JSON value"},
+		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "", "queues must be a list|users must be a list|exchanges: the value must be an object|exchanges: name must be a string there"},
 		{"of a file that can be read in part", `{"users":7,"vhosts":[7],"policies":7,"queues":[7,{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}],
 			"permissions":[{"user":"of the file","vhost":"of the file"},{"user":"guest","vhost":"/","write":"("}],
 			"bindings":[{"vhost":"/","source":"x","destination":"of the file","destination_type":"queue"}]}`, "",
-			"users is no list|vhosts: number|policies is no list|queues: number|permissions: 'guest'|queues: 'n'"},
+			"users must be a list|vhosts: number|policies must be a list|queues: number|permissions: 'guest'|queues: 'n'"},
 		{"and none for what follows", `{"exchanges":[{"vhost":"/","name":"c","type":"cubic"}],"queues":[{"vhost":"/","name":"n","arguments":{"x-max-length":null,"n":1e999}}],
 			"bindings":[{"vhost":"/","source":"c","destination":"q","destination_type":"queue"},{"vhost":"/","source":"x","destination":"n","destination_type":"queue"},
 				{"vhost":"/","source":"x","destination":"c","destination_type":"exchange"},{"vhost":"/","source":"x","destination":"nowhere","destination_type":"queue"}]}`, "",
 			"queues: 'n'|exchanges: 'c'|bindings: 'x' to queue 'nowhere'"},
-		{"unknown lists", `{"a":[1],"b":{"c":1},"d":[],"e":{},"f":1,"g":"x"}`, "", "a: such definitions|b: such definitions"},
-		{"of one vhost", `{"users":[{"name":"u"}],"permissions":[{"user":"u"}],"metadata":{"a":1},"limits":[1]}`, "/", "permissions: those belong|users: those belong"},
-		{"of the cluster", `{"metadata":{"a":1},"limits":[1]}`, "", "metadata: such|limits: such"},
+		{"unknown lists", `{"a":[1],"b":{"c":1},"d":[],"e":{},"f":1,"g":"x"}`, "", "a: unknown section|b: unknown section"},
+		{"of one vhost", `{"users":[{"name":"u"}],"permissions":[{"user":"u"}],"metadata":{"a":1},"limits":[1]}`, "/", "permissions: this section belongs|users: this section belongs"},
+		{"of the cluster", `{"metadata":{"a":1},"limits":[1]}`, "", "metadata: unknown|limits: unknown"},
 		{"no vhost", `{"queues":[{"name":"a"}]}`, "", "queues: 'a' names no vhost"},
 		{"names", `{"queues":[{"vhost":"/","name":"\u001b"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"` + strings.Repeat("k", 256) + `"}]}`, "", "queues: invalid name|bindings: routing key has 256 bytes"},
 		{"what a rehearsal refuses", `{"exchanges":[{"vhost":"/","name":"c","type":"cubic"},{"vhost":"/","name":"d","type":"direct"}],"queues":[{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}]}`, "",
@@ -167,7 +167,7 @@ func TestTheRestOfAFileIsPlannedAndWhatIsLeftOutIsNamedWithItsPlace(t *testing.T
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := `line 1: users: number has no place there
+	want := `line 1: users: the value must be an object, not a number
 line 5: spells: unknown section
 line 3: permissions: user 'x' not found
 line 4: parameters: 's' in vhost '/': component teleport not found

@@ -1,11 +1,13 @@
-// Package definitions judges a file of definitions (RabbitMQ's JSON) before any of it is carried out: it reads the file, compares
-// it with what a cluster has, and has a machine of its own rehearse what it declares.
+// Package definitions validates a definitions file (RabbitMQ's JSON) before any of it is imported.
+// It reads the file, compares it with the cluster's state, and applies its declarations to a
+// scratch state machine.
 //
-// Guarantees: Read and Check change nothing, and list every fault, not the first alone. What Check lets through the machines take
-// if they still have what the State says: a rehearsal is the machine's own code. A Plan is idempotent: carried out twice, or
-// once more after it was cut short, it leaves the same.
+// Guarantees: Read and Check change nothing, and list every error, not only the first. The cluster
+// accepts everything that Check accepts, provided that State is still current, because the dry run
+// uses the real state machine. A Plan is idempotent: running it twice, or again after an
+// interruption, gives the same result.
 //
-// Not guaranteed: that the cluster is still what State says when a Plan is carried out.
+// Not guaranteed: that State is still current when a Plan runs.
 //
 // Concurrency: plain functions and values.
 package definitions

@@ -56,7 +56,7 @@ func into[T any](to *[]T) func(json.RawMessage) error {
 	return func(text json.RawMessage) error {
 		var x T
 		if err := json.Unmarshal(text, &x); err != nil {
-			return misfit(err)
+			return jsontext.Explain(err)
 		}
 		*to = append(*to, x)
 		return nil
@@ -82,22 +82,6 @@ func (f *File) countLines(text []byte) int {
 func (f *File) Text() []byte {
 	text, _ := json.Marshal(f.texts) // pieces of JSON
 	return text
-}
-
-// misfit says what JSON was found in the place of something else.
-func misfit(err error) error {
-	var found *json.UnmarshalTypeError
-	switch {
-	case !errors.As(err, &found):
-		return err
-	case found.Field == "":
-		return fmt.Errorf("%s has no place there", found.Value)
-	}
-	_, field, nested := strings.Cut(found.Field, ".")
-	if !nested || !strings.HasPrefix(found.Field, "New") { // a struct of package api's own
-		field = found.Field
-	}
-	return fmt.Errorf("%s: %s has no place there", field, found.Value)
 }
 
 // Read reads files; with a vhost all that they define is of that vhost, whatever they say. Texts and numbers that RabbitMQ's

@@ -1,10 +1,11 @@
-// Package jsontable is AMQP field tables as the JSON of the admin API and of definitions files.
+// Package jsontable converts between AMQP field tables and the JSON of the admin API and of
+// definitions files.
 //
-// Guarantees: what Encode has read Decode gives back: objects, lists, texts, truth values, null, whole numbers of 64 bits and
-// doubles. Encode's tables keep to the limits of package message, and have their keys in order.
+// Guarantees: Decode returns the values that Encode read: objects, lists, strings, booleans, null,
+// 64-bit integers and doubles. Encode sorts keys, and enforces the limits of package message.
 //
-// Not guaranteed: types that JSON has not. Byte arrays become base64, timestamps RFC 3339, and small
-// integers 64 bits. Survives reports whether a table loses anything.
+// Not guaranteed: types that JSON does not have. Byte arrays become base64, timestamps RFC 3339,
+// and small integers 64-bit integers. Survives reports whether a table converts without loss.
 //
 // Concurrency: plain functions.
 package jsontable

@@ -1,10 +1,10 @@
-// Package jsontext reads JSON files as people write and save them.
+// Package jsontext reads JSON files as people write and save them, and explains their errors.
 //
-// Guarantees: Read answers JSON as the standard has it, line for line the text that it was given, or a Fault that says in the words of
-// somebody who looks at the file what is wrong, and where. Byte-order marks, UTF-16, comments, odd spaces and a comma behind the last
-// entry are read.
+// Guarantees: Read returns standard JSON with the same line numbers as its input, or a Fault with
+// the position and cause of the error. It accepts byte order marks, UTF-16, comments, unusual
+// spaces and trailing commas. Explain removes Go's type names from the errors of encoding/json.
 //
-// Not guaranteed: text in another encoding. Its bytes are a fault, since nobody can say which letters they were.
+// Not guaranteed: other encodings. They are refused, because their characters cannot be identified.
 //
-// Concurrency: none; all is functions.
+// Concurrency: pure functions.
 package jsontext

@@ -52,7 +52,7 @@ func TestWhatPeopleWriteIsRead(t *testing.T) {
 
 func TestFaultsSayWhatIsSeenAndWhere(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                       "line 1, column 1: the end of the file where a value belongs",
+		"":                       "line 1, column 1: found the end of the file, expected a value",
 		"{\n \"ä\": 1,,\n}":      "line 2, column 9: extra comma",
 		`{"password": hush}`:     `line 1, column 14: put this value in double quotes (")`,
 		`{"src-uri": ['hush']}`:  `line 1, column 14: put this value in double quotes (")`,
@@ -60,22 +60,22 @@ func TestFaultsSayWhatIsSeenAndWhere(t *testing.T) {
 		"[,1]":                   "line 1, column 2: extra comma",
 		"{\"a\": 1\n \"b\": 2}":  "line 2, column 2: a comma is missing before '\"'",
 		"[1 2]":                  "line 1, column 4: a comma is missing before '2'",
-		"{\n\"a\": [1\n}":        "line 3, column 1: } where the [ of line 2 is to be closed",
+		"{\n\"a\": [1\n}":        "line 3, column 1: found }, but the [ of line 2 is not closed",
 		"{\n\"a\": [1":           "line 2, column 8: the file ends, and the [ of line 2 is not closed",
-		"{\"a\" 1}":              "line 1, column 6: '1' where a colon belongs",
-		"{a: 1}":                 "line 1, column 2: 'a' where a name in double quotes (\") belongs",
-		"{'a': 1}":               "line 1, column 2: ''' where a name in double quotes (\") belongs",
-		"{“a”: 1}":               "line 1, column 2: '“' where a name in double quotes (\") belongs",
-		"[\"Auftr\xe4ge\"]":      "line 1, column 8: a byte (E4) that is no UTF-8: save the file with the encoding UTF-8",
-		"[True]":                 "line 1, column 2: True is no value: a text belongs in double quotes (\"), and else there are true, false and null",
-		"[007]":                  "line 1, column 2: 007 is no number: a text belongs in double quotes (\")",
-		"[\"^amq\\.\"]":          "line 1, column 7: \\. is no escape sequence: a backslash is written \\\\",
+		"{\"a\" 1}":              "line 1, column 6: found '1', expected a colon",
+		"{a: 1}":                 "line 1, column 2: found 'a', expected a name in double quotes (\")",
+		"{'a': 1}":               "line 1, column 2: found ''', expected a name in double quotes (\")",
+		"{“a”: 1}":               "line 1, column 2: found '“', expected a name in double quotes (\")",
+		"[\"Auftr\xe4ge\"]":      "line 1, column 8: invalid UTF-8 (byte E4): save the file as UTF-8",
+		"[True]":                 "line 1, column 2: True is not a JSON value: put a string in double quotes (\"), or write true, false or null",
+		"[007]":                  "line 1, column 2: 007 is not a number: put a string in double quotes (\")",
+		"[\"^amq\\.\"]":          "line 1, column 7: \\. is not an escape sequence: write a backslash as \\\\",
 		"[\"a\nb\"]":             "line 1, column 2: a string has no closing quote",
-		"[\"a\tb\"]":             "line 1, column 4: a control character (09) in a text",
+		"[\"a\tb\"]":             "line 1, column 4: a control character (09) in a string",
 		"```json\n{}\n```":       "line 1, column 1: ``` is not JSON: remove the lines that begin with it",
-		"{}\n{}":                 "line 2, column 1: there is more behind the end: '{'",
+		"{}\n{}":                 "line 2, column 1: unexpected '{' after the end of the JSON value",
 		"/* a":                   "line 1, column 1: unterminated comment",
-		"[\n\xff]":               "line 2, column 1: a byte (FF) that is no UTF-8: save the file with the encoding UTF-8",
+		"[\n\xff]":               "line 2, column 1: invalid UTF-8 (byte FF): save the file as UTF-8",
 	} {
 		_, err := Read([]byte(text))
 		if f := (*Fault)(nil); !errors.As(err, &f) || f.Error() != want {

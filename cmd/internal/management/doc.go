@@ -1,13 +1,14 @@
-// Package management is what the admin API shows of a cluster and changes in it, as one node of it sees and does that: listings,
-// rates, definitions, messages that are looked at or published, users, vhosts, policies and members. Package admin speaks HTTP in
-// front of it; package node owns the parts that it reads and hands them in.
+// Package management implements the admin API on one node: listings, rates, definitions, browsing
+// and publishing messages, users, vhosts, policies and members. Package admin adds HTTP; package
+// node owns the components that this package reads.
 //
-// Guarantees: a change that is answered with success is applied, and this node's listings show it. It is made by the same rules as an
-// AMQP client's, on whichever node it is asked for, and written to the audit record. What only another node knows, that one is asked
-// for; it has two seconds.
+// Guarantees: a successful change has been applied, shows in this node's listings, and is in the
+// audit log. Changes follow the same rules as those of an AMQP client, on every node. Data that
+// only another node has is requested from that node, with a timeout of two seconds.
 //
-// Not guaranteed: that a change which was answered with Unavailable does not come later. That a listing is one cut: what is there all
-// the time is in it once, what comes or goes while it is read may be missing.
+// Not guaranteed: that a change which returned Unavailable is not applied later. A listing is not a
+// snapshot: an object that exists throughout appears once, but one that is created or deleted
+// meanwhile may be missing.
 //
-// Concurrency: everything may be called from any goroutine, after Begin; Answer waits for it.
+// Concurrency: safe for concurrent use after Begin; Answer waits for Begin.
 package management

@@ -1,9 +1,10 @@
-// Package manual keeps what the manual says of the code as the code has it. A part of a page between <!-- NAME --> and <!-- end of NAME -->
-// is made by a test of the package that it tells about; Check compares the two, and writes the part with -args -manual (make reference).
+// Package manual keeps the generated parts of the manual current. A test of the documented package
+// generates the text between <!-- NAME --> and <!-- end of NAME -->. Check compares it with the
+// page, or rewrites it with -args -manual (make reference).
 //
-// Guarantees: a page whose part is not what its test makes fails that test; all else on the page stays as people wrote it.
+// Guarantees: an outdated part fails its test. The rest of the page is never changed.
 //
-// Not guaranteed: that what people wrote beside it is true; interop/product/manual runs the commands.
+// Not guaranteed: that the handwritten text is correct; interop/product/manual runs its commands.
 //
-// Concurrency: one test at a time writes; tests of several packages run in turn (-p 1).
+// Concurrency: one test writes at a time; run several packages with -p 1.
 package manual

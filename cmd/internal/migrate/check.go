@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 )
 
 // Report is what Check has found.
@@ -101,7 +102,7 @@ func (r *Report) Duration() time.Duration {
 func into(get Get, path string, to any) error {
 	text, err := get(path)
 	if err == nil {
-		err = json.Unmarshal(text, to)
+		err = jsontext.Explain(json.Unmarshal(text, to))
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)

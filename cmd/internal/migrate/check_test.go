@@ -57,7 +57,7 @@ func TestWhatIsInTheWayIsNamed(t *testing.T) {
 		"unknown exchange type 'x-recent-history'": {"/api/definitions": `{"vhosts":[{"name":"/"}],"exchanges":[{"vhost":"/","name":"x","type":"x-recent-history","durable":true,"arguments":{}}]}`},
 		"2 clients (such as m1) over MQTT 3.1.1": {
 			"/api/connections": `[{"name":"m1","protocol":"MQTT 3.1.1"},{"name":"m2","protocol":"MQTT 3.1.1"}]`},
-		"logins by LDAP": {"/api/nodes": `[{"enabled_plugins":[]},{"enabled_plugins":["rabbitmq_auth_backend_ldap"]}]`},
+		"LDAP authentication": {"/api/nodes": `[{"enabled_plugins":[]},{"enabled_plugins":["rabbitmq_auth_backend_ldap"]}]`},
 	} {
 		r := check(t, with(a))
 		if len(r.InTheWay) != 1 || !strings.Contains(r.InTheWay[0].What, want) || r.InTheWay[0].Remedy == "" {

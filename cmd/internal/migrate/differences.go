@@ -16,7 +16,7 @@ type difference struct {
 var differences = []difference{
 	{"queue that is not durable", "it survives a restart, and is deleted a day later if unused",
 		queues(func(q *api.DefinedQueue) bool { return !bool(q.Durable) })},
-	{"queue that refuses publishes when it is full", "if one of a message's queues rejects it, none of them receives it",
+	{"queue that rejects publishes when full", "if one of a message's queues rejects it, none of them receives it",
 		queues(func(q *api.DefinedQueue) bool { return argument(q, "x-overflow") == `"reject-publish"` })},
 	{"queue that is durable and auto-delete", "it survives the failure of its consumer's node, until another consumer subscribes and cancels",
 		queues(func(q *api.DefinedQueue) bool { return bool(q.Durable) && bool(q.AutoDelete) })},
@@ -28,13 +28,13 @@ var differences = []difference{
 		queues(func(q *api.DefinedQueue) bool {
 			return argument(q, "x-max-priority") != "" && argument(q, "x-max-length")+argument(q, "x-max-length-bytes") != ""
 		})},
-	{"exchange that delays", "a dead-lettered message that returns to it is delayed again",
+	{"delayed-message exchange", "a dead-lettered message that returns to it is delayed again",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-delayed-message" })},
 	{"exchange of the type x-local-random", "it chooses among all bound queues, because every node has every queue",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-local-random" })},
-	{"policy whose pattern looks around", "it applies, except to names on which the pattern reaches the limit of backtracking",
+	{"policy whose pattern uses lookaround", "it applies, except to names on which the pattern reaches the limit of backtracking",
 		policies(func(p *api.DefinedPolicy) bool { return p.Pattern != nil && around.MatchString(*p.Pattern) })},
-	{"policy for mirrors", "it has no effect: every queue is replicated to all nodes",
+	{"mirroring policy", "it has no effect: every queue is replicated to all nodes",
 		policies(func(p *api.DefinedPolicy) bool { return p.Definition["ha-mode"] != nil })},
 }
 

@@ -1,9 +1,12 @@
-// Package migrate moves a running RabbitMQ's work to this broker. Check reports what is in the way, and Follow moves the messages.
+// Package migrate moves a running RabbitMQ's workload to this broker. Check reports blockers and
+// differences, and Follow moves the messages.
 //
-// Guarantees: Check asks by GET alone, so it changes nothing. What it finds in definitions is what their import refuses, for it is judged by the
-// same code. Follow with Finish returns nil only after RabbitMQ has reported every queue of every vhost empty, and no client.
+// Guarantees: Check sends only GET requests, so it changes nothing. It validates definitions with
+// the same code as the import. Follow with Finish returns nil only after RabbitMQ has reported that
+// every queue of every vhost is empty and that no client is connected.
 //
-// Not guaranteed: that nothing else is in the way. A client that is not connected while Check looks is not seen.
+// Not guaranteed: that Check finds every blocker. It cannot see a client that is not connected at
+// the time.
 //
 // Concurrency: a Follow is run once, by one goroutine.
 package migrate

@@ -1,9 +1,11 @@
-// Package nodetest is what tests with whole nodes share: settings for a node on this machine, waits, and clients of its ports.
+// Package nodetest has helpers for tests that run complete nodes: loopback settings, waits, and
+// clients of a node's ports.
 //
-// Guarantees: every wait is bounded by Patience and ends the test with a line that says what was waited for. Whatever it opens is
-// closed when the test ends.
+// Guarantees: every wait is bounded by Timeout, and a failed wait names its condition. Everything
+// that a helper opens is closed when the test ends.
 //
-// Not guaranteed: anything about a node that the test did not start: it knows ports alone, and imports no node.
+// Not guaranteed: anything about a node that the test did not start. The package knows only ports,
+// and does not import node.
 //
-// Concurrency: functions that may end the test belong to the test's goroutine.
+// Concurrency: functions that can fail the test must run on the test's goroutine.
 package nodetest

@@ -1,9 +1,11 @@
-// Package tidy holds the tests of the house itself: what may import what, the purity of core, that every package says its
-// contract, and that documents name what exists. It has no code of its own but for the test runner in runtests.
+// Package tidy contains the tests of the repository's own rules: allowed imports, the purity of
+// core, package contracts, names and wording, and references in documents. Its only other code is
+// the test runner in runtests.
 //
-// Guarantees: a rule that is broken fails a test that names file, line and rule.
+// Guarantees: a broken rule fails a test that names the file, the line and the rule.
 //
-// Not guaranteed: that code which calls into core through an interface is pure; the rules look at core's own text.
+// Not guaranteed: the purity of code that core calls through an interface. The rules examine only
+// core's own source.
 //
 // Concurrency: tests only.
 package tidy

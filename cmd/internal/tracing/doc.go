@@ -1,14 +1,16 @@
-// Package tracing tells of traced messages as OpenTelemetry spans: their publish, commit, deliveries, settlements and what else becomes of
-// them, in the trace that their publisher began.
+// Package tracing exports OpenTelemetry spans for the publish, commit, deliveries and settlements
+// of a message, in the trace that its publisher started.
 //
-// Which messages are traced the publisher's node decides, once (Tracer.Begin); the machine keeps what it says beside the message
-// (core/trace.go) and says step by step what becomes of it. The ids of spans are computed from the trace and the step, so every node
-// can name the parent and the attempt before, and no node remembers any.
+// The publisher's node decides once whether a message is traced (Tracer.Begin). The state machine
+// stores the trace context with the message (core/trace.go) and reports each step. Span ids are
+// computed from the trace and the step, so any node can name a parent or an earlier attempt without
+// storing spans.
 //
-// Guarantees: messages never wait for spans. What cannot be sent in time is dropped and counted (Counts). Spans have no bodies, users, or headers
-// but the message's id.
+// Guarantees: messages never wait for spans. Spans that cannot be sent in time are dropped and
+// counted (Counts). Spans contain no bodies, user names or headers, except the message id.
 //
-// Not guaranteed: that a span arrives. What a node that dies has not sent is lost, about a second's worth.
+// Not guaranteed: that a span arrives. A node that crashes loses about one second of spans.
 //
-// Concurrency: safe from any goroutine. The methods of a nil *Tracer do nothing, but for Begin. All of OpenTelemetry is behind this package.
+// Concurrency: safe for concurrent use. The methods of a nil *Tracer do nothing, except Begin. No
+// other package imports OpenTelemetry.
 package tracing

@@ -1,11 +1,13 @@
-// Package vhosts says what is left to do until the system group and the data groups agree on which vhosts there are.
+// Package vhosts plans the commands that make the system group and the data groups agree on the set
+// of vhosts.
 //
-// Guarantees: Plan is a function of what the groups hold and of nothing else. Carrying out any part of a plan, in any
-// order, twice or late, and planning again from what is there then, comes to an end at which each vhost that is registered
-// is held by its group, under its registered name, and no vhost that was buried is held by any. A vhost that a group holds
-// and that was never buried is in no plan to be deleted.
+// Guarantees: Plan depends only on the groups' state. Running any part of a plan, in any order,
+// twice or late, and then planning again converges: each registered vhost exists in its group under
+// its registered name, and no group holds a vhost that has a tombstone. No plan deletes a vhost
+// that has no tombstone.
 //
-// Not guaranteed: that what it was given is up to date. Commands of an outdated plan do nothing, or are undone by a later one.
+// Not guaranteed: that the input is current. The commands of an outdated plan have no effect, or a
+// later plan reverts them.
 //
-// Concurrency: none of its own; Plan may be called from any goroutine.
+// Concurrency: Plan may be called from any goroutine.
 package vhosts

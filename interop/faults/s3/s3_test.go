@@ -154,8 +154,14 @@ func channel(t *testing.T, n *harness.Node) *amqp.Channel {
 }
 
 func TestBackupAndRestore(t *testing.T) {
-	t.Run("direct", func(t *testing.T) { backUpAndRestore(t, startMinIO(t), false) })
-	t.Run("behind a proxy that stalls", func(t *testing.T) { backUpAndRestore(t, stallingProxy(t, startMinIO(t)), true) }) // two minutes
+	t.Run("direct", func(t *testing.T) { backUpAndRestore(t, startMinIO(t)) })
+	t.Run("behind a proxy that stalls", func(t *testing.T) {
+		backedUp, restored := backUpAndRestore(t, stallingProxy(t, startMinIO(t)), "--s3-stall-timeout=3s")
+		if !strings.Contains(backedUp, "has stalled") || !strings.Contains(restored, "has stalled") {
+			t.Errorf("a stall is not logged:\n%s\n%s", backedUp, restored)
+		}
+	})
+	t.Run("with the default stall timeout", func(t *testing.T) { backUpAndRestore(t, stallingProxy(t, startMinIO(t))) })
 }
 
 // startFilled starts a node with messages, and returns their bodies and the arguments of a backup.
@@ -175,9 +181,10 @@ func startFilled(t *testing.T) (source *harness.Node, bodies [][]byte, run []str
 	return source, bodies, []string{"backup", "run", "--source", source.Link, "--link-token-file", token, "--to", place, "--keep", "1"}
 }
 
-func backUpAndRestore(t *testing.T, store string, stalls bool) {
+// backUpAndRestore returns the output of the first backup and of the restore.
+func backUpAndRestore(t *testing.T, store string, flags ...string) (backedUp, restored string) {
 	source, bodies, run := startFilled(t)
-	backedUp := understudy(t, store, run...)
+	backedUp = understudy(t, store, append(run, flags...)...)
 	if again := understudy(t, store, run...); strings.Contains(again, "could not be removed") {
 		t.Errorf("pruning: %s", again)
 	}
@@ -189,10 +196,7 @@ func backUpAndRestore(t *testing.T, store string, stalls bool) {
 	}
 
 	target := harness.New(t, harness.Options{Args: []string{"--groups", "1"}}).Node(1)
-	restored := understudy(t, store, "restore", "--from", place, "--data", target.Data)
-	if stalls && (!strings.Contains(backedUp, "has stalled") || !strings.Contains(restored, "has stalled")) {
-		t.Errorf("a stall is not logged:\n%s\n%s", backedUp, restored)
-	}
+	restored = understudy(t, store, append([]string{"restore", "--from", place, "--data", target.Data}, flags...)...)
 	understudy(t, store, "backup", "verify", "--from", place)
 	check(t, target.Start())
 	check(t, target.WaitReady(t.Context()))
@@ -202,4 +206,5 @@ func backUpAndRestore(t *testing.T, store string, stalls bool) {
 			t.Fatalf("restored message %d has %d bytes: %v", i, len(d.Body), err)
 		}
 	}
+	return backedUp, restored
 }

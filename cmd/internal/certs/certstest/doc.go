@@ -1,8 +1,9 @@
-// Package certstest makes certificates for tests.
+// Package certstest creates certificates for tests.
 //
-// Guarantees: each certificate is new, with a serial number of its own, and valid for an hour for the name localhost.
+// Guarantees: each certificate has its own serial number, and is valid for localhost for an hour.
 //
-// Not guaranteed: anything that a real authority must give; keys lie about in the test's folder.
+// Not guaranteed: the protections of a real CA. Keys are stored unencrypted in the test's
+// directory.
 //
 // Concurrency: an Authority belongs to one goroutine.
 package certstest
