@@ -366,7 +366,7 @@ func TestVerbsWorkOnARunningNode(t *testing.T) {
 		{append([]string{"queues", "add", "q", "--arguments", `{"x-max-length":-1}`}, admin...), "x-max-length"},
 		{append([]string{"queues", "purge", "q"}, admin...), "no queue 'q'"},
 		{append([]string{"queues", "messages", "q"}, admin...), "no queue 'q'"},
-		{append([]string{"queues", "list", "--only", "slow"}, admin...), `only "slow" is not known: there are unconsumed`},
+		{append([]string{"queues", "list", "--only", "slow"}, admin...), `unknown filter only="slow": use one of unconsumed`},
 		{append([]string{"sessions", "deliveries", "s"}, admin...), "404 not found: /api/sessions/%2F/s/deliveries does not exist"},
 		{append([]string{"status", "--user", "guest:wrong"}, admin...), `Login failed (as user "guest"; use --user USER:PASSWORD`},
 		{[]string{"dump-log", "--data", s.data}, "in use by another process"},

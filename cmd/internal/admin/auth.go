@@ -111,7 +111,7 @@ func namesThisMachine(host string) bool {
 func loopbackOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if at, ok := peerOf(r).(*net.TCPAddr); !ok || !at.IP.IsLoopback() {
-			fail(w, http.StatusForbidden, "not_allowed", "only for callers on the node's own machine")
+			fail(w, http.StatusForbidden, "not_allowed", "allowed only for callers on the node's own host")
 			return
 		}
 		next.ServeHTTP(w, r)

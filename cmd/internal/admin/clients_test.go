@@ -187,13 +187,13 @@ func TestAQueueIsLookedInto(t *testing.T) {
 	}{
 		{"queues/%2F/q0/messages", "guest", 200, `"total":7`},
 		{"queues/%2F/q0/messages?from=5&count=100&truncate=0", "management", 200, `"total":7`},
-		{"queues/%2F/q0/messages?count=101", "guest", 400, `count \"101\" is no number from 1 to 100`},
+		{"queues/%2F/q0/messages?count=101", "guest", 400, `count \"101\" must be an integer from 1 to 100`},
 		{"queues/%2F/q0/messages?from=-1", "guest", 400, "from 0 to"},
 		{"queues/other/q0/messages", "guest", 404, "Not Found"},
 		{"queues/%2F/q0/unacked", "guest", 200, `"session":"s"`},
 		{"queues/%2F/q0/unacked?count=5", "management", 200, `"session":null,`},
 		{"queues/%2F/q0/unacked?count=5", "management", 200, `"session":"own"`},
-		{"queues/%2F/q0/unacked?count=x", "guest", 400, "is no number"},
+		{"queues/%2F/q0/unacked?count=x", "guest", 400, "must be an integer"},
 		{"queues/%2F/none/unacked", "guest", 404, "Not Found"},
 		{"sessions/%2F/s/deliveries?count=3", "guest", 200, "[]"},
 		{"sessions/%2F/s/deliveries", "management", 404, "Not Found"}, // another user's

@@ -98,7 +98,7 @@ func sourcesOf(r *http.Request) (sources []definitions.Source, err error) {
 	for {
 		part, err := form.NextPart()
 		if errors.Is(err, io.EOF) && len(sources) == 0 {
-			return nil, errors.New("the form has no file: curl -F file=@definitions.json")
+			return nil, errors.New("the form has no file: send one with curl -F file=@definitions.json")
 		}
 		if errors.Is(err, io.EOF) {
 			return sources, nil

@@ -63,7 +63,7 @@ func onlyJSON(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || mediaType(r) == typeJSON {
 		return true
 	}
-	fail(w, http.StatusUnsupportedMediaType, "bad_request", "with a login's cookie changes are sent as "+typeJSON)
+	fail(w, http.StatusUnsupportedMediaType, "bad_request", "with a login cookie, changes must have the content type "+typeJSON)
 	return false
 }
 

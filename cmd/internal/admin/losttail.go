@@ -14,7 +14,7 @@ func (h *Handler) lostPublishes(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if len(list) > api.LostPublishesMax {
-		fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("a request may ask about at most %d publishes", api.LostPublishesMax))
+		fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("a request may query at most %d publishes", api.LostPublishesMax))
 		return
 	}
 	answers := make([]string, len(list))

@@ -108,7 +108,7 @@ func (n *numbers) read(name string, unless, minimum, limit int) int {
 	}
 	x, err := strconv.Atoi(text)
 	if err != nil || x < minimum || x > limit {
-		n.fault = fmt.Sprintf("%s %q is no number from %d to %d", name, text, minimum, limit)
+		n.fault = fmt.Sprintf("%s %q must be an integer from %d to %d", name, text, minimum, limit)
 	}
 	return x
 }

@@ -14,11 +14,11 @@ import (
 // frontPage is for whoever asks without a browser.
 const frontPage = `Understudy %s
 
-This is its admin port. A browser shows its page here; it answers
+This is the admin port. Open it in a browser for the web UI. It also serves:
 
-  /api/overview and what else RabbitMQ's management API has
+  /api/overview and the rest of RabbitMQ's management API
   /metrics        for Prometheus
-  /health/ready   whether clients are served
+  /health/ready   whether the node is ready
 
 On a command line: understudy status --admin-url %s://%s
 `
@@ -92,7 +92,7 @@ func (h *Handler) setClusterName(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if name.Name == "" {
-		fail(w, http.StatusBadRequest, "bad_request", `a cluster's name is given as {"name": "..."}`)
+		fail(w, http.StatusBadRequest, "bad_request", `the body must be {"name": "..."}`)
 		return
 	}
 	text, _ := json.Marshal(name.Name) // a string
@@ -110,14 +110,14 @@ func (h *Handler) loginAttempts(w http.ResponseWriter, r *http.Request) {
 
 // featureFlags are those of RabbitMQ's that say something of this broker.
 var featureFlags = []api.FeatureFlag{
-	flag("drop_unroutable_metric", "Messages that are dropped for want of a route are counted"),
-	flag("empty_basic_get_metric", "A basic.get of an empty queue is counted"),
+	flag("drop_unroutable_metric", "Counts dropped unroutable messages"),
+	flag("empty_basic_get_metric", "Counts basic.get calls on empty queues"),
 	flag("implicit_default_bindings", "Every queue is bound to the default exchange without a binding of its own"),
-	flag("quorum_queue", "Queues of the type quorum"),
-	flag("stream_filtering", "A reader of a stream may ask for some filter values only"),
-	flag("stream_queue", "Queues of the type stream"),
-	flag("user_limits", "Limits of a user's connections and channels"),
-	flag("virtual_host_metadata", "Vhosts have a description, tags and a default type of queues"),
+	flag("quorum_queue", "Quorum queues"),
+	flag("stream_filtering", "Stream filtering by value"),
+	flag("stream_queue", "Streams"),
+	flag("user_limits", "Per-user connection and channel limits"),
+	flag("virtual_host_metadata", "Vhosts have a description, tags and a default queue type"),
 }
 
 func flag(name, desc string) api.FeatureFlag {
@@ -159,7 +159,7 @@ func (h *Handler) setGlobalParameter(w http.ResponseWriter, r *http.Request) {
 	}
 	name := r.PathValue("name")
 	if len(p.Value) == 0 || name == clusterIDParameter {
-		fail(w, http.StatusBadRequest, "bad_request", `a parameter needs a "value", and the cluster's id is none to set`)
+		fail(w, http.StatusBadRequest, "bad_request", `a parameter needs a "value", and the cluster id cannot be set`)
 		return
 	}
 	there := h.hasGlobal(name)

@@ -328,12 +328,12 @@ func put(o map[string]any, path string, v any) {
 func cut(rows int, q url.Values) (p api.Page, from int, err error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	if err != nil || page < 1 {
-		return p, 0, fmt.Errorf("page %q is no number from 1 on", q.Get("page"))
+		return p, 0, fmt.Errorf("page %q must be an integer of 1 or more", q.Get("page"))
 	}
 	size := pageSizeDefault
 	if s := q.Get("page_size"); s != "" {
 		if size, err = strconv.Atoi(s); err != nil || size < 1 || size > pageSizeMax {
-			return p, 0, fmt.Errorf("page_size %q is not from 1 to %d", s, pageSizeMax)
+			return p, 0, fmt.Errorf("page_size %q must be an integer from 1 to %d", s, pageSizeMax)
 		}
 	}
 	count := max(1, (rows+size-1)/size)

@@ -187,7 +187,7 @@ func TestQueuesAreKeptForWhatIsAskedFor(t *testing.T) {
 			t.Errorf("%s: %s, want %s", query, got, want)
 		}
 	}
-	if w := f.call("GET", "/api/queues?only=rising", ""); w.Code != 400 || !strings.Contains(w.Body.String(), "there are unconsumed, growing") {
+	if w := f.call("GET", "/api/queues?only=rising", ""); w.Code != 400 || !strings.Contains(w.Body.String(), "use one of unconsumed, growing") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

@@ -122,7 +122,7 @@ func (h *Handler) setVhostLimit(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if l.Value == nil {
-		fail(w, http.StatusBadRequest, "bad_request", `a limit needs a "value", a whole number`)
+		fail(w, http.StatusBadRequest, "bad_request", `a limit needs an integer "value"`)
 		return
 	}
 	made(w, true, h.o.Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), *l.Value))

@@ -57,7 +57,7 @@ func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Sess
 	case 1:
 		return found[0], true
 	}
-	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("%d users have a session of that id: say which with ?user=NAME", len(found)))
+	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("%d users have a session with that id: choose one with ?user=NAME", len(found)))
 	return api.Session{}, false
 }
 

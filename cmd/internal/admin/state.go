@@ -74,7 +74,7 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 	}
 	for _, only := range pick.Only {
 		if !slices.Contains(api.QueueFilters, only) {
-			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("only %q is not known: there are %s", only, strings.Join(api.QueueFilters, ", ")))
+			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("unknown filter only=%q: use one of %s", only, strings.Join(api.QueueFilters, ", ")))
 			return
 		}
 	}

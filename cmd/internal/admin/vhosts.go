@@ -44,7 +44,7 @@ func (h *Handler) putVhost(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if v.Tracing {
-		fail(w, http.StatusBadRequest, "bad_request", "tracing is not supported")
+		fail(w, http.StatusBadRequest, "bad_request", "firehose tracing is not supported: use OpenTelemetry tracing")
 		return
 	}
 	created, err := h.o.Vhosts.PutVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), v)

@@ -25,8 +25,8 @@ func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
 		id, want string
 	}{
 		{time.Time{}, "", "b1"}, {hour(2), "", "a1"}, {hour(5), "", "a2"}, {hour(6), "a1", "a1"}, {hour(8), "", "a2"}, {time.Time{}, "a1", "a1"},
-		{hour(9), "", "no backup covers 2027-03-01T09:00:00.000Z; there are 2027-03-01T01:00:00.000Z to"},
-		{hour(13), "", "no backup has"}, {time.Time{}, "torn", "no manifest"}, {time.Time{}, "x", "there is no backup x"},
+		{hour(9), "", "no backup covers 2027-03-01T09:00:00.000Z; the backups cover 2027-03-01T01:00:00.000Z to"},
+		{hour(13), "", "no backup covers"}, {time.Time{}, "torn", "no manifest"}, {time.Time{}, "x", "there is no backup x"},
 	} {
 		b, err := choose(list, x.id, x.at)
 		if err == nil && b.ID != x.want || err != nil && !strings.Contains(err.Error(), x.want) {

@@ -298,13 +298,13 @@ func TestABackupOfANewerFormIsLeftAloneAndSaysWhoReadsIt(t *testing.T) {
 
 func TestAFolderThatIsNotThereIsNotMade(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if _, err := Open(t.Context(), "backups"); err == nil || !strings.Contains(err.Error(), "there is no folder /") {
+	if _, err := Open(t.Context(), "backups"); err == nil || !strings.Contains(err.Error(), "the directory /") {
 		t.Errorf("%v", err)
 	}
 	if err := os.WriteFile("backups", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(t.Context(), "backups"); err == nil || !strings.Contains(err.Error(), "is no folder") {
+	if _, err := Open(t.Context(), "backups"); err == nil || !strings.Contains(err.Error(), "is not a directory") {
 		t.Errorf("%v", err)
 	}
 	if p, err := Open(t.Context(), "."); err != nil || !filepath.IsAbs(p.String()) {

@@ -190,7 +190,7 @@ func read(f Files) (*loaded, error) {
 	}
 	pem, err := textfile.ReadPEM(f.CA)
 	if err != nil {
-		return nil, fmt.Errorf("authority: %w", err)
+		return nil, fmt.Errorf("the CA file: %w", err)
 	}
 	l.pool = x509.NewCertPool()
 	if !l.pool.AppendCertsFromPEM(pem) {

@@ -104,12 +104,12 @@ var place = regexp.MustCompile(`^line \d+(, column \d+)?: `)
 
 func TestAFaultDoesNotHideTheNext(t *testing.T) {
 	for _, c := range []struct{ name, text, vhost, want string }{
-		{"no JSON", `{`, "", "the file ends, and the { of line 1"}, {"no object", `[]`, "", "definitions must be a JSON object"}, {"more", `{}{}`, "", "after the end of the JSON value"},
-		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "", "queues must be a list|users must be a list|exchanges: the value must be an object|exchanges: name must be a string there"},
+		{"no JSON", `{`, "", "the file ends, and the { of line 1"}, {"no object", `[]`, "", "definitions must be a JSON object"}, {"more", `{}{}`, "", "unexpected '{' after the end"},
+		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "", "queues must be a list|users must be a list|exchanges: the value must be an object|exchanges: name must be a string"},
 		{"of a file that can be read in part", `{"users":7,"vhosts":[7],"policies":7,"queues":[7,{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}],
 			"permissions":[{"user":"of the file","vhost":"of the file"},{"user":"guest","vhost":"/","write":"("}],
 			"bindings":[{"vhost":"/","source":"x","destination":"of the file","destination_type":"queue"}]}`, "",
-			"users must be a list|vhosts: number|policies must be a list|queues: number|permissions: 'guest'|queues: 'n'"},
+			"users must be a list|vhosts: the value|policies must be a list|queues: the value|permissions: 'guest'|queues: 'n'"},
 		{"and none for what follows", `{"exchanges":[{"vhost":"/","name":"c","type":"cubic"}],"queues":[{"vhost":"/","name":"n","arguments":{"x-max-length":null,"n":1e999}}],
 			"bindings":[{"vhost":"/","source":"c","destination":"q","destination_type":"queue"},{"vhost":"/","source":"x","destination":"n","destination_type":"queue"},
 				{"vhost":"/","source":"x","destination":"c","destination_type":"exchange"},{"vhost":"/","source":"x","destination":"nowhere","destination_type":"queue"}]}`, "",

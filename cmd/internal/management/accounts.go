@@ -182,13 +182,13 @@ func (a *Accounts) propose(ctx context.Context, command func(request uint64) ent
 	request, answer := a.expect()
 	defer a.forget(request)
 	if err := a.o.Submit(entry.Append(nil, command(request)), 1); err != nil {
-		return core.Effect{}, api.Unavailable{Err: fmt.Errorf("the system group takes no change now: %w", err)}
+		return core.Effect{}, api.Unavailable{Err: fmt.Errorf("the system group cannot accept changes now: %w", err)}
 	}
 	select {
 	case e := <-answer:
 		a.Refresh()
 		return e, nil
 	case <-ctx.Done():
-		return core.Effect{}, api.Unavailable{Err: errors.New("the system group has not answered in time; the change may still come")}
+		return core.Effect{}, api.Unavailable{Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying")}
 	}
 }

@@ -108,7 +108,7 @@ func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
 		select {
 		case <-t.wake:
 		case <-ctx.Done():
-			return session.Event{}, api.Unavailable{Err: errors.New("no answer in time: the change may still come, look before trying again")}
+			return session.Event{}, api.Unavailable{Err: errors.New("timeout: the change may still be applied, so check before retrying")}
 		}
 	}
 }

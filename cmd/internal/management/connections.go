@@ -69,7 +69,7 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, reason string) e
 // heardAll is an error if fewer answered than run.
 func (c *Cluster) heardAll(answers int) error {
 	if all := len(c.running()); answers < all {
-		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes have not answered: what is asked for may be with one of them", all-answers, all)}
+		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes are unreachable, and the object may be on one of them", all-answers, all)}
 	}
 	return nil
 }

@@ -61,9 +61,9 @@ func (c *Cluster) shown(group uint64, shows func(m *core.Machine) bool) (yes boo
 // notApplied says why a command has not been seen applied in time.
 func (c *Cluster) notApplied(group uint64) error {
 	if c.groups.Status(group).Leader == 0 {
-		return api.Unavailable{Err: fmt.Errorf("group %d has no leader: a majority of the nodes must be up", group)}
+		return api.Unavailable{Err: fmt.Errorf("no quorum: Raft group %d has no leader; a majority of the nodes must be running", group)}
 	}
-	return api.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still come, look before trying again",
+	return api.Unavailable{Err: fmt.Errorf("group %d did not apply the change within %v: it may still be applied, so check before retrying",
 		group, controlTimeout)}
 }
 
@@ -72,7 +72,7 @@ func readable(needs uint64, m *core.Machine) error {
 	if needs <= m.Level() {
 		return nil
 	}
-	return api.Conflict{Err: errors.New("older versions cannot read this: it is taken once the cluster's upgrade is finished (see understudy upgrade status)")}
+	return api.Conflict{Err: errors.New("older versions cannot read this: finalize the upgrade first (see understudy upgrade status)")}
 }
 
 func noVhost(vhost string) error {

@@ -123,9 +123,9 @@ func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip 
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
 	if err := c.carryOut(ctx, by, &plan); err != nil {
-		return nil, fmt.Errorf("the definitions are good, but not all of them have come: import them again: %w", err)
+		return nil, fmt.Errorf("the definitions are valid, but only part of them was applied: import them again: %w", err)
 	}
-	text := fmt.Sprintf("%d users, %d vhosts, %d parts left out", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
+	text := fmt.Sprintf("%d users, %d vhosts, %d entries skipped", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
 	c.audit.Keep(audit.Event{Event: "definitions_imported", By: by, Vhost: vhost, Text: text})
 	return plan.LeftOut, nil
 }

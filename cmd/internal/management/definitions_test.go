@@ -48,7 +48,7 @@ func TestAVhostsDefinitionsGoIntoTheVhostThatIsNamed(t *testing.T) {
 		{"POST", "/api/definitions/other", `{"rabbit_version":"3.10.8","queues":[{"name":"q","vhost":"v1","durable":true,"auto_delete":false,"arguments":{}}],
 			"policies":[{"vhost":"v1","name":"p","pattern":"","definition":{"max-length":1}}],"exchanges":[],"bindings":[]}`, 204, ""},
 		{"GET", "/api/queues/other/q", "", 200, `"policy":"p"`},
-		{"POST", "/api/definitions/other", `{"users":[{"name":"u","password_hash":"","tags":""}]}`, 400, "belong to the whole cluster"},
+		{"POST", "/api/definitions/other", `{"users":[{"name":"u","password_hash":"","tags":""}]}`, 400, "belongs to the whole cluster"},
 		{"POST", "/api/definitions/none", `{}`, 404, ""},
 	})
 }
@@ -86,7 +86,7 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 		t.Fatalf("%d %s", status, text)
 	}
 	// What cannot be read hides only what may follow from it.
-	for _, want := range []string{"line 2: users: name: number", "spells: unknown section", "vhosts: '': vhost name is empty"} {
+	for _, want := range []string{"line 2: users: name must be a string", "spells: unknown section", "vhosts: '': vhost name is empty"} {
 		if !strings.Contains(strings.Join(answer.Faults, "\n"), want) {
 			t.Errorf("no fault %q in %q", want, answer.Faults)
 		}

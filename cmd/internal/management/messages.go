@@ -39,7 +39,7 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 	case !known:
 		return nil, fmt.Errorf("unknown ackmode '%s'", q.AckMode)
 	case q.Encoding != api.EncodingAuto && q.Encoding != api.EncodingBase64:
-		return nil, fmt.Errorf("unknown encoding '%s': there are auto and base64", q.Encoding)
+		return nil, fmt.Errorf("unknown encoding '%s': use auto or base64", q.Encoding)
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
@@ -178,7 +178,7 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 		case e.Kind == core.EffectReturned:
 			routed = false
 		case e.Kind == core.EffectNacked:
-			return false, errors.New("a queue that the message goes to is full and refuses it")
+			return false, errors.New("a destination queue is full and rejected the message")
 		case e.Kind == core.EffectConfirmed:
 			return routed, nil
 		}
@@ -188,7 +188,7 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 // publishersBlocked returns an error while an alarm blocks the vhost's publishers.
 func (c *Cluster) publishersBlocked(vhost string) error {
 	if reason, wait := c.broker.Flow().Blocked(vhost); wait {
-		return api.Unavailable{Err: fmt.Errorf("publishers have to wait: %s", reason)}
+		return api.Unavailable{Err: fmt.Errorf("publishers are blocked: %s", reason)}
 	}
 	return nil
 }
@@ -231,10 +231,10 @@ func (c *Cluster) recordOf(user, exchange string, p api.PublishMessage) (rec mes
 	case "", api.EncodingString:
 	case api.EncodingBase64:
 		if body, err = base64.StdEncoding.DecodeString(p.Payload); err != nil {
-			return rec, nil, fmt.Errorf("payload is no base64: %w", err)
+			return rec, nil, fmt.Errorf("the payload is not valid base64: %w", err)
 		}
 	default:
-		return rec, nil, fmt.Errorf("unknown payload_encoding '%s': there are string and base64", p.PayloadEncoding)
+		return rec, nil, fmt.Errorf("unknown payload_encoding '%s': use string or base64", p.PayloadEncoding)
 	}
 	if limit := int64(c.cfg.MaxMessageBytes); int64(len(body)) > limit {
 		return rec, nil, fmt.Errorf("message size %d is larger than configured max size %d", len(body), limit)
@@ -309,7 +309,7 @@ func setOctet(x *message.Properties, property message.Property, from *api.Int, t
 		return nil
 	}
 	if *from < 0 || *from > math.MaxUint8 {
-		return fmt.Errorf("%d is not from 0 to %d", *from, math.MaxUint8)
+		return fmt.Errorf("%d must be from 0 to %d", *from, math.MaxUint8)
 	}
 	*to = uint8(*from)
 	x.Set |= property

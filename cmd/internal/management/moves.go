@@ -46,9 +46,9 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 	}
 	switch {
 	case x.Back == (x.To != ""):
-		return v.out, errors.New("either back is true, or to names a queue")
+		return v.out, errors.New("give either back=true or to=QUEUE, and not both")
 	case len(x.Numbers) > api.NumbersMax:
-		return v.out, fmt.Errorf("%d numbers are too many: %d are allowed", len(x.Numbers), api.NumbersMax)
+		return v.out, fmt.Errorf("%d message numbers exceed the limit of %d", len(x.Numbers), api.NumbersMax)
 	}
 	access, err := c.reader(user, vhost, queue)
 	if err != nil {
@@ -78,7 +78,7 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 		c.audit.Note(audit.Event{Event: "messages_moved", By: user, Vhost: vhost, Text: fmt.Sprintf("%d of queue %q", v.out.Messages, queue)})
 	}
 	if err != nil && v.out.Messages > 0 {
-		err = fmt.Errorf("%d messages have moved, and all others are where they were; it may be done again: %w", v.out.Messages, err)
+		err = fmt.Errorf("%d messages were moved and the others are unchanged; it is safe to retry: %w", v.out.Messages, err)
 	}
 	return v.out, err
 }
@@ -106,7 +106,7 @@ func (v *moves) begin() (err error) {
 		return api.Forbidden{Err: errors.New(text)}
 	}
 	if text := v.refusal(v.To); text != "" {
-		return fmt.Errorf("nothing can move to queue '%s': %s", v.To, text)
+		return fmt.Errorf("cannot move messages to queue '%s': %s", v.To, text)
 	}
 	return nil
 }
@@ -262,11 +262,11 @@ func (v *moves) refusal(to string) string {
 	v.groups.View(v.group, func(m *core.Machine) { q, there = m.Queue(v.vhost, to) })
 	switch {
 	case to == "":
-		text = "they are no dead letters"
+		text = "they are not dead letters"
 	case to == v.queue:
-		text = "they are there already"
+		text = "they are already in that queue"
 	case !there:
-		text = "there is no such queue any more"
+		text = "the queue no longer exists"
 	case q.Stream != nil:
 		text = "it is a stream"
 	case q.Exclusive:

@@ -22,9 +22,9 @@ func TestDeadLettersAreCountedAndSentBackWhereTheyDied(t *testing.T) {
 	talk(t, n, append(calls, []exchange{
 		{"POST", publishTo, `{"routing_key":"dead","payload":"alive","payload_encoding":"string","properties":{}}`, 200, ""},
 		{"DELETE", "/api/queues/%2F/gone", "", 204, ""},
-		{"POST", move + "?dry-run=true", `{"back":true}`, 200, `{"messages":6,"queues":[{"name":"","reason":"","messages":0,"left":1,"why":"they are no dead letters"},` +
+		{"POST", move + "?dry-run=true", `{"back":true}`, 200, `{"messages":6,"queues":[{"name":"","reason":"","messages":0,"left":1,"why":"they are not dead letters"},` +
 			`{"name":"a","reason":"rejected","messages":3,"left":0},{"name":"b","reason":"rejected","messages":3,"left":0},` +
-			`{"name":"gone","reason":"rejected","messages":0,"left":3,"why":"there is no such queue any more"}],"more":false,"until":`},
+			`{"name":"gone","reason":"rejected","messages":0,"left":3,"why":"the queue no longer exists"}],"more":false,"until":`},
 		{"GET", "/api/queues/%2F/dead", "", 200, `"messages":10,"messages_ready":`},
 		{"POST", move, `{"back":true,"from":"a","reason":"expired"}`, 200, `{"messages":0,"queues":[]`},
 		{"POST", move, `{"back":true,"from":"a"}`, 200, `{"messages":3,`},
@@ -35,9 +35,9 @@ func TestDeadLettersAreCountedAndSentBackWhereTheyDied(t *testing.T) {
 		{"POST", move, `{"to":"other"}`, 200, `{"messages":4,`},
 		{"GET", "/api/queues/%2F/dead", "", 200, `"messages":0,"messages_ready":`},
 		// What cannot be.
-		{"POST", move, `{}`, 400, "either back is true, or to names a queue"},
+		{"POST", move, `{}`, 400, "give either back=true or to=QUEUE, and not both"},
 		{"POST", move, `{"to":"none"}`, 404, "no queue 'none'"},
-		{"POST", move, `{"to":"dead"}`, 400, "they are there already"},
+		{"POST", move, `{"to":"dead"}`, 400, "they are already in that queue"},
 		{"POST", move, `{"two":"dead"}`, 400, "two"},
 		{"POST", "/api/queues/%2F/none/move", `{"back":true}`, 404, "no queue 'none'"},
 	}...))

@@ -76,13 +76,13 @@ func (c *Cluster) Answer(text []byte) []byte {
 	}
 	b, err := json.Marshal(answer)
 	if err != nil {
-		c.log.Error("answer to another node", "want", q.Want, "error", err)
+		c.log.Error("reply to another node", "want", q.Want, "error", err)
 		return []byte("null")
 	}
 	return b
 }
 
-var errNoSuchQuestion = errors.New("it does not know the question: it runs another version")
+var errNoSuchQuestion = errors.New("the node runs another version, which does not support this query")
 
 // askNode puts a question to a node, this one included.
 func askNode[T any](ctx context.Context, c *Cluster, id uint64, q question) (answer T, err error) {
@@ -120,7 +120,7 @@ func askAll[T any](ctx context.Context, c *Cluster, q question) map[uint64]T {
 				if errors.Is(err, errNoSuchQuestion) { // it says so at each call, until it is upgraded
 					level = slog.LevelDebug
 				}
-				c.log.Log(ctx, level, "a node is left out of a listing", "node", id, "want", q.Want, "error", err)
+				c.log.Log(ctx, level, "a node is missing from a listing", "node", id, "want", q.Want, "error", err)
 				return
 			}
 			mu.Lock()

@@ -160,7 +160,7 @@ func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, va
 	case limit == limitConnections:
 		cmd.Connections = value
 	default:
-		return fmt.Errorf("unknown limit '%s': there are %s and %s", limit, limitQueues, limitConnections)
+		return fmt.Errorf("unknown limit '%s': use %s or %s", limit, limitQueues, limitConnections)
 	}
 	what := audit.Event{Event: "vhost_limit", By: by, Vhost: vhost, Text: fmt.Sprintf("%s: %d", limit, value)}
 	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {

@@ -122,7 +122,7 @@ func setPassword(cmd *entry.UserPut, u api.NewUser) error {
 	case u.Password != nil && *u.Password == "":
 		return errors.New("a blank password is not allowed; an empty password_hash makes a user that cannot log in by password")
 	case u.Password != nil && len(*u.Password) > passwordBytesMax:
-		return fmt.Errorf("a password has at most %d bytes", passwordBytesMax)
+		return fmt.Errorf("a password may have at most %d bytes", passwordBytesMax)
 	case u.Password != nil:
 		cmd.Hash, cmd.Algorithm = auth.HashSlowly(*u.Password), auth.AlgorithmSlow
 	case u.PasswordHash != nil:
@@ -149,7 +149,7 @@ func setTags(cmd *entry.UserPut, tags *api.Tags) error {
 // tagsText joins the tags of a user or vhost.
 func tagsText(tags api.Tags) (string, error) {
 	if len(tags) > tagsMax {
-		return "", fmt.Errorf("there are at most %d tags", tagsMax)
+		return "", fmt.Errorf("at most %d tags are allowed", tagsMax)
 	}
 	for _, tag := range tags {
 		if err := checkName("tag", tag); err != nil {

@@ -164,10 +164,10 @@ func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) err
 	case "undefined": // as RabbitMQ's own exports may have it
 		cmd.QueueType = ""
 	default:
-		return fmt.Errorf("default queue type '%s' is not supported: there are classic, quorum and stream", cmd.QueueType)
+		return fmt.Errorf("default queue type '%s' is not supported: use classic, quorum or stream", cmd.QueueType)
 	}
 	if len(cmd.Description) > descriptionBytesMax {
-		return fmt.Errorf("a description has at most %d bytes", descriptionBytesMax)
+		return fmt.Errorf("a description may have at most %d bytes", descriptionBytesMax)
 	}
 	if v.Tags == nil {
 		return nil

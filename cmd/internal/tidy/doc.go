@@ -5,7 +5,7 @@
 // Guarantees: a broken rule fails a test that names the file, the line and the rule.
 //
 // Not guaranteed: the purity of code that core calls through an interface. The rules examine only
-// core's own source.
+// core's own code.
 //
 // Concurrency: tests only.
 package tidy

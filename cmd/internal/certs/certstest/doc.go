@@ -5,5 +5,5 @@
 // Not guaranteed: the protections of a real CA. Keys are stored unencrypted in the test's
 // directory.
 //
-// Concurrency: an Authority belongs to one goroutine.
+// Concurrency: a test CA belongs to one goroutine.
 package certstest
