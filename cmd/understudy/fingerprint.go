@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -68,7 +68,7 @@ func fingerprintsAt(data string, at map[string]int64) (rows []api.Fingerprint, e
 	if len(at) == 0 {
 		return nil, usageError{errors.New("--data requires --at with the log entries, such as --at 0=120,1=4711")}
 	}
-	folder, err := node.OpenUsedFolder(nil, data, opener())
+	folder, err := datadir.OpenUsed(nil, data, opener())
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ type past struct {
 
 // begin takes a group's newest checkpoint.
 func (x *past) begin(data string, group, index uint64) error {
-	m, applied, err := store.Study(vfs.Default, filepath.Join(data, node.StoreDir), group)
+	m, applied, err := store.Study(vfs.Default, filepath.Join(data, datadir.StoreDir), group)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -86,7 +86,7 @@ func (c *client) lostTail(data string, to replay) error {
 	if data == "" {
 		return usageError{errors.New("--data must name the data directory of a node of the former primary")}
 	}
-	folder, err := node.OpenUsedFolder(nil, data, opener())
+	folder, err := datadir.OpenUsed(nil, data, opener())
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (c *client) lostTail(data string, to replay) error {
 	if id := folder.Identity().ClusterID; id != p.Source {
 		return fmt.Errorf("%s belongs to cluster %q, but the former primary was %s: check --data", data, id, p.Source)
 	}
-	t := tail{data: data, cuts: map[uint64]uint64{}}
+	t := tail{data: data, stores: folder.Stores(), cuts: map[uint64]uint64{}}
 	for _, g := range p.Groups {
 		t.cuts[g.Group] = g.Position.Index
 	}
@@ -123,9 +123,10 @@ func (c *client) lostTail(data string, to replay) error {
 
 // tail is what a former source's log has beyond the cuts, by group.
 type tail struct {
-	data string
-	cuts map[uint64]uint64
-	from map[uint64]uint64 // where fates has begun to read: large messages may begin before the cut
+	stores []string // datadir.Dir.Stores
+	data   string
+	cuts   map[uint64]uint64
+	from   map[uint64]uint64 // where fates has begun to read: large messages may begin before the cut
 }
 
 // each visits the entries with commands beyond an index of each group, in a group's order. Of entries that the log has of
@@ -137,7 +138,7 @@ func (t *tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) err
 	}
 	standing := map[uint64]map[uint64]place{}
 	entries := func(visit func(*log.Record) error) error {
-		return log.Dump(vfs.Default, filepath.Join(t.data, node.LogDir), func(r log.Record) error {
+		return log.Dump(vfs.Default, filepath.Join(t.data, datadir.LogDir), func(r log.Record) error {
 			if after, known := beyond[r.Group]; r.Kind != log.KindEntry || !known || r.Index <= after {
 				return nil
 			}

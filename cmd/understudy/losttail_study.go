@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -71,8 +71,8 @@ func (t *tail) outcomes() (map[tailKey]*tailOutcome, error) {
 // stateBefore loads a group's newest state at or before the cut, from the store or an image of it.
 // If there is none it loads the store, which cannot show what happened before its checkpoint.
 func (t *tail) stateBefore(group, cut uint64) (*core.Machine, uint64, error) {
-	best, newest := filepath.Join(t.data, node.StoreDir), uint64(0)
-	for _, dir := range node.Stores(t.data) {
+	best, newest := filepath.Join(t.data, datadir.StoreDir), uint64(0)
+	for _, dir := range t.stores {
 		if at, err := store.Checkpointed(vfs.Default, dir, []uint64{group}); err == nil && newest < at[group] && at[group] <= cut {
 			best, newest = dir, at[group]
 		}

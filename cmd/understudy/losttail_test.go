@@ -8,14 +8,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
 // What a leader wrote that was then deposed is in the log's files, but was never committed: it is no part of the tail.
 func TestTheTailHasOfEachIndexOnlyTheEntryThatStands(t *testing.T) {
 	data := t.TempDir()
-	l, err := log.Open(log.Options{Dir: filepath.Join(data, node.LogDir), Fatal: func(err error) { t.Error(err) }})
+	l, err := log.Open(log.Options{Dir: filepath.Join(data, datadir.LogDir), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}

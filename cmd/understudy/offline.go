@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -24,7 +24,7 @@ func dataFlag(cmd *cobra.Command) *string {
 }
 
 // opener is what the verbs open data folders with.
-func opener() node.Program { return node.Program{Version: version(), Level: entry.Level} }
+func opener() datadir.Program { return datadir.Program{Version: version(), Level: entry.Level} }
 
 func dumpLogCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -37,7 +37,7 @@ func dumpLogCommand() *cobra.Command {
 	sums := cmd.Flags().Bool("sums", false, "print one JSON object per record, with checksums instead of commands, to compare logs")
 	only := cmd.Flags().Int64("group", -1, "print only this Raft group")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		folder, err := node.OpenUsedFolder(nil, *data, opener())
+		folder, err := datadir.OpenUsed(nil, *data, opener())
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func dumpLogCommand() *cobra.Command {
 		if *only > int64(groups) {
 			return usageError{fmt.Errorf("--group: %d is out of range: this node has the Raft groups 0 to %d", *only, groups)}
 		}
-		return log.Dump(vfs.Default, filepath.Join(*data, node.LogDir), func(r log.Record) error {
+		return log.Dump(vfs.Default, filepath.Join(*data, datadir.LogDir), func(r log.Record) error {
 			if *only >= 0 && r.Group != uint64(*only) {
 				return nil
 			}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -100,8 +101,8 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	if err := j.complete(next); err != nil {
 		return err
 	}
-	folder, err := node.OpenUsedFolder(nil, j.data, opener()) // nobody runs on it
-	if errors.Is(err, node.ErrNoData) {
+	folder, err := datadir.OpenUsed(nil, j.data, opener()) // nobody runs on it
+	if errors.Is(err, datadir.ErrNoData) {
 		return fmt.Errorf("%w (--data): a node without data needs no rejoin; start it with --link-seed", err)
 	}
 	if err != nil {
@@ -124,7 +125,7 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 }
 
 // rewind has the node's new folder made of what it holds. Errors: node.ErrNoRewind where it is to begin with a seed.
-func (j *rejoin) rewind(ctx context.Context, folder *node.Folder, next string) (*node.Rewound, error) {
+func (j *rejoin) rewind(ctx context.Context, folder *datadir.Dir, next string) (*node.Rewound, error) {
 	if j.seed {
 		return nil, fmt.Errorf("%w: --seed was given", node.ErrNoRewind)
 	}
@@ -133,7 +134,7 @@ func (j *rejoin) rewind(ctx context.Context, folder *node.Folder, next string) (
 		return nil, err
 	}
 	return node.Rewind(ctx, node.RewindOptions{
-		Folder: folder, Sources: j.sources, Token: j.token, TLS: j.tls, To: next, Logger: logger,
+		Dir: folder, Sources: j.sources, Token: j.token, TLS: j.tls, To: next, Logger: logger,
 	})
 }
 

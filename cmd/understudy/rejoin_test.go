@@ -9,18 +9,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 )
 
 // formerNode is the data folder of a node of some cluster.
 func formerNode(t *testing.T) string {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
-	f, err := node.OpenFolder(nil, data, opener())
+	f, err := datadir.Open(nil, data, opener())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.Claim(node.Identity{NodeID: 3, Groups: 1, ClusterID: "former"}); err != nil {
+	if err := f.Claim(datadir.Identity{NodeID: 3, Groups: 1, ClusterID: "former"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {

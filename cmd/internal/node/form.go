@@ -89,7 +89,7 @@ func (n *Node) learn() error {
 	if behind || id == "" {
 		return nil
 	}
-	if err := n.folder.SetClusterID(id); err != nil {
+	if err := n.dir.SetClusterID(id); err != nil {
 		return err
 	}
 	n.clusterID.Store(&id)

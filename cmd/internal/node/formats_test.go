@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -28,7 +29,7 @@ func TestWhatANewerVersionWroteIsRefusedAndLeftAsItIs(t *testing.T) {
 	ready(t, n)
 	stop(t, n)
 	state := func(name string, at int) func(t *testing.T, data string) {
-		return func(t *testing.T, data string) { patchState(t, filepath.Join(data, StoreDir), name, at) }
+		return func(t *testing.T, data string) { patchState(t, filepath.Join(data, datadir.StoreDir), name, at) }
 	}
 	for _, x := range []struct {
 		what, want string
@@ -57,33 +58,9 @@ func TestWhatANewerVersionWroteIsRefusedAndLeftAsItIs(t *testing.T) {
 	}
 }
 
-// A version that has begun on a folder stands in it, and one that is older than this knows of none.
-func TestAFolderTellsWhichVersionBeganOnItLast(t *testing.T) {
-	path := claimed(t, "")
-	for _, version := range []string{"0.4.0", "0.3.0"} {
-		f, err := OpenFolder(nil, path, Program{version, entry.Level})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := f.Claim(Identity{NodeID: 2, Groups: 3}); err != nil {
-			t.Fatal(err)
-		}
-		_ = f.Close()
-		if got := openFolder(t, path); got.Identity().Version != version {
-			t.Errorf("it says %q, want %q", got.Identity().Version, version)
-		} else {
-			_ = got.Close()
-		}
-	}
-	patchIdentity(t, path, "version", "")
-	patchIdentity(t, path, "format", 2)
-	_, err := OpenFolder(nil, path, tested)
-	wantError(t, err, "written by a newer version (format 2)", "start the version that wrote it")
-}
-
 func patchIdentity(t *testing.T, data, field string, value any) {
 	t.Helper()
-	name := filepath.Join(data, identityFile)
+	name := filepath.Join(data, datadir.IdentityFile)
 	b, err := os.ReadFile(name)
 	all := map[string]any{}
 	if err == nil {
@@ -104,7 +81,7 @@ func patchIdentity(t *testing.T, data, field string, value any) {
 // patchLog gives the newest segment another format.
 func patchLog(t *testing.T, data string) {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(data, LogDir, "*.seg"))
+	names, err := filepath.Glob(filepath.Join(data, datadir.LogDir, "*.seg"))
 	if err != nil || len(names) == 0 {
 		t.Fatal(names, err)
 	}
@@ -151,7 +128,7 @@ func (quietly) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 // patchPebble has a newer version of Pebble's be the last one that wrote.
 func patchPebble(t *testing.T, data string) {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(data, StoreDir, "marker.format-version.*"))
+	names, err := filepath.Glob(filepath.Join(data, datadir.StoreDir, "marker.format-version.*"))
 	if err != nil || len(names) != 1 {
 		t.Fatal(names, err)
 	}

@@ -7,17 +7,18 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 )
 
 // The files of a data folder beside the log and the store. The first one's format is the folder's.
 func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
 	var now strings.Builder
-	fmt.Fprintf(&now, "format %d, log in %s, store in %s, images in %s\n", folderFormat, LogDir, StoreDir, imagesDir)
+	fmt.Fprintf(&now, "format %d, log in %s, store in %s, images in %s\n", datadir.Format, datadir.LogDir, datadir.StoreDir, datadir.ImagesDir)
 	fmt.Fprintf(&now, "%s: definitions as they were given to --load-definitions\n", pendingFile)
 	for _, x := range []struct {
 		file string
 		v    any
-	}{{identityFile, new(Identity)}, {seedFile, new(seedRecord)}, {promotionFile, new(api.Promotion)}} {
+	}{{datadir.IdentityFile, new(datadir.Identity)}, {seedFile, new(seedRecord)}, {promotionFile, new(api.Promotion)}} {
 		now.WriteString(x.file + " " + golden.Fields(x.v))
 	}
 	golden.Check(t, "testdata/files.golden", now.String())

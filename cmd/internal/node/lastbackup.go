@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -79,7 +78,7 @@ func (n *Node) backupRecord() []byte {
 func (n *Node) loadLastBackup() {
 	n.backedUp.changed = make(chan struct{}, 1)
 	var saved backupRecord
-	b, err := durable.Read(n.folder.fs, filepath.Join(n.cfg.Data, lastBackupFile), 1<<10)
+	b, err := durable.Read(n.dir.FS(), n.dir.Path(lastBackupFile), 1<<10)
 	if err == nil {
 		err = json.Unmarshal(b, &saved)
 	}
@@ -99,7 +98,7 @@ func (n *Node) shareLastBackup(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		if until := n.backedUp.until.Load(); until != saved {
-			if err := durable.Replace(n.folder.fs, filepath.Join(n.cfg.Data, lastBackupFile), n.backupRecord()); err != nil {
+			if err := durable.Replace(n.dir.FS(), n.dir.Path(lastBackupFile), n.backupRecord()); err != nil {
 				n.log.Warn("the time of the last backup cannot be saved", "error", err)
 			} else {
 				saved = until

@@ -99,7 +99,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := n.folder.RaiseLevel(n.written()); err != nil {
+		if err := n.dir.RaiseLevel(n.written()); err != nil {
 			n.log.Debug("the data folder does not say its feature level", "error", err)
 		}
 		if !n.formed.Load() || n.groups.IsStandby() || n.groups.Fenced() {
@@ -121,7 +121,7 @@ func (n *Node) raiseLevels(ctx context.Context) {
 
 // unraised says whether the cluster is new and has no feature level yet; one of 0.1.0 that has not come to raise its own is not meant.
 func (n *Node) unraised() bool {
-	id := n.folder.Identity()
+	id := n.dir.Identity()
 	return id.Made != "" && !id.Joined && slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) == 0 })
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -148,7 +149,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	}
 	raised(t, newest, first, second)
 	eventually(t, "nothing is left to wait for", func() bool { return first.rise() == core.Rise{} })
-	eventually(t, "the folder says so", func() bool { return second.folder.Identity().Level == newest })
+	eventually(t, "the folder says so", func() bool { return second.dir.Identity().Level == newest })
 	stop(t, second)
 	_, err := Start(t.Context(), options(t, all[1]))
 	wantError(t, err, all[1].Data, fmt.Sprintf("(feature level %d)", newest))
@@ -159,9 +160,9 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c := settings(t, 1)
-	f, err := OpenFolder(nil, c.Data, Program{Level: 1})
+	f, err := datadir.Open(nil, c.Data, datadir.Program{Level: 1})
 	if err == nil {
-		err = errors.Join(f.Claim(Identity{NodeID: c.NodeID, Groups: c.Groups}), f.Close())
+		err = errors.Join(f.Claim(datadir.Identity{NodeID: c.NodeID, Groups: c.Groups}), f.Close())
 	}
 	if err != nil {
 		t.Fatal(err)

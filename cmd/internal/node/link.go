@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 
@@ -95,7 +94,7 @@ func (n *Node) serveLink() error {
 	for _, r := range n.groups.Locals() {
 		o.Logs[r.ID], exports[r.ID] = r.Raft(), r.Raft()
 	}
-	if o.Seeds, err = source.OpenSeeds(filepath.Join(n.cfg.Data, seedsDir), exports, n.log); err != nil {
+	if o.Seeds, err = source.OpenSeeds(n.dir.Path(seedsDir), exports, n.log); err != nil {
 		return err
 	}
 	o.Seeds.Room = n.roomForSeed
@@ -283,7 +282,7 @@ func (c standbyCluster) Waits() bool {
 
 // Begins implements link.Cluster.
 func (c standbyCluster) Begins(group uint64) link.Beginning {
-	if b, ok := c.n.folder.seeded(group); ok {
+	if b, ok := seeded(c.n.dir, group); ok {
 		return b
 	}
 	return link.Beginning{At: entry.Origin(), Fingerprint: core.EmptyFingerprint()}

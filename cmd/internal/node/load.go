@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
@@ -27,7 +28,7 @@ import (
 const (
 	pendingFile    = "definitions.pending"
 	loadedFile     = "definitions.loaded" // a hash of what was loaded last
-	pendingBytes   = 64 << 20             // of the files together
+	pendingBytes   = datadir.FileBytesMax // of the files together
 	loadedBy       = management.LoadedBy
 	loadAgainAfter = time.Second
 )
@@ -42,7 +43,7 @@ type toLoad struct {
 // takeDefinitions reads the files that the node is started with, or what an earlier run has left to do. Errors list every fault of
 // the files of a first start.
 func (n *Node) takeDefinitions() error {
-	text, err := n.folder.readFile(pendingFile)
+	text, err := n.dir.ReadFile(pendingFile)
 	if err == nil {
 		n.pending.Store(&toLoad{sources: []definitions.Source{{Text: text}}, first: true})
 		return nil
@@ -54,7 +55,7 @@ func (n *Node) takeDefinitions() error {
 		return nil
 	}
 	sources, err := readSources(n.cfg.LoadDefinitions)
-	load := toLoad{sources: sources, first: n.folder.Fresh(), hash: hashOf(sources)}
+	load := toLoad{sources: sources, first: n.dir.Fresh(), hash: hashOf(sources)}
 	switch {
 	case err != nil && load.first:
 		return fmt.Errorf("--load-definitions: %w", err)
@@ -85,11 +86,11 @@ func (n *Node) validate(load *toLoad) error {
 
 // takeChanged has definitions loaded at a later start, if they are not those that were loaded last.
 func (n *Node) takeChanged(load *toLoad) {
-	last, err := n.folder.readFile(loadedFile)
+	last, err := n.dir.ReadFile(loadedFile)
 	switch {
 	case errors.Is(err, os.ErrNotExist): // of a version that loaded them at the first start alone
 		n.log.Info("definitions are taken for loaded: they are loaded again when they change", "path", n.cfg.LoadDefinitions)
-		err = n.folder.replace(loadedFile, []byte(load.hash))
+		err = n.dir.Replace(loadedFile, []byte(load.hash))
 	case err == nil && string(last) == load.hash:
 		n.log.Info("definitions have not changed since they were loaded", "path", n.cfg.LoadDefinitions)
 	case err == nil:
@@ -170,7 +171,7 @@ func (n *Node) keepDefinitions() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.folder.replace(pendingFile, d.Text()), n.folder.replace(loadedFile, []byte(load.hash)))
+	return errors.Join(n.dir.Replace(pendingFile, d.Text()), n.dir.Replace(loadedFile, []byte(load.hash)))
 }
 
 // loadDefinitions carries out what is to be loaded, and tries again until the cluster takes it.
@@ -213,12 +214,12 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 // loaded takes note that definitions are loaded.
 func (n *Node) loaded(ctx context.Context, load *toLoad) error {
 	if !load.first {
-		return n.folder.replace(loadedFile, []byte(load.hash))
+		return n.dir.Replace(loadedFile, []byte(load.hash))
 	}
 	if err := n.dropFirstUser(ctx, load.sources); err != nil {
 		return err
 	}
-	return n.folder.remove(pendingFile)
+	return n.dir.Remove(pendingFile)
 }
 
 // dropFirstUser deletes the user that the cluster was made with where the file brings an administrator of its own: as in RabbitMQ

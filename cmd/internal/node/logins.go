@@ -42,7 +42,7 @@ func (n *Node) ownAttempts() []api.LoginAttempts {
 
 // openAudit opens the record of logins, denials and changes.
 func (n *Node) openAudit() error {
-	log, err := audit.Open(n.cfg.Data, audit.Options{FS: n.folder.fs, Logger: n.log})
+	log, err := audit.Open(n.cfg.Data, audit.Options{FS: n.dir.FS(), Logger: n.log})
 	n.audit = log
 	return err
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,6 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
@@ -62,7 +62,9 @@ type Options struct {
 }
 
 // program is what the node opens its folder with.
-func (o *Options) program() Program { return Program{Version: o.Version, Level: entry.Level + o.Newer} }
+func (o *Options) program() datadir.Program {
+	return datadir.Program{Version: o.Version, Level: entry.Level + o.Newer}
+}
 
 // Node is a running node.
 type Node struct {
@@ -74,7 +76,7 @@ type Node struct {
 	tracer  *tracing.Tracer
 	traces  atomic.Pointer[tracePolicies] // nil where no policy says what is traced
 
-	folder *Folder
+	dir    *datadir.Dir
 	groups *groups.Set
 	store  *store.DB
 	raft   *replication.Node
@@ -128,11 +130,11 @@ type Node struct {
 
 // Start starts a node; it becomes ready later (Ready). Errors are for people: they name the thing and the remedy.
 func Start(ctx context.Context, o Options) (*Node, error) {
-	folder, err := OpenFolder(o.FS, o.Config.Data, o.program())
+	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return nil, err
 	}
-	n := newNode(o, folder)
+	n := newNode(o, dir)
 	n.findPlace(ctx)
 	if err := n.start(ctx); err != nil {
 		return nil, errors.Join(err, n.release())
@@ -140,11 +142,11 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	return n, nil
 }
 
-func newNode(o Options, folder *Folder) *Node {
+func newNode(o Options, dir *datadir.Dir) *Node {
 	reached := new(limits.Tally)
 	o.Logger = panics.Recording(reached.Recording(o.Logger))
 	n := &Node{
-		limits: reached, o: o, cfg: o.Config, log: o.Logger, folder: folder, metrics: telemetry.NewMetrics(o.Logger),
+		limits: reached, o: o, cfg: o.Config, log: o.Logger, dir: dir, metrics: telemetry.NewMetrics(o.Logger),
 		met: make(chan struct{}), ready: make(chan struct{}),
 		announcements: make(chan toSay, announcementsMax),
 		letters:       make(chan struct{}, 1),
@@ -228,9 +230,9 @@ func (n *Node) start(ctx context.Context) error {
 
 // claim makes the folder this node's, asking the cluster to join where that is wanted.
 func (n *Node) claim(ctx context.Context, seed *seedRecord) error {
-	want := Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
-	switch known := n.folder.Identity(); {
-	case n.folder.Fresh() && n.cfg.Join != "":
+	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
+	switch known := n.dir.Identity(); {
+	case n.dir.Fresh() && n.cfg.Join != "":
 		cluster, err := n.join(ctx)
 		if err != nil {
 			return err
@@ -242,29 +244,29 @@ func (n *Node) claim(ctx context.Context, seed *seedRecord) error {
 	case known.Joined: // it has the cluster's number of groups, whatever its own setting
 		want.Groups = known.Groups
 	}
-	if err := n.folder.Claim(want); err != nil {
+	if err := n.dir.Claim(want); err != nil {
 		return err
 	}
 	n.groups = groups.New(n.cfg.NodeID, want.Groups)
-	id := n.folder.Identity().ClusterID
+	id := n.dir.Identity().ClusterID
 	n.clusterID.Store(&id)
 	return nil
 }
 
 // openStore opens every group's state and makes the broker that its effects go to.
 func (n *Node) openStore() error {
-	skip, err := n.o.skipper()
+	skip, err := n.o.skipper(n.dir)
 	if err != nil {
 		return err
 	}
-	db, err := store.Open(n.folder.fs, filepath.Join(n.cfg.Data, StoreDir), store.Options{
+	db, err := store.Open(n.dir.FS(), n.dir.Path(datadir.StoreDir), store.Options{
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,
 		FilesMax: n.shares.Store,
 		Level:    n.level(),
 		Skip:     skip,
 		Wanted:   n.streamGaps,
-		Streams:  filepath.Join(n.cfg.Data, streamsDir),
+		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
 	})
 	if err != nil {
@@ -323,11 +325,11 @@ func (n *Node) startRaft(listen string) error {
 	}
 	n.raft, err = replication.Start(replication.Options{
 		NodeID:    n.cfg.NodeID,
-		Dir:       filepath.Join(n.cfg.Data, LogDir),
-		FS:        n.folder.fs,
+		Dir:       n.dir.Path(datadir.LogDir),
+		FS:        n.dir.FS(),
 		Listen:    listen,
 		Peers:     peers,
-		Join:      n.folder.Identity().Joined,
+		Join:      n.dir.Identity().Joined,
 		Standby:   n.cfg.Standby,
 		Seeded:    n.seeded,
 		Offline:   listen == "",
@@ -339,7 +341,7 @@ func (n *Node) startRaft(listen string) error {
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
 
-		Image: n.store.Image, ImageDir: filepath.Join(n.cfg.Data, imagesDir), Fenced: n.fencedForGood,
+		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.fencedForGood,
 		PeerConnectionsMax: n.shares.Peers,
 		HoldSilence:        n.cfg.LinkHold(), HoldDiskPercent: n.cfg.LinkHoldDiskPercent,
 

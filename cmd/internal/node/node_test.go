@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
@@ -146,7 +147,7 @@ func TestAPortInUseStopsTheStartAndGivesTheFolderBack(t *testing.T) {
 	c.Admin = l.Addr().String()
 	_, err = Start(context.Background(), options(t, c))
 	wantError(t, err, "address already in use")
-	openFolder(t, c.Data)
+	wantUnlocked(t, c.Data)
 }
 
 func TestANodeThatIsStillFormingIsNotReady(t *testing.T) {
@@ -262,7 +263,7 @@ func TestAStopEndsWithItsTime(t *testing.T) {
 		t.Errorf("stop: %v", err)
 	}
 	eventually(t, "the folder is given back", func() bool { // what was not done in time is done all the same
-		f, err := OpenFolder(nil, n.cfg.Data, tested)
+		f, err := datadir.Open(nil, n.cfg.Data, tested)
 		return err == nil && f.Close() == nil
 	})
 }
@@ -300,7 +301,7 @@ func TestUnusableCertificatesStopTheStart(t *testing.T) {
 	c.AMQPS, c.TLSCert, c.TLSKey = "127.0.0.1:0", "/no/such/cert", "/no/such/key"
 	_, err := Start(context.Background(), options(t, c))
 	wantError(t, err, "/no/such/cert")
-	openFolder(t, c.Data)
+	wantUnlocked(t, c.Data)
 }
 
 // queuesOf lists a vhost's queues.

@@ -25,7 +25,7 @@ func (n *Node) findPlace(ctx context.Context) {
 	if c.Cluster == "" || c.Join == "" {
 		return
 	}
-	if known := n.folder.Identity(); n.folder.Fresh() {
+	if known := n.dir.Identity(); n.dir.Fresh() {
 		for removed := n.removedMembers(ctx); slices.Contains(removed, c.NodeID); {
 			c.NodeID += successorStep
 		}

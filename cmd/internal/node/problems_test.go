@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -30,7 +31,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 		n := serving(t, c)
 		fillStream(t, dial(t, n), "s", 0, 5)
 		stop(t, n)
-		succeed(t, os.RemoveAll(filepath.Join(c.Data, streamsDir)))
+		succeed(t, os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)))
 		return serving(t, c)
 	},
 	api.ProblemWorkLimit:    ringOfDeadLetters,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -94,11 +95,11 @@ func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(
 func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c := settings(t, 1)
-	folder, err := OpenFolder(nil, c.Data, tested)
+	dir, err := datadir.Open(nil, c.Data, tested)
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := newNode(options(t, c), folder)
+	old := newNode(options(t, c), dir)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, step := range []func() error{

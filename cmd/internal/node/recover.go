@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -27,12 +28,12 @@ type Recovered struct {
 //
 // Errors leave the folder so that it can be called again. o.Config needs Data, NodeID and Peer.
 func ForceNewCluster(ctx context.Context, o Options) (Recovered, error) {
-	folder, err := OpenUsedFolder(o.FS, o.Config.Data, o.program())
+	dir, err := datadir.OpenUsed(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return Recovered{}, err
 	}
-	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = folder.Identity().NodeID, folder.Identity().Groups, ""
-	n := newNode(o, folder)
+	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
+	n := newNode(o, dir)
 	r, err := n.recover(ctx)
 	return r, errors.Join(err, n.release())
 }
@@ -61,7 +62,7 @@ func (n *Node) recover(ctx context.Context) (r Recovered, err error) {
 	if err = errors.Join(err, n.raft.Stop(ctx)); err != nil {
 		return r, err
 	}
-	return r, n.folder.replaceClusterID(r.ClusterID)
+	return r, n.dir.ReplaceClusterID(r.ClusterID)
 }
 
 // stayAlone rewrites a group's membership, on disk.

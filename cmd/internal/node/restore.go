@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -19,9 +18,6 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
-
-// restoringFile marks a folder in which a restore has begun, until it is complete: no node starts there.
-const restoringFile = "restoring"
 
 const (
 	restoreBytes     = 4 << 20          // of entries that are handed over at a time
@@ -65,96 +61,32 @@ type RestoredGroup struct {
 // is promoted, without a port open. Others may join the node once it runs. The folder has to be empty, or of a restore that was
 // broken off: that one's files go. After an error the folder is as it was found.
 func Restore(ctx context.Context, o RestoreOptions) (r Restored, err error) {
-	folder, err := openToRestore(o.Options)
+	dir, err := datadir.OpenToRestore(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return r, err
 	}
-	n := newNode(o.Options, folder)
+	n := newNode(o.Options, dir)
 	n.cfg.LinkSource, n.cfg.Standby, n.cfg.Cluster, n.cfg.Join = "", false, "", ""
 	if r, err = n.restore(ctx, o.Past); err == nil {
 		return r, n.release()
 	}
-	return r, errors.Join(err, n.release(), emptied(folder.fs, folder.path))
-}
-
-// openToRestore opens an empty folder, and marks it.
-func openToRestore(o Options) (*Folder, error) {
-	f, err := lockFolder(o.FS, o.Config.Data, o.program())
-	if err != nil {
-		return nil, err
-	}
-	if _, err = f.fs.Stat(filepath.Join(f.path, restoringFile)); err == nil {
-		err = emptied(f.fs, f.path)
-	} else if errors.Is(err, os.ErrNotExist) {
-		err = f.refuseOccupied()
-	}
-	if err == nil {
-		f.fresh = true
-		err = f.replace(restoringFile, nil)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}
-
-// keptNames are what may lie in an empty data folder.
-var keptNames = []string{lockFile, "lost+found"}
-
-func (f *Folder) refuseOccupied() error {
-	names, err := f.fs.List(f.path)
-	if err != nil {
-		return unusable(f.path, err)
-	}
-	for _, name := range names {
-		if !slices.Contains(keptNames, name) {
-			return fmt.Errorf("data folder %s is not empty, it has %s: restore into another one (--data)", f.path, name)
-		}
-	}
-	return nil
-}
-
-// hasRoom refuses a folder whose volume would be full before the snapshots are taken in: a full store waits for room.
-func (f *Folder) hasRoom(seed wire.Seed) error {
-	var limit uint64
-	for _, x := range seed.Files {
-		limit += 2 * uint64(x.Bytes) // as they came, and in the store
-	}
-	u, err := f.fs.GetDiskUsage(f.path)
-	if err == nil && u.AvailBytes < limit {
-		return fmt.Errorf("data folder %s has room for %d MiB, and the snapshots take %d: make room, or name another folder (--data)",
-			f.path, u.AvailBytes>>20, limit>>20)
-	}
-	return nil // not known is not full
-}
-
-// emptied removes what a restore has made; its mark last.
-func emptied(fs vfs.FS, path string) error {
-	names, err := fs.List(path)
-	for _, name := range names {
-		if name != restoringFile && !slices.Contains(keptNames, name) {
-			err = errors.Join(err, fs.RemoveAll(filepath.Join(path, name)))
-		}
-	}
-	if err == nil {
-		err = fs.RemoveAll(filepath.Join(path, restoringFile))
-	}
-	if err != nil {
-		return fmt.Errorf("what a restore has left in %s: %w", path, err)
-	}
-	return nil
+	return r, errors.Join(err, n.release(), dir.UndoRestore())
 }
 
 func (n *Node) restore(ctx context.Context, past Past) (r Restored, err error) {
 	seed := past.Seed()
-	if err := n.folder.hasRoom(seed); err != nil {
+	var bytes uint64
+	for _, f := range seed.Files {
+		bytes += uint64(f.Bytes)
+	}
+	if err := n.dir.HasRoom(bytes); err != nil {
 		return r, err
 	}
 	record := &seedRecord{Standby: uuid.NewString(), Whole: true, Seed: link.Fetched{Seed: seed}}
-	if err := past.Fetch(ctx, n.folder.fs, filepath.Join(n.cfg.Data, seedDir)); err != nil {
+	if err := past.Fetch(ctx, n.dir.FS(), n.dir.Path(seedDir)); err != nil {
 		return r, err
 	}
-	if err := errors.Join(n.folder.writeSeed(record), n.claim(ctx, record), n.openStore()); err != nil {
+	if err := errors.Join(writeSeed(n.dir, record), n.claim(ctx, record), n.openStore()); err != nil {
 		return r, err
 	}
 	if err := n.takeSeed(ctx, record); err != nil {
@@ -169,7 +101,7 @@ func (n *Node) restore(ctx context.Context, past Past) (r Restored, err error) {
 	if err = errors.Join(err, n.raft.Stop(stop)); err != nil {
 		return r, err
 	}
-	return r, n.folder.remove(restoringFile)
+	return r, n.dir.FinishRestore()
 }
 
 // relive attaches every group to its past, replays that, and promotes them.

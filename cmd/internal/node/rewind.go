@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -21,6 +20,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -28,17 +28,14 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// imagesDir has earlier states of the node (replication.Options.Image).
-const imagesDir = "images"
-
 // rewindDir has the copies of stores that are wound back.
 const rewindDir = "rewind"
 
 // RewindOptions say which node of a former source is to be wound back, and to where.
 type RewindOptions struct {
-	Folder  *Folder  // of the node, which does not run
-	Sources []string // HOST:LINKPORT of the cluster that was promoted in its place
-	Token   string   // file
+	Dir     *datadir.Dir // of the node, which does not run
+	Sources []string     // HOST:LINKPORT of the cluster that was promoted in its place
+	Token   string       // file
 	TLS     certs.Files
 	To      string // the folder that the node will begin with; one that an earlier call made goes
 	Logger  *slog.Logger
@@ -70,7 +67,7 @@ var errLagged = errors.New("this node lagged behind")
 // folder of the former node stays as it is (its log is opened, as a start of the node would), and o.To is only there once it is whole. Errors: ErrNoRewind; what may pass (nobody
 // answers, no room), or does on another node of the former source (this one lagged behind).
 func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
-	r := &rewind{o: o, data: o.Folder.path, part: o.To + ".part"}
+	r := &rewind{o: o, fs: o.Dir.FS(), part: o.To + ".part"}
 	secure, err := LinkTLS(o.TLS, o.Logger)
 	if err != nil {
 		return nil, err
@@ -78,7 +75,7 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 	standby := uuid.NewString()
 	told, err := link.AskCuts(ctx, link.SeedOptions{
 		Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: readerName(standby), Standby: standby,
-	}, o.Folder.Identity().ClusterID)
+	}, o.Dir.Identity().ClusterID)
 	if errors.Is(err, link.ErrRefused) {
 		err = fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
@@ -86,12 +83,12 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 		return nil, err
 	}
 	r.cuts, r.out.LinkBytes = told.Cuts, told.Bytes
-	if err := errors.Join(os.RemoveAll(o.To), os.RemoveAll(r.part), os.MkdirAll(filepath.Join(r.part, seedDir), 0o700)); err != nil {
+	if err := errors.Join(r.fs.RemoveAll(o.To), r.fs.RemoveAll(r.part), r.fs.MkdirAll(filepath.Join(r.part, seedDir), 0o700)); err != nil {
 		return nil, fmt.Errorf("rewind: %w", err)
 	}
 	files, err := r.files(ctx)
 	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(r.part))
+		return nil, errors.Join(err, r.fs.RemoveAll(r.part))
 	}
 	return &r.out, r.finish(&seedRecord{
 		Standby: standby, Whole: true, Rewound: true,
@@ -102,7 +99,7 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 // rewind is one under way.
 type rewind struct {
 	o    RewindOptions
-	data string // the former node's folder
+	fs   vfs.FS
 	part string // the new one, until it is whole
 	cuts []wire.Cut
 	log  *log.Log
@@ -113,13 +110,13 @@ type rewind struct {
 
 // finish writes the seed's record and gives the folder its name.
 func (r *rewind) finish(s *seedRecord) error {
-	if err := errors.Join(os.RemoveAll(filepath.Join(r.part, rewindDir)), durable.SyncDir(vfs.Default, filepath.Join(r.part, seedDir))); err != nil {
+	if err := errors.Join(r.fs.RemoveAll(filepath.Join(r.part, rewindDir)), durable.SyncDir(r.fs, filepath.Join(r.part, seedDir))); err != nil {
 		return fmt.Errorf("rewind: %w", err)
 	}
-	if err := (&Folder{fs: vfs.Default, path: r.part}).writeSeed(s); err != nil {
+	if err := writeSeed(r.o.Dir.At(r.part), s); err != nil {
 		return err
 	}
-	if err := durable.Rename(vfs.Default, r.part, r.o.To); err != nil {
+	if err := durable.Rename(r.fs, r.part, r.o.To); err != nil {
 		return fmt.Errorf("rewind: %w", err)
 	}
 	return nil
@@ -128,7 +125,7 @@ func (r *rewind) finish(s *seedRecord) error {
 // files makes the groups' snapshots at their cuts.
 func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	failed := make(chan error, 1)
-	r.log, err = log.Open(log.Options{Dir: filepath.Join(r.data, LogDir), FS: vfs.Default, Logger: r.o.Logger, Fatal: func(err error) { failed <- err }})
+	r.log, err = log.Open(log.Options{Dir: r.o.Dir.Path(datadir.LogDir), FS: r.fs, Logger: r.o.Logger, Fatal: func(err error) { failed <- err }})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
@@ -151,12 +148,12 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 	if err != nil {
 		return nil, err
 	}
-	for i, dir := range Stores(r.data) {
+	for i, dir := range r.o.Dir.Stores() {
 		if len(from[dir]) == 0 {
 			continue
 		}
 		copied := filepath.Join(r.part, rewindDir, strconv.Itoa(i))
-		if err := errors.Join(os.RemoveAll(copied), os.RemoveAll(copied+streamsOf)); err != nil {
+		if err := errors.Join(r.fs.RemoveAll(copied), r.fs.RemoveAll(copied+streamsOf)); err != nil {
 			return nil, fmt.Errorf("rewind: %w", err)
 		}
 		list, err := r.replay(ctx, dir, copied, from[dir])
@@ -172,30 +169,18 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 	return files, nil
 }
 
-// Stores returns the directories with states of a node's data directory: the store and its images.
-func Stores(data string) []string {
-	list := []string{filepath.Join(data, StoreDir)}
-	images, _ := filepath.Glob(filepath.Join(data, imagesDir, "*"))
-	for _, i := range images {
-		if s, err := os.Stat(i); err == nil && s.IsDir() {
-			list = append(list, i)
-		}
-	}
-	return list
-}
-
 // choose finds for each group the folder with its newest state at or before the cut.
 func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	ids := make([]uint64, len(r.cuts))
 	for i, c := range r.cuts {
 		ids[i] = c.Former.Group
 	}
-	if want := r.o.Folder.Identity().Groups + 1; len(ids) != want {
+	if want := r.o.Dir.Identity().Groups + 1; len(ids) != want {
 		return nil, fmt.Errorf("%w: the cluster that serves now has %d groups, this one %d", ErrNoRewind, len(ids), want)
 	}
 	states, damage := map[string]map[uint64]uint64{}, []error(nil)
-	for _, dir := range Stores(r.data) {
-		at, err := store.Checkpointed(vfs.Default, dir, ids)
+	for _, dir := range r.o.Dir.Stores() {
+		at, err := store.Checkpointed(r.fs, dir, ids)
 		if err = cmp.Or(r.spoiled[dir], err); err != nil {
 			damage = append(damage, err)
 			continue
@@ -205,7 +190,7 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	from = map[string][]wire.Cut{}
 	for _, c := range r.cuts {
 		best, at := "", uint64(0)
-		for _, dir := range Stores(r.data) {
+		for _, dir := range r.o.Dir.Stores() {
 			if x := states[dir][c.Former.Group]; x > at && x <= c.Former.Index {
 				best, at = dir, x
 			}
@@ -246,14 +231,14 @@ const streamsOf = "-streams"
 
 // replay brings groups, whose states lie in the store in dir, to their cuts in a copy of it, and writes their snapshots.
 func (r *rewind) replay(ctx context.Context, dir, copied string, cuts []wire.Cut) (files []wire.SeedFile, err error) {
-	if err := store.CopyImage(vfs.Default, dir, copied); err != nil {
+	if err := store.CopyImage(r.fs, dir, copied); err != nil {
 		return nil, err
 	}
-	if err := store.LinkStreams(vfs.Default, filepath.Join(r.data, streamsDir), copied+streamsOf); err != nil {
+	if err := store.LinkStreams(r.fs, r.o.Dir.Path(datadir.StreamsDir), copied+streamsOf); err != nil {
 		return nil, fmt.Errorf("%w: the files of its streams: %w", ErrNoRewind, err)
 	}
 	failed := make(chan error, 1)
-	db, err := store.Open(vfs.Default, copied, store.Options{Logger: r.o.Logger, Streams: copied + streamsOf, Linked: true, Fatal: func(err error) { failed <- err }})
+	db, err := store.Open(r.fs, copied, store.Options{Logger: r.o.Logger, Streams: copied + streamsOf, Linked: true, Fatal: func(err error) { failed <- err }})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
@@ -287,7 +272,7 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 		return f, fmt.Errorf("%w: group %d: %w", ErrNoRewind, id, err)
 	}
 	f = wire.SeedFile{Position: c.Here, Fingerprint: c.Fingerprint}
-	f.Bytes, f.SHA256, err = writeSnapshot(g, link.SeedPath(filepath.Join(r.part, seedDir), id))
+	f.Bytes, f.SHA256, err = writeSnapshot(r.fs, g, link.SeedPath(filepath.Join(r.part, seedDir), id))
 	if err != nil {
 		return f, fmt.Errorf("%w: the state of group %d at the cut cannot be written: %w", ErrNoRewind, id, err)
 	}
@@ -346,13 +331,13 @@ func fits(g *store.Group, c wire.Cut) error {
 }
 
 // writeSnapshot writes a group's snapshot to a file, which is on disk when it returns.
-func writeSnapshot(g *store.Group, name string) (bytes int64, sha string, err error) {
+func writeSnapshot(fs vfs.FS, g *store.Group, name string) (bytes int64, sha string, err error) {
 	s, err := g.Snapshot()
 	if err != nil {
 		return 0, "", err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	out, err := os.Create(name)
+	out, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return 0, "", err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core"
@@ -31,22 +32,22 @@ func back(a, b config.Config) config.Config {
 	return a
 }
 
-func rewindOptions(folder *Folder, a, b config.Config) RewindOptions {
+func rewindOptions(dir *datadir.Dir, a, b config.Config) RewindOptions {
 	return RewindOptions{
-		Folder: folder, Sources: []string{b.Link}, Token: a.LinkServeTokenFile, To: a.Data + ".next", Logger: slog.New(slog.DiscardHandler),
+		Dir: dir, Sources: []string{b.Link}, Token: a.LinkServeTokenFile, To: a.Data + ".next", Logger: slog.New(slog.DiscardHandler),
 	}
 }
 
 // windBack makes a stopped node's folder one of a standby of b.
 func windBack(t *testing.T, a, b config.Config) (*Rewound, error) {
 	t.Helper()
-	folder, err := OpenFolder(nil, a.Data, tested)
+	dir, err := datadir.Open(nil, a.Data, tested)
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := rewindOptions(folder, a, b)
+	o := rewindOptions(dir, a, b)
 	r, err := Rewind(t.Context(), o)
-	if err := folder.Close(); err != nil {
+	if err := dir.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err != nil {
@@ -62,7 +63,7 @@ func windBack(t *testing.T, a, b config.Config) (*Rewound, error) {
 func imaged(t *testing.T, n *Node) {
 	t.Helper()
 	eventually(t, "the source has an image of its state", func() bool {
-		list, err := filepath.Glob(filepath.Join(n.cfg.Data, imagesDir, "*.json"))
+		list, err := filepath.Glob(filepath.Join(n.cfg.Data, datadir.ImagesDir, "*.json"))
 		return err == nil && len(list) > 0
 	})
 }
@@ -184,12 +185,12 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	folder, err := OpenFolder(nil, a.Data, tested)
+	dir, err := datadir.Open(nil, a.Data, tested)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer folder.Close()
-	images := filepath.Join(a.Data, imagesDir)
+	defer dir.Close()
+	images := filepath.Join(a.Data, datadir.ImagesDir)
 	for name, c := range map[string]struct {
 		change func(t *testing.T, cuts []wire.Cut)
 		reason string
@@ -202,7 +203,7 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 		"an image that fails": {func(t *testing.T, _ []wire.Cut) { damage(t, images) }, "no state of group"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &rewind{o: rewindOptions(folder, a, b), data: a.Data, part: filepath.Join(t.TempDir(), "part")}
+			r := &rewind{o: rewindOptions(dir, a, b), fs: dir.FS(), part: filepath.Join(t.TempDir(), "part")}
 			if err := os.MkdirAll(filepath.Join(r.part, seedDir), 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -215,10 +216,10 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 	}
 	beyond := append([]wire.Cut{}, cuts...)
 	beyond[1].Former.Index += 1000
-	if _, err := (&rewind{o: rewindOptions(folder, a, b), data: a.Data, part: t.TempDir(), cuts: beyond}).files(t.Context()); !errors.Is(err, errLagged) {
+	if _, err := (&rewind{o: rewindOptions(dir, a, b), fs: dir.FS(), part: t.TempDir(), cuts: beyond}).files(t.Context()); !errors.Is(err, errLagged) {
 		t.Errorf("a cut beyond the node's log: %v", err)
 	}
-	if _, err := (&rewind{o: rewindOptions(folder, a, b), data: a.Data, part: t.TempDir(), cuts: cuts[1:]}).files(t.Context()); !errors.Is(err, ErrNoRewind) {
+	if _, err := (&rewind{o: rewindOptions(dir, a, b), fs: dir.FS(), part: t.TempDir(), cuts: cuts[1:]}).files(t.Context()); !errors.Is(err, ErrNoRewind) {
 		t.Errorf("a cluster with fewer groups: %v", err)
 	}
 }
@@ -242,11 +243,11 @@ func damage(t *testing.T, images string) {
 func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	a, b, _, promoted := crashed(t)
-	folder, err := OpenFolder(nil, a.Data, tested)
+	dir, err := datadir.Open(nil, a.Data, tested)
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := rewindOptions(folder, a, b)
+	o := rewindOptions(dir, a, b)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Rewind(ctx, o); err == nil {
@@ -261,7 +262,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := folder.Close(); err != nil {
+	if err := dir.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := windBack(t, a, b); err != nil {
@@ -326,7 +327,7 @@ var switchoverNow = api.Switchover{DrainSeconds: 0.1}
 func TestASourceWithADamagedImageIsWoundBackFromAnother(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	a, b, _, promoted := crashed(t)
-	images, err := filepath.Glob(filepath.Join(a.Data, imagesDir, "*"))
+	images, err := filepath.Glob(filepath.Join(a.Data, datadir.ImagesDir, "*"))
 	if err != nil {
 		t.Fatal(err)
 	}

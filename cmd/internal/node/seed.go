@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/replication"
@@ -36,8 +36,8 @@ type seedRecord struct {
 }
 
 // readSeed reads the record; nil if there is none.
-func (f *Folder) readSeed() (*seedRecord, error) {
-	b, err := f.readFile(seedFile)
+func readSeed(f *datadir.Dir) (*seedRecord, error) {
+	b, err := f.ReadFile(seedFile)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -46,15 +46,15 @@ func (f *Folder) readSeed() (*seedRecord, error) {
 		err = json.Unmarshal(b, r)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the record of the seed in %s: %w", f.path, err)
+		return nil, fmt.Errorf("the record of the seed in %s: %w", f.Path(), err)
 	}
 	return r, nil
 }
 
-func (f *Folder) writeSeed(r *seedRecord) error {
+func writeSeed(f *datadir.Dir, r *seedRecord) error {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = f.replace(seedFile, append(b, '\n'))
+		err = f.Replace(seedFile, append(b, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("record of the seed: %w", err)
@@ -63,8 +63,8 @@ func (f *Folder) writeSeed(r *seedRecord) error {
 }
 
 // seeded answers how a group began whose folder began with a seed.
-func (f *Folder) seeded(group uint64) (b link.Beginning, ok bool) {
-	r, err := f.readSeed()
+func seeded(f *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
+	r, err := readSeed(f)
 	if err != nil || r == nil {
 		return b, false
 	}
@@ -80,16 +80,16 @@ func (f *Folder) seeded(group uint64) (b link.Beginning, ok bool) {
 // begun. Afterwards the folder has the cluster's UUID and its number of groups. It returns once the seed is whole: without
 // it the node must not begin, for it would begin empty.
 func (n *Node) seedFolder(ctx context.Context) (*seedRecord, error) {
-	r, err := n.folder.readSeed()
+	r, err := readSeed(n.dir)
 	if err != nil || r != nil && r.Whole {
 		return r, err
 	}
 	if r == nil {
-		if !n.folder.Fresh() || n.cfg.LinkSeed != n.cfg.NodeID {
+		if !n.dir.Fresh() || n.cfg.LinkSeed != n.cfg.NodeID {
 			return nil, nil
 		}
 		r = &seedRecord{Standby: uuid.NewString()}
-		if err := n.folder.writeSeed(r); err != nil {
+		if err := writeSeed(n.dir, r); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func (n *Node) seedFolder(ctx context.Context) (*seedRecord, error) {
 	shown := time.Now()
 	r.Seed, err = link.FetchSeed(ctx, link.SeedOptions{
 		Addresses: n.cfg.LinkSources(), TokenFile: n.cfg.LinkTokenFile, TLS: secure, Reader: readerName(r.Standby), Standby: r.Standby,
-		FS: n.folder.fs, Dir: filepath.Join(n.cfg.Data, seedDir), Logger: n.log,
+		FS: n.dir.FS(), Dir: n.dir.Path(seedDir), Logger: n.log,
 		Progress: func(done, total int64) {
 			n.linkage.seeding.set(done, total)
 			if time.Since(shown) > 2*time.Second || done == total {
@@ -110,12 +110,12 @@ func (n *Node) seedFolder(ctx context.Context) (*seedRecord, error) {
 				n.log.Info("seeding from the source", "bytes", done, "of", total)
 			}
 		},
-	}, r.Seed, func(s link.Fetched) error { r.Seed = s; return n.folder.writeSeed(r) })
+	}, r.Seed, func(s link.Fetched) error { r.Seed = s; return writeSeed(n.dir, r) })
 	if err != nil {
 		return nil, err
 	}
 	r.Whole = true
-	return r, n.folder.writeSeed(r)
+	return r, writeSeed(n.dir, r)
 }
 
 // takeSeed makes each group's snapshot its state, which is idempotent, and removes the files, also those that an earlier process
@@ -124,9 +124,9 @@ func (n *Node) takeSeed(ctx context.Context, r *seedRecord) error {
 	if r == nil {
 		return nil
 	}
-	dir := filepath.Join(n.cfg.Data, seedDir)
+	dir := n.dir.Path(seedDir)
 	if r.Taken {
-		return n.folder.fs.RemoveAll(dir)
+		return n.dir.FS().RemoveAll(dir)
 	}
 	conf := replication.FirstMembership(n.cfg.NodeID, n.cfg.Peer)
 	for _, x := range r.Seed.Files {
@@ -138,7 +138,7 @@ func (n *Node) takeSeed(ctx context.Context, r *seedRecord) error {
 		if index, _ := g.Applied(); index > 0 {
 			continue
 		}
-		in, err := n.folder.fs.Open(link.SeedPath(dir, x.Position.Group))
+		in, err := n.dir.FS().Open(link.SeedPath(dir, x.Position.Group))
 		if err != nil {
 			return fmt.Errorf("seed of group %d: %w", x.Position.Group, err)
 		}
@@ -147,7 +147,7 @@ func (n *Node) takeSeed(ctx context.Context, r *seedRecord) error {
 		}
 	}
 	r.Taken = true
-	return errors.Join(n.folder.writeSeed(r), n.folder.fs.RemoveAll(dir))
+	return errors.Join(writeSeed(n.dir, r), n.dir.FS().RemoveAll(dir))
 }
 
 // seedProgress is how far a download is.

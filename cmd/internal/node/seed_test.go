@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 )
 
 func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
@@ -58,7 +60,7 @@ func TestANodeThatGetsNoSeedDoesNotStart(t *testing.T) {
 		stop(t, n)
 		t.Fatal("it started")
 	}
-	if _, err := os.Stat(filepath.Join(to.Data, LogDir)); err == nil {
+	if _, err := os.Stat(filepath.Join(to.Data, datadir.LogDir)); err == nil {
 		t.Error("it has made a log")
 	}
 }

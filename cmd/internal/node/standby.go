@@ -32,7 +32,7 @@ func (n *Node) formStandby(last *proposal) {
 	if n.presentID() != "" || g.Status().Leader != n.cfg.NodeID || time.Since(last.at) < proposalPause {
 		return
 	}
-	id := n.folder.Identity().ClusterID // a seed's is known beforehand
+	id := n.dir.Identity().ClusterID // a seed's is known beforehand
 	if id == "" {
 		id = uuid.NewString()
 	}

@@ -60,5 +60,5 @@ func (n *Node) release() error {
 	if n.store != nil {
 		errs = append(errs, n.store.Close())
 	}
-	return errors.Join(append(errs, n.closeTracing(), n.folder.Close())...)
+	return errors.Join(append(errs, n.closeTracing(), n.dir.Close())...)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 )
 
 // streamArguments are those of a stream.
@@ -200,7 +201,7 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 	readStream(t, dial(t, second), "s", "first", 0, 1010)
 
 	stop(t, second) // and loses all that it has
-	if err := os.RemoveAll(filepath.Join(c.Data, streamsDir)); err != nil {
+	if err := os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)); err != nil {
 		t.Fatal(err)
 	}
 	second = start(t, c)

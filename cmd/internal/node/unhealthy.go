@@ -4,12 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -18,8 +17,8 @@ import (
 const skipFile = "skip-commands"
 
 // skipper returns the function that selects the commands of skipFile, nil if there are none.
-func (o *Options) skipper() (func(core.CommandID, []byte) bool, error) {
-	ids, err := readSkips(filepath.Join(o.Config.Data, skipFile))
+func (o *Options) skipper(dir *datadir.Dir) (func(core.CommandID, []byte) bool, error) {
+	ids, err := readSkips(dir)
 	if err != nil || len(ids) == 0 && o.beforeCommand == nil {
 		return nil, err
 	}
@@ -35,8 +34,9 @@ func (o *Options) skipper() (func(core.CommandID, []byte) bool, error) {
 	}, nil
 }
 
-func readSkips(path string) (ids []core.CommandID, err error) {
-	text, err := os.ReadFile(path)
+func readSkips(dir *datadir.Dir) (ids []core.CommandID, err error) {
+	path := dir.Path(skipFile)
+	text, err := dir.ReadFile(skipFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

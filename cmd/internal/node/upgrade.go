@@ -62,7 +62,7 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	g, now := n.groups.System().Raft(), core.Rise{Level: u.Next} // due by whatever clock the leader has
 	err := g.Insist(ctx, g.Control, entry.Append(nil, now.Command(n.ClusterID())), raised)
 	if err == nil {
-		err = n.folder.RaiseLevel(u.Next)
+		err = n.dir.RaiseLevel(u.Next)
 	} else if ctx.Err() != nil {
 		err = errors.New("the feature level was not raised in every group yet: it may still be, see understudy upgrade status")
 	}

@@ -1,8 +1,13 @@
 package node
 
 import (
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // The words of nodetest, short.
@@ -26,4 +31,30 @@ var (
 func local(n *Node, group uint64) *groups.Replica {
 	r, _ := n.groups.Local(group)
 	return r
+}
+
+// tested opens the data directories of tests.
+var tested = datadir.Program{Version: "0.2.0", Level: entry.Level}
+
+// wantError checks that an error names what it is about.
+func wantError(t *testing.T, err error, parts ...string) {
+	t.Helper()
+	if err == nil {
+		t.Fatalf("no error, want one with %q", parts)
+	}
+	for _, p := range parts {
+		if !strings.Contains(err.Error(), p) {
+			t.Errorf("error %q does not say %q", err, p)
+		}
+	}
+}
+
+// wantUnlocked checks that no node holds a data directory.
+func wantUnlocked(t *testing.T, path string) {
+	t.Helper()
+	dir, err := datadir.Open(nil, path, tested)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = dir.Close()
 }

@@ -12,7 +12,7 @@ var pastVFS = map[string]string{
 	"cmd/golden":                  "tests",
 	"cmd/internal/certs":          "certstest: tests",
 	"cmd/internal/manual":         "tests",
-	"cmd/internal/node":           "the lock file, which says nothing; a rewind's folder, which nobody takes up before it has its name",
+	"cmd/internal/datadir":        "the lock file, which has no content",
 	"cmd/internal/surface":        "tests",
 	"cmd/loopback":                "tests",
 	"cmd/powercut":                "it is the file system whose power goes",

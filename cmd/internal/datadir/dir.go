@@ -1,0 +1,279 @@
+package datadir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+// Format is the layout that this version writes, and the newest that it reads.
+const Format = 1
+
+// FileBytesMax limits ReadFile. No file that a node writes with Replace is longer.
+const FileBytesMax = 64 << 20
+
+// The layout of a data directory.
+const (
+	lockFile     = "lock"
+	IdentityFile = "node.json"
+	LogDir       = "log"
+	StoreDir     = "store"
+	ImagesDir    = "images"  // earlier states, for a rewind
+	StreamsDir   = "streams" // made with the first stream
+)
+
+// Identity records which node and cluster a data directory belongs to.
+type Identity struct {
+	Format    int    `json:"format"`
+	NodeID    uint64 `json:"node_id"`
+	Groups    int    `json:"groups"`     // data groups
+	ClusterID string `json:"cluster_id"` // "" while the cluster forms
+	Joined    bool   `json:"joined"`     // joined a running cluster, and learns the members from it
+	// Version is the last version that started here, "" for 0.1.0. Level is the feature level that
+	// may be needed to read the directory.
+	Version string `json:"version,omitempty"`
+	Level   uint64 `json:"level,omitempty"`
+	// Made is the version that created the directory, "" if 0.1.0 has written here.
+	Made string `json:"made,omitempty"`
+}
+
+// Program is the binary that opens a directory: its version, and the feature level that it reads.
+type Program struct {
+	Version string
+	Level   uint64
+}
+
+// Dir is a locked data directory.
+type Dir struct {
+	fs       vfs.FS
+	path     string
+	lock     *os.File
+	program  Program
+	fresh    bool // there was no identity
+	changing sync.Mutex
+	identity Identity
+}
+
+// ErrNoData is returned for a directory that no node has used.
+var ErrNoData = errors.New("no node's data folder")
+
+// OpenUsed is Open for tools that work on a stopped node. For a misspelled path it creates nothing
+// and returns ErrNoData.
+func OpenUsed(fs vfs.FS, path string, by Program) (*Dir, error) {
+	if fs == nil {
+		fs = vfs.Default
+	}
+	for _, name := range []string{IdentityFile, LogDir, StoreDir} {
+		if _, err := fs.Stat(filepath.Join(path, name)); err == nil {
+			return Open(fs, path, by)
+		}
+	}
+	return nil, fmt.Errorf("%s is %w", path, ErrNoData)
+}
+
+// Open creates the directory if necessary, locks it and reads its identity. A fresh directory has
+// no identity until Claim. A nil fs is the operating system's. Errors: in use by another process;
+// written by a newer version; damaged.
+func Open(fs vfs.FS, path string, by Program) (*Dir, error) {
+	d, err := lockDir(fs, path, by)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.read(); err != nil {
+		_ = d.Close()
+		return nil, err
+	}
+	return d, nil
+}
+
+// lockDir creates the directory if necessary and locks it.
+func lockDir(fs vfs.FS, path string, by Program) (*Dir, error) {
+	if fs == nil {
+		fs = vfs.Default
+	}
+	if err := durable.MakeDir(fs, path, 0o755); err != nil {
+		return nil, unusable(path, err)
+	}
+	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o644)
+	if err != nil {
+		return nil, unusable(path, err)
+	}
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		_ = lock.Close()
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, fmt.Errorf("data folder %s is in use by another process: stop it, or give this one its own --data", path)
+		}
+		return nil, fmt.Errorf("lock data folder %s: %w", path, err)
+	}
+	return &Dir{fs: fs, path: path, lock: lock, program: by}, nil
+}
+
+// unusable adds the remedy to an error of the file system.
+func unusable(path string, err error) error {
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) {
+		return fmt.Errorf("data folder %s: %w (user id %d has to be able to write there: chown it, or name another folder by --data)", path, err, os.Getuid())
+	}
+	return fmt.Errorf("data folder %s: %w (--data names another)", path, err)
+}
+
+func (d *Dir) read() error {
+	if _, err := d.fs.Stat(filepath.Join(d.path, restoringFile)); err == nil {
+		return fmt.Errorf("data folder %s is half restored: run understudy restore again, which begins anew there", d.path)
+	}
+	name := filepath.Join(d.path, IdentityFile)
+	b, err := d.ReadFile(IdentityFile)
+	if errors.Is(err, os.ErrNotExist) {
+		d.fresh = true
+		return d.refuseForeign()
+	}
+	if err != nil {
+		return fmt.Errorf("data folder: %w", err)
+	}
+	if err := json.Unmarshal(b, &d.identity); err != nil {
+		return fmt.Errorf("%s is damaged: %w; restore it, or replace this member with an empty --data", name, err)
+	}
+	if d.identity.Format < 1 {
+		return fmt.Errorf("%s is damaged: it names no format; restore it, or replace this member with an empty --data", name)
+	}
+	return d.readable()
+}
+
+// refuseForeign refuses a log or a store without an identity: a second node could vote with them.
+func (d *Dir) refuseForeign() error {
+	for _, name := range []string{LogDir, StoreDir} {
+		if _, err := d.fs.Stat(filepath.Join(d.path, name)); err == nil {
+			return fmt.Errorf("data folder %s has a %s but no %s: restore that file, or use an empty --data", d.path, name, IdentityFile)
+		}
+	}
+	return nil
+}
+
+// Identity returns the directory's identity.
+func (d *Dir) Identity() Identity {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	return d.identity
+}
+
+// Fresh reports whether the directory has no identity yet.
+func (d *Dir) Fresh() bool { return d.fresh }
+
+// Claim gives a fresh directory the identity want. Otherwise it checks that node id and groups
+// match. Afterwards this version may write here.
+func (d *Dir) Claim(want Identity) error {
+	if d.fresh {
+		want.Format, want.Version, want.Made = Format, d.program.Version, d.program.Version
+		return d.write(want)
+	}
+	if d.identity.NodeID != want.NodeID {
+		return fmt.Errorf("data folder %s belongs to node %d, not to node %d: start with --node-id %d or with another --data",
+			d.path, d.identity.NodeID, want.NodeID, d.identity.NodeID)
+	}
+	if d.identity.Groups != want.Groups {
+		return fmt.Errorf("data folder %s was made with --groups %d, which is fixed at the first start: start with it, not with %d",
+			d.path, d.identity.Groups, want.Groups)
+	}
+	if d.identity.Version == d.program.Version {
+		return nil
+	}
+	next := d.identity
+	next.Version = d.program.Version
+	return d.write(next)
+}
+
+// SetClusterID records the cluster's id once it is known. It refuses to change it.
+func (d *Dir) SetClusterID(id string) error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	if d.identity.ClusterID == id {
+		return nil
+	}
+	if d.identity.ClusterID != "" {
+		return fmt.Errorf("data folder %s belongs to cluster %s, not to cluster %s", d.path, d.identity.ClusterID, id)
+	}
+	next := d.identity
+	next.ClusterID = id
+	return d.write(next)
+}
+
+// RaiseLevel records the feature level that may be needed to read the directory. It never lowers
+// it.
+func (d *Dir) RaiseLevel(level uint64) error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	if d.identity.Level >= level {
+		return nil
+	}
+	next := d.identity
+	next.Level = level
+	return d.write(next)
+}
+
+// ReplaceClusterID records that the node is a new cluster of its own from now on.
+func (d *Dir) ReplaceClusterID(id string) error {
+	next := d.identity
+	next.ClusterID, next.Joined = id, false
+	return d.write(next)
+}
+
+// write replaces the identity on disk atomically.
+func (d *Dir) write(next Identity) error {
+	b, err := json.MarshalIndent(next, "", "  ")
+	if err != nil {
+		return fmt.Errorf("data folder: %w", err)
+	}
+	if err := d.Replace(IdentityFile, append(b, '\n')); err != nil {
+		return fmt.Errorf("data folder: %w", err)
+	}
+	d.identity, d.fresh = next, false
+	return nil
+}
+
+// ReadFile reads a file of the directory.
+func (d *Dir) ReadFile(name string) ([]byte, error) {
+	return durable.Read(d.fs, filepath.Join(d.path, name), FileBytesMax)
+}
+
+// Replace writes a file of the directory, atomically and durably.
+func (d *Dir) Replace(name string, b []byte) error {
+	return durable.Replace(d.fs, filepath.Join(d.path, name), b)
+}
+
+// Remove removes a file of the directory durably.
+func (d *Dir) Remove(name string) error {
+	return durable.Remove(d.fs, filepath.Join(d.path, name))
+}
+
+// Close releases the lock.
+func (d *Dir) Close() error { return d.lock.Close() }
+
+// FS returns the file system. Everything in the directory is read and written through it.
+func (d *Dir) FS() vfs.FS { return d.fs }
+
+// Path returns the path of a name in the directory, or without a name that of the directory.
+func (d *Dir) Path(name ...string) string { return filepath.Join(d.path, filepath.Join(name...)) }
+
+// At returns another directory on the same file system, without a lock or an identity.
+func (d *Dir) At(path string) *Dir { return &Dir{fs: d.fs, path: path} }
+
+// Stores returns the directories that contain states: the store and its images.
+func (d *Dir) Stores() []string {
+	list := []string{d.Path(StoreDir)}
+	images, _ := d.fs.List(d.Path(ImagesDir)) // there may be none
+	slices.Sort(images)
+	for _, name := range images {
+		if s, err := d.fs.Stat(d.Path(ImagesDir, name)); err == nil && s.IsDir() {
+			list = append(list, d.Path(ImagesDir, name))
+		}
+	}
+	return list
+}

@@ -1,0 +1,84 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// restoringFile marks a directory in which a restore has not finished. No node starts there.
+const restoringFile = "restoring"
+
+// OpenToRestore opens a directory that is empty or has an unfinished restore, and marks it.
+func OpenToRestore(fs vfs.FS, path string, by Program) (*Dir, error) {
+	d, err := lockDir(fs, path, by)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = d.fs.Stat(filepath.Join(d.path, restoringFile)); err == nil {
+		err = d.UndoRestore()
+	} else if errors.Is(err, os.ErrNotExist) {
+		err = d.refuseOccupied()
+	}
+	if err == nil {
+		d.fresh = true
+		err = d.Replace(restoringFile, nil)
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+// keptNames may exist in a directory that counts as empty.
+var keptNames = []string{lockFile, "lost+found"}
+
+func (d *Dir) refuseOccupied() error {
+	names, err := d.fs.List(d.path)
+	if err != nil {
+		return unusable(d.path, err)
+	}
+	for _, name := range names {
+		if !slices.Contains(keptNames, name) {
+			return fmt.Errorf("data folder %s is not empty, it has %s: restore into another one (--data)", d.path, name)
+		}
+	}
+	return nil
+}
+
+// HasRoom refuses a volume that would fill up before the snapshots are loaded. A full store would
+// wait for space forever.
+func (d *Dir) HasRoom(snapshotBytes uint64) error {
+	limit := 2 * snapshotBytes // as files, and in the store
+	u, err := d.fs.GetDiskUsage(d.path)
+	if err == nil && u.AvailBytes < limit {
+		return fmt.Errorf("data folder %s has room for %d MiB, and the snapshots take %d: make room, or name another folder (--data)",
+			d.path, u.AvailBytes>>20, limit>>20)
+	}
+	return nil // an unknown size does not count as full
+}
+
+// UndoRestore removes the files of a restore, and the mark last.
+func (d *Dir) UndoRestore() error {
+	fs, path := d.fs, d.path
+	names, err := fs.List(path)
+	for _, name := range names {
+		if name != restoringFile && !slices.Contains(keptNames, name) {
+			err = errors.Join(err, fs.RemoveAll(filepath.Join(path, name)))
+		}
+	}
+	if err == nil {
+		err = fs.RemoveAll(filepath.Join(path, restoringFile))
+	}
+	if err != nil {
+		return fmt.Errorf("what a restore has left in %s: %w", path, err)
+	}
+	return nil
+}
+
+// FinishRestore removes the mark, so that a node can start here.
+func (d *Dir) FinishRestore() error { return d.Remove(restoringFile) }
