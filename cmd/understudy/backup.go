@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 )
 
@@ -83,7 +83,7 @@ The files hold messages and password hashes unencrypted. Protect them like the d
 		if o.Logger, err = telemetry.NewLogger(os.Stderr, level, "text"); err != nil {
 			return err
 		}
-		if o.TLS, err = node.LinkTLS(files, o.Logger); err != nil {
+		if o.TLS, err = standby.ClientTLS(files, o.Logger); err != nil {
 			return usageError{err}
 		}
 		o.Progress = progress(os.Stderr, "snapshots")

@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -92,7 +92,7 @@ type rejoined struct {
 	Former   string   `json:"former"`           // where the former data is
 	Seconds  float64  `json:"seconds"`
 	Commands []string `json:"commands"` // to go on with: the first on this node, the others for each further one
-	*node.Rewound
+	*standby.Rewound
 }
 
 func (j *rejoin) run(ctx context.Context, out io.Writer) error {
@@ -110,7 +110,7 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	}
 	id := folder.Identity()
 	r := &rejoined{Way: "rewind"}
-	if r.Rewound, err = j.rewind(ctx, folder, next); errors.Is(err, node.ErrNoRewind) {
+	if r.Rewound, err = j.rewind(ctx, folder, next); errors.Is(err, standby.ErrNoRewind) {
 		r.Way, r.Reason, err = "seed", err.Error(), nil
 	}
 	if err = errors.Join(err, folder.Close()); err != nil {
@@ -124,16 +124,16 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	return r.print(out, j.json)
 }
 
-// rewind has the node's new folder made of what it holds. Errors: node.ErrNoRewind where it is to begin with a seed.
-func (j *rejoin) rewind(ctx context.Context, folder *datadir.Dir, next string) (*node.Rewound, error) {
+// rewind has the node's new folder made of what it holds. Errors: standby.ErrNoRewind where it is to begin with a seed.
+func (j *rejoin) rewind(ctx context.Context, folder *datadir.Dir, next string) (*standby.Rewound, error) {
 	if j.seed {
-		return nil, fmt.Errorf("%w: --seed was given", node.ErrNoRewind)
+		return nil, fmt.Errorf("%w: --seed was given", standby.ErrNoRewind)
 	}
 	logger, err := telemetry.NewLogger(os.Stderr, "warn", "text")
 	if err != nil {
 		return nil, err
 	}
-	return node.Rewind(ctx, node.RewindOptions{
+	return standby.Rewind(ctx, standby.RewindOptions{
 		Dir: folder, Sources: j.sources, Token: j.token, TLS: j.tls, To: next, Logger: logger,
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 )
 
@@ -68,10 +69,10 @@ The original cluster is not changed. If it is still running, both serve clients:
 	return cmd
 }
 
-func restore(ctx context.Context, past *backup.Past, cfg config.Config) (node.Restored, error) {
+func restore(ctx context.Context, past *backup.Past, cfg config.Config) (standby.Restored, error) {
 	logger, err := telemetry.NewLogger(os.Stderr, "warn", "text")
 	if err != nil {
-		return node.Restored{}, err
+		return standby.Restored{}, err
 	}
 	full := config.Default()
 	full.Data, full.NodeID, full.Peer = cfg.Data, cfg.NodeID, cfg.Peer
@@ -80,7 +81,7 @@ func restore(ctx context.Context, past *backup.Past, cfg config.Config) (node.Re
 	})
 }
 
-func tellRestored(out io.Writer, b *backup.Backup, r node.Restored, cfg config.Config, asJSON bool) error {
+func tellRestored(out io.Writer, b *backup.Backup, r standby.Restored, cfg config.Config, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}

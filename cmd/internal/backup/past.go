@@ -23,7 +23,7 @@ import (
 // the log to be left unread.
 const clocksApart = time.Hour
 
-// Past is what a backup has up to a moment: node.Past.
+// Past is what a backup has up to a moment: standby.Past.
 type Past struct {
 	b     *Backup
 	at    time.Time // zero is the end
@@ -100,10 +100,10 @@ func ranges(list []*Backup) string {
 
 func moment(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// Seed implements node.Past.
+// Seed implements standby.Past.
 func (p *Past) Seed() wire.Seed { return p.b.manifest.Seed }
 
-// Fetch implements node.Past.
+// Fetch implements standby.Past.
 func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (x reading) Read(b []byte) (int, error) {
 	return x.r.Read(b)
 }
 
-// Entries implements node.Past.
+// Entries implements standby.Past.
 func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.Item) error) error {
 	ended := map[uint64]bool{}
 	err := p.b.log(ctx, func(x pieceFile) bool { return p.at.IsZero() || x.until.Before(p.at.Add(clocksApart)) }, func(group uint64, item wire.Item) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
@@ -83,7 +84,7 @@ func list(t *testing.T, p Place) []*Backup {
 }
 
 // restoreTo makes a folder out of a backup, and answers settings for a node on it.
-func restoreTo(t *testing.T, p Place, at time.Time) (config.Config, node.Restored) {
+func restoreTo(t *testing.T, p Place, at time.Time) (config.Config, standby.Restored) {
 	t.Helper()
 	c := nodetest.Settings(t, 1)
 	r, err := restored(t, p, at, c)
@@ -93,11 +94,11 @@ func restoreTo(t *testing.T, p Place, at time.Time) (config.Config, node.Restore
 	return c, r
 }
 
-func restored(t *testing.T, p Place, at time.Time, c config.Config) (node.Restored, error) {
+func restored(t *testing.T, p Place, at time.Time, c config.Config) (standby.Restored, error) {
 	t.Helper()
 	past, _, err := Choose(list(t, p), "", at, func(int64, int64) {})
 	if err != nil {
-		return node.Restored{}, err
+		return standby.Restored{}, err
 	}
 	return node.Restore(t.Context(), node.RestoreOptions{Options: options(t, c), Past: past})
 }

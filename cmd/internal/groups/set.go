@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -129,4 +130,10 @@ func (s *Set) IsStandby() bool { return s.Status(System).Standby }
 // admitted from then on.
 func (s *Set) Fenced() bool {
 	return !slices.ContainsFunc(s.ids, func(id uint64) bool { return !s.Link(id).Fence.Fenced })
+}
+
+// ClusterID returns the cluster's id as the system group has it, or "" before it has one.
+func (s *Set) ClusterID() (id string) {
+	s.View(System, func(m *core.Machine) { id = m.ClusterID() })
+	return id
 }

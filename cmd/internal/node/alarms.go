@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -119,4 +120,19 @@ func (n *Node) alarmMetrics() telemetry.Alarms {
 		Memory: own&alarm.Memory != 0, Disk: own&alarm.Disk != 0, PublishersWait: n.broker.Flow().All() != "",
 		MemoryLimitBytes: n.alarms.limits.MemoryBytes(r), DiskLimitBytes: n.alarms.limits.DiskBytes(r),
 	}
+}
+
+// roomForSeed refuses a snapshot for which the disk has no room: it is written here first, with all messages of streams.
+func (n *Node) roomForSeed() error {
+	r := n.alarms.gauges()
+	var limit uint64
+	for _, g := range n.groups.Locals() {
+		limit += g.State.Files().Bytes()
+	}
+	minimum := n.alarms.limits.DiskBytes(r)
+	if limit == 0 || r.DiskTotal == 0 || r.DiskFree >= limit+minimum {
+		return nil
+	}
+	return fmt.Errorf("a snapshot has the messages of streams, %d MiB, and the disk of node %d has %d MiB free, of which %d are to stay free: make room, or ask another node",
+		limit>>20, n.cfg.NodeID, r.DiskFree>>20, minimum>>20)
 }

@@ -20,7 +20,7 @@ func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
 		logs[g] = local(original, g).Raft()
 	}
 	logs[groups.System] = canned{applied: 1} // nothing of it has come yet
-	to.LinkSource = serveLogs(t, logs, original.linkIdentity)
+	to.LinkSource = serveLogs(t, logs, original.site.Identity)
 	standby := start(t, to)
 	eventually(t, "the standby has the data groups", func() bool {
 		for _, g := range original.groups.Data() {
@@ -30,7 +30,7 @@ func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
 		}
 		return standby.groups.Link(groups.System).Position == entry.Origin()
 	})
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	c := dial(t, standby)

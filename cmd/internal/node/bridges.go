@@ -54,7 +54,7 @@ func (n *Node) openBridges() error {
 
 // knownBridges are those of all vhosts, and which of them this node runs.
 func (n *Node) knownBridges() map[bridge.Bridge]bool {
-	if n.Ready() != nil || n.groups.IsStandby() || n.readOnly() != nil {
+	if n.Ready() != nil || n.groups.IsStandby() || n.site.ReadOnly() != nil {
 		return nil
 	}
 	known := map[bridge.Bridge]bool{}

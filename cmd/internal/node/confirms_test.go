@@ -91,7 +91,7 @@ func TestASyncConfirmIsAPromiseOfTheStandbyToo(t *testing.T) {
 	mustConfirm(t, c)
 	follows(t, source, standby)
 	stop(t, source)
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	ch = confirming(t, standby) // it has the policy, and no standby: it must not block

@@ -38,6 +38,11 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 	ready(t, n)
 	c := dial(t, n)
 	send(t, c, "work", "before")
+	other := fenceAt(t, n)
+	other.Cluster = "a-third"
+	if a, err := n.site.Switch().Fence(t.Context(), other); err != nil || a.Fenced || a.Cluster != n.ClusterID() || n.site.Link().SplitBrain {
+		t.Errorf("a fence for another cluster: %+v, %v", a, err)
+	}
 	for name, c := range map[string]struct {
 		change func(*wire.Fence)
 		reason string
@@ -52,24 +57,19 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 		"with cuts and no places": {func(f *wire.Fence) { f.Cuts = []wire.Position{{}, {}} }, "", true},
 	} {
 		f := fenceAt(t, n)
-		n.linkage.switchover.suspected.Store(nil)
+		before := n.site.Link()
 		c.change(&f)
-		a, err := n.linkage.switchover.Fence(t.Context(), f)
+		a, err := n.site.Switch().Fence(t.Context(), f)
 		if err == nil || a.Fenced || !strings.Contains(err.Error(), c.reason) {
 			t.Errorf("%s: %+v, %v", name, a, err)
 		}
-		if n.Link().Fenced || n.Link().SplitBrain != c.doubt {
-			t.Errorf("%s: fenced %v, two clusters suspected %v", name, n.Link().Fenced, n.Link().SplitBrain)
+		now := n.site.Link()
+		if now.Fenced || c.doubt && !(now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)) || !c.doubt && now.SplitBrainReason != before.SplitBrainReason {
+			t.Errorf("%s: fenced %v, two clusters suspected %v", name, n.site.Link().Fenced, n.site.Link().SplitBrain)
 		}
 	}
-	n.linkage.switchover.suspected.Store(nil)
-	other := fenceAt(t, n)
-	other.Cluster = "a-third"
-	if a, err := n.linkage.switchover.Fence(t.Context(), other); err != nil || a.Fenced || a.Cluster != n.ClusterID() || n.Link().SplitBrain {
-		t.Errorf("a fence for another cluster: %+v, %v", a, err)
-	}
 	send(t, c, "work", "after")
-	if a, err := n.linkage.switchover.Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced || n.Link().SplitBrain {
+	if a, err := n.site.Switch().Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced || n.site.Link().SplitBrain {
 		t.Errorf("a fence that fits: %+v, %v", a, err)
 	}
 }
@@ -89,7 +89,7 @@ func TestADrainThatIsNotForThisClusterIsRefusedAndNothingWaits(t *testing.T) {
 		"of no switch":       {n, wire.Drain{Cluster: n.ClusterID()}},
 		"of a standby":       {standby, wire.Drain{Cluster: standby.ClusterID(), Switch: "s"}},
 	} {
-		h := &switchover{n: c.node}
+		h := c.node.site.Switch()
 		if _, err := h.Drain(context.Background(), c.d); !errors.Is(err, source.ErrConflict) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -105,7 +105,7 @@ func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testin
 	from, _ := pair(t)
 	n := start(t, from)
 	ready(t, n)
-	h := n.linkage.switchover
+	h := n.site.Switch()
 	first := &entry.LinkFence{Cluster: n.ClusterID(), Switch: "first"}
 	if err := n.groups.System().Raft().ControlLocal(entry.Append(nil, first)); err != nil {
 		t.Fatal(err)
@@ -122,10 +122,12 @@ func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testin
 	if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil || len(a.Fences) != len(n.groups.All()) {
 		t.Errorf("the first switch: %+v, %v", a, err)
 	}
-	if err := h.fencedFor("first", n.groups.All()); err != nil {
-		t.Error(err)
+	for _, g := range n.groups.All() {
+		if fence := n.groups.Link(g).Fence; fence.Switch != "first" {
+			t.Errorf("group %d is fenced for the switch %q", g, fence.Switch)
+		}
 	}
-	if s := n.Link().Switch; s == nil || *s != (api.LinkSwitch{ID: "first", Step: "fenced"}) {
+	if s := n.site.Link().Switch; s == nil || *s != (api.LinkSwitch{ID: "first", Step: "fenced"}) {
 		t.Errorf("it says of the switch: %+v", s)
 	}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -81,7 +82,7 @@ func (n *Node) admitClients() {
 // learn takes note of what the groups' states say by now. An error: the cluster's id is not the folder's. A state that is
 // still catching up says nothing yet: it may hold an id that was replaced later.
 func (n *Node) learn() error {
-	id := n.presentID()
+	id := n.groups.ClusterID()
 	behind := !n.groups.Registered(groups.System)
 	if n.groups.IsStandby() { // it registers nobody
 		behind = n.groups.Status(groups.System).Leader == 0
@@ -133,7 +134,7 @@ type proposal struct {
 // The commands do nothing when they come twice.
 func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Command) {
 	switch {
-	case n.presentID() == "":
+	case n.groups.ClusterID() == "":
 		return entry.KindClusterInit, groups.System, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
 	case !n.servesFirstVhost():
 		return n.missingVhost()
@@ -198,8 +199,60 @@ func (n *Node) propose(last *proposal) {
 	*last = proposal{kind, group, time.Now()}
 }
 
-// presentID is the cluster's id as the system group's state has it.
-func (n *Node) presentID() (id string) {
-	n.groups.View(groups.System, func(m *core.Machine) { id = m.ClusterID() })
-	return id
+// formStandby proposes a standby's cluster id where this node leads the system group; everything else comes from the source.
+func (n *Node) formStandby(last *proposal) {
+	g := n.groups.System().Raft()
+	if n.groups.ClusterID() != "" || g.Status().Leader != n.cfg.NodeID || time.Since(last.at) < proposalPause {
+		return
+	}
+	id := n.dir.Identity().ClusterID // a seed's is known beforehand
+	if id == "" {
+		id = uuid.NewString()
+	}
+	if err := g.ControlLocal(entry.Append(nil, &entry.ClusterInit{ID: id})); err != nil {
+		n.log.Debug("proposal refused", "group", groups.System, "error", err)
+		return
+	}
+	last.at = time.Now()
+}
+
+// standbyReady is Ready of a standby: it follows its source, or waits for it. What the groups' states say of the cluster's id has to
+// have been taken note of (learn): without it nobody is asked for entries, and the groups that this node leads are attached to nothing.
+func (n *Node) standbyReady() error {
+	if id := n.groups.ClusterID(); id == "" || id != n.ClusterID() {
+		return errors.New("standby is forming")
+	}
+	for _, g := range n.groups.All() {
+		if n.groups.Status(g).Leader == 0 {
+			return errors.New("a group of the standby has no leader")
+		}
+	}
+	return nil
+}
+
+// serveAsPromoted waits until the node serves as one of an ordinary cluster: what waits for that may go on. Where the source was lost
+// before its first vhost or its first user came, they are made as in any new cluster.
+func (n *Node) serveAsPromoted(ctx context.Context) {
+	tick := time.NewTicker(formInterval)
+	defer tick.Stop()
+	var proposed proposal
+	for {
+		if err := n.learn(); err != nil {
+			n.o.Fatal(err)
+			return
+		}
+		if _, unregistered := n.groups.Unregistered(); n.formed.Load() && !unregistered {
+			break
+		}
+		if !n.formed.Load() {
+			n.propose(&proposed)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+	n.served.Store(true)
+	n.log.Warn("this cluster was promoted and serves now")
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 )
 
 // The files of a data folder beside the log and the store. The first one's format is the folder's.
@@ -18,7 +19,7 @@ func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
 	for _, x := range []struct {
 		file string
 		v    any
-	}{{datadir.IdentityFile, new(datadir.Identity)}, {seedFile, new(seedRecord)}, {promotionFile, new(api.Promotion)}} {
+	}{{datadir.IdentityFile, new(datadir.Identity)}, {seedFile, new(standby.Seed)}, {promotionFile, new(api.Promotion)}} {
 		now.WriteString(x.file + " " + golden.Fields(x.v))
 	}
 	golden.Check(t, "testdata/files.golden", now.String())

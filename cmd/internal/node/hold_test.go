@@ -90,7 +90,7 @@ func fill(t *testing.T, n *Node) {
 // only is the one hold of a source, as its API tells it.
 func only(t *testing.T, n *Node) api.LinkHold {
 	t.Helper()
-	holds := n.Link().Holds
+	holds := n.site.Link().Holds
 	if len(holds) != 1 {
 		t.Fatalf("holds %+v", holds)
 	}
@@ -111,7 +111,7 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 		t.Errorf("while it follows: %+v", h)
 	}
 	eventually(t, "the standby knows what is held for it", func() bool {
-		h := standby.Link().Sources[0].Hold
+		h := standby.site.Link().Sources[0].Hold
 		return h != nil && h.State == "reserved" && h.Holding
 	})
 
@@ -134,7 +134,7 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 
 	standby = start(t, to)
 	eventually(t, "the standby halts and says what is needed", func() bool {
-		l := standby.Link()
+		l := standby.site.Link()
 		h := l.Sources[0].Hold
 		for _, g := range l.Groups {
 			if g.State == "halted" && strings.Contains(*g.Error, "a new seed is needed") {
@@ -151,12 +151,12 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 	to.Standby, to.LinkSeed = false, 1
 	standby = start(t, to)
 	follows(t, source, standby)
-	for _, h := range source.Link().Holds {
+	for _, h := range source.site.Link().Holds {
 		if is := h.Name == readerName(standby.ClusterID()); is != h.Holding {
 			t.Errorf("with a new standby: %+v", h)
 		}
 	}
-	for _, g := range standby.Link().Groups {
+	for _, g := range standby.site.Link().Groups {
 		if g.Error != nil {
 			t.Errorf("group %d: %s", g.Group, *g.Error)
 		}

@@ -47,9 +47,6 @@ func (l *lastBackup) note(until int64) {
 	}
 }
 
-// BackedUp takes the report of a backup from the link server.
-func (x linkNotes) BackedUp(until int64) { x.n.backedUp.note(until) }
-
 // lastBackupAge returns the age of the last good backup in seconds, or nil if none is known.
 func (n *Node) lastBackupAge() *float64 {
 	until := n.backedUp.until.Load()

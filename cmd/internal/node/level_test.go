@@ -78,7 +78,7 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 	if level, by := source.raisable(); level != entry.Level || by != reader {
 		t.Errorf("it may be raised to %d; held by %q, want %q", level, by, reader)
 	}
-	if l := source.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
+	if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
 		t.Errorf("shown as %+v", l)
 	}
 	wantError(t, source.FinishUpgrade(t.Context()), "not read by "+reader)
@@ -88,7 +88,7 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 		t.Fatal(err)
 	}
 	raised(t, newest, source, standby)
-	if l := source.Link(); l.Level.HeldBy != "" || len(l.Holds) != 1 || l.Holds[0].Level != newest {
+	if l := source.site.Link(); l.Level.HeldBy != "" || len(l.Holds) != 1 || l.Holds[0].Level != newest {
 		t.Errorf("shown as %+v, with holds %+v", l.Level, l.Holds)
 	}
 }
@@ -112,7 +112,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 			t.Errorf("%T is no conflict", err)
 		}
 	}
-	if l := first.Link().Level; l.Now != entry.Level || l.Members != entry.Level || l.HeldBy != "node 2" {
+	if l := first.site.Link().Level; l.Now != entry.Level || l.Members != entry.Level || l.HeldBy != "node 2" {
 		t.Errorf("shown as %+v", l)
 	}
 	for _, n := range []*Node{first, second} {
@@ -189,7 +189,7 @@ func TestAStandbyReadsWhatAllItsMembersRead(t *testing.T) {
 	eventually(t, "every group waits and says why", func() bool {
 		for g := range newer.groups.All() { // one of them reads
 			waits := func(n *Node) bool {
-				x := n.Link().Groups[g]
+				x := n.site.Link().Groups[g]
 				return x.State == "waiting" && x.Error != nil && strings.Contains(*x.Error, "feature level")
 			}
 			if !waits(newer) && !waits(older) {

@@ -77,18 +77,18 @@ func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
 	c := dial(t, source)
 	send(t, c, "work", "before")
 	follows(t, source, standby)
-	if r := standby.Link(); r.Role != "standby" || r.Source != source.ClusterID() {
+	if r := standby.site.Link(); r.Role != "standby" || r.Source != source.ClusterID() {
 		t.Errorf("%+v", r)
 	}
-	if readers := source.Link().Readers; len(readers) != 1 || readers[0].Standby != standby.ClusterID() {
+	if readers := source.site.Link().Readers; len(readers) != 1 || readers[0].Standby != standby.ClusterID() {
 		t.Errorf("readers %+v", readers)
 	}
-	eventually(t, "the standby counts the session", func() bool { return standby.liveSessions()[1]+standby.liveSessions()[2] > 0 })
+	eventually(t, "the standby counts the session", func() bool { return standby.site.LiveSessions()[1]+standby.site.LiveSessions()[2] > 0 })
 	eventually(t, "the standby knows since when it may lack something", func() bool {
-		return !slices.ContainsFunc(standby.Link().Groups, func(g api.LinkGroup) bool { return g.CompleteAge == nil })
+		return !slices.ContainsFunc(standby.site.Link().Groups, func(g api.LinkGroup) bool { return g.CompleteAge == nil })
 	})
 	stop(t, source)
-	p, err := standby.Promote(t.Context())
+	p, err := standby.site.Promote(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +103,7 @@ func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
 	if body := take(t, c, "work"); body != "after" {
 		t.Errorf("got %q", body)
 	}
-	if again, err := standby.Promote(t.Context()); err != nil || again.At != p.At {
+	if again, err := standby.site.Promote(t.Context()); err != nil || again.At != p.At {
 		t.Errorf("promoted again: %+v, %v", again, err)
 	}
 }
@@ -135,7 +135,7 @@ func TestClientsOfAStandbyAreToldAtOpenAndMayComeBackAfterThePromotion(t *testin
 			t.Errorf("%s on a standby: %v", what, err)
 		}
 	}
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	send(t, dial(t, standby), "work", "after")
@@ -156,7 +156,7 @@ func TestOnlyAStandbyIsPromoted(t *testing.T) {
 	from, _ := pair(t)
 	n := start(t, from)
 	ready(t, n)
-	if _, err := n.Promote(t.Context()); !errors.As(err, new(api.Conflict)) {
+	if _, err := n.site.Promote(t.Context()); !errors.As(err, new(api.Conflict)) {
 		t.Errorf("promoting a cluster that was never a standby: %v", err)
 	}
 }
@@ -175,7 +175,7 @@ func TestAClusterWithADataOfItsOwnDoesNotBecomeAStandby(t *testing.T) {
 	to.Standby, to.LinkSource = true, from.Link
 	n = start(t, to)
 	ready(t, n)
-	if r := n.Link().Role; r != "primary" {
+	if r := n.site.Link().Role; r != "primary" {
 		t.Errorf("role %s", r)
 	}
 	if body := take(t, dial(t, n), "mine"); body != "kept" {
@@ -189,7 +189,7 @@ func TestAPromotedClusterStaysPromotedOverARestart(t *testing.T) {
 	source, standby := start(t, from), start(t, to)
 	ready(t, source, standby)
 	follows(t, source, standby)
-	p, err := standby.Promote(t.Context())
+	p, err := standby.site.Promote(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +200,7 @@ func TestAPromotedClusterStaysPromotedOverARestart(t *testing.T) {
 	if body := take(t, dial(t, standby), "work"); body != "after" {
 		t.Errorf("got %q", body)
 	}
-	if again, ok := standby.Promotion(); !ok || again.At != p.At {
+	if again, ok := standby.site.Promotion(); !ok || again.At != p.At {
 		t.Errorf("the report is now %+v", again)
 	}
 }
@@ -231,26 +231,26 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 	follows(t, source, standby)
 	c := dial(t, source)
 	closed := c.NotifyClose(make(chan *amqp.Error, 1))
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	wantClosed(t, closed, "another cluster was promoted in this one's place")
-	eventually(t, "the source says that it is fenced", func() bool { return source.Link().Fenced })
-	eventually(t, "the promoted cluster knows", func() bool { return !standby.Link().SplitBrain })
+	eventually(t, "the source says that it is fenced", func() bool { return source.site.Link().Fenced })
+	eventually(t, "the promoted cluster knows", func() bool { return !standby.site.Link().SplitBrain })
 	_, err := amqp.Dial("amqp://guest:guest@" + address(source, protocolAMQP) + "/")
 	var refused *amqp.Error
 	if !errors.As(err, &refused) || refused.Code != amqp.ConnectionForced || !strings.Contains(refused.Reason, address(standby, protocolAMQP)) {
 		t.Errorf("dialled a fenced source: %v", err)
 	}
-	if s := standby.Link().Sources; len(s) != 1 || !s[0].Fenced || s[0].Error != "" {
+	if s := standby.site.Link().Sources; len(s) != 1 || !s[0].Fenced || s[0].Error != "" {
 		t.Errorf("the promoted cluster says of its former source's nodes: %+v", s)
 	}
 	stop(t, source)
 	stop(t, standby)
 	standby = start(t, to) // it remembers, though nobody can tell it again
 	ready(t, standby)
-	eventually(t, "the promoted cluster has tried to tell its source", func() bool { return standby.Link().Sources[0].Error != "" })
-	if l := standby.Link(); l.SplitBrain {
+	eventually(t, "the promoted cluster has tried to tell its source", func() bool { return standby.site.Link().Sources[0].Error != "" })
+	if l := standby.site.Link(); l.SplitBrain {
 		t.Errorf("a source that had confirmed its fence is suspected to serve: %s", l.SplitBrainReason)
 	}
 }
@@ -263,16 +263,16 @@ func TestAFormerSourceThatIsAnotherClusterNowIsNotSuspectedToServe(t *testing.T)
 	ready(t, source, standby)
 	follows(t, source, standby)
 	stop(t, source)
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "two clusters may serve", func() bool { return standby.Link().SplitBrain })
+	eventually(t, "two clusters may serve", func() bool { return standby.site.Link().SplitBrain })
 	from.Data = filepath.Join(t.TempDir(), "anew")
 	other := start(t, from)
 	ready(t, other)
-	eventually(t, "the former source is no more", func() bool { return !standby.Link().SplitBrain })
-	if other.Link().Fenced || other.Link().SplitBrain {
-		t.Errorf("the cluster in its place is taken for it: %+v", other.Link())
+	eventually(t, "the former source is no more", func() bool { return !standby.site.Link().SplitBrain })
+	if other.site.Link().Fenced || other.site.Link().SplitBrain {
+		t.Errorf("the cluster in its place is taken for it: %+v", other.site.Link())
 	}
 }
 
@@ -282,7 +282,7 @@ func TestAStandbyKnowsWhereItsClientsWillFindIt(t *testing.T) {
 	source, standby := start(t, from), start(t, to)
 	ready(t, source, standby)
 	want := address(standby, protocolAMQP)
-	eventually(t, "the standby knows its address", func() bool { return slices.Equal(standbyCluster{standby}.Hosts(), []string{want}) })
+	eventually(t, "the standby knows its address", func() bool { return slices.Equal(standby.hosts(), []string{want}) })
 }
 
 // Groups are fenced one after the other, the system group first; one without a leader comes late. Until the last is, the node does not
@@ -307,11 +307,11 @@ func TestAClusterThatIsBeingFencedLetsNobodyInAndSaysSoOnlyOnceEveryGroupIs(t *t
 	if !errors.As(err, &refused) || refused.Code != amqp.ConnectionForced || !strings.Contains(refused.Reason, "elsewhere:5672") {
 		t.Errorf("dialled a source that is being fenced: %v", err)
 	}
-	if source.Link().Fenced || source.linkIdentity().Fenced {
+	if source.site.Link().Fenced || source.site.Identity().Fenced {
 		t.Error("it says that it is fenced while only its system group is")
 	}
 	fence(source.groups.Data()...)
-	if !source.Link().Fenced || !source.linkIdentity().Fenced {
+	if !source.site.Link().Fenced || !source.site.Identity().Fenced {
 		t.Error("it does not say that it is fenced")
 	}
 }
@@ -327,18 +327,18 @@ func TestAPlannedSwitchLosesNothingAndFencesTheSource(t *testing.T) {
 		send(t, c, "work", "before")
 	}
 	follows(t, source, standby)
-	p, err := standby.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+	p, err := standby.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if p.Kind != "planned" || !p.NothingCanMissing {
 		t.Errorf("report %+v", p)
 	}
-	if s := standby.Link().Switch; s == nil || s.Step != "accepted" {
+	if s := standby.site.Link().Switch; s == nil || s.Step != "accepted" {
 		t.Errorf("the standby says of the switch: %+v", s)
 	}
 	wantClosed(t, closed, "handed over")
-	if !source.Link().Fenced {
+	if !source.site.Link().Fenced {
 		t.Error("the source is not fenced")
 	}
 	d := dial(t, standby)
@@ -368,16 +368,16 @@ func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 		eventually(t, "the source drains", func() bool { return source.groups.Link(1).Fence.Drain != 0 })
 		cancel()
 	}()
-	if _, err := standby.Switchover(ctx, api.Switchover{DrainSeconds: 60}); err == nil {
+	if _, err := standby.site.Switchover(ctx, api.Switchover{DrainSeconds: 60}); err == nil {
 		t.Fatal("the switch was completed")
 	}
-	if r := standby.Link().Role; r != "standby" {
+	if r := standby.site.Link().Role; r != "standby" {
 		t.Errorf("the standby is %s now", r)
 	}
-	if s := standby.Link().Switch; s == nil || s.Step != "cancelled" {
+	if s := standby.site.Link().Switch; s == nil || s.Step != "cancelled" {
 		t.Errorf("the standby says of the switch: %+v", s)
 	}
-	eventually(t, "the source delivers again", func() bool { return source.groups.Link(1).Fence.Drain == 0 && source.Link().Switch == nil })
+	eventually(t, "the source delivers again", func() bool { return source.groups.Link(1).Fence.Drain == 0 && source.site.Link().Switch == nil })
 	send(t, c, "work", "more")
 }
 
@@ -395,7 +395,7 @@ func TestAPromotionDuringCatchUpCutsWhereTheStandbyIs(t *testing.T) {
 	standby := start(t, to)
 	home, _ := source.vhostHome("/")
 	eventually(t, "the standby has begun", func() bool { return standby.groups.Link(home.Group).Position.Index > 20 })
-	p, err := standby.Promote(t.Context())
+	p, err := standby.site.Promote(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -437,11 +437,11 @@ func TestALinkCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
 	source, standby := start(t, from), start(t, to)
 	ready(t, source)
 	eventually(t, "the standby is told why it is not let in", func() bool {
-		nodes := standby.Link().Sources
+		nodes := standby.site.Link().Sources
 		return len(nodes) == 1 && strings.Contains(nodes[0].Error, "certificate")
 	})
-	if l := standby.Link(); len(source.Link().Readers) != 0 || l.Source != "" {
-		t.Errorf("it follows %q, readers %+v", l.Source, source.Link().Readers)
+	if l := standby.site.Link(); len(source.site.Link().Readers) != 0 || l.Source != "" {
+		t.Errorf("it follows %q, readers %+v", l.Source, source.site.Link().Readers)
 	}
 	stop(t, standby)
 	to.LinkTLSCert, to.LinkTLSKey = mine.Cert, mine.Key

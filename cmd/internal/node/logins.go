@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -89,10 +90,10 @@ func (n *Node) undecided() error {
 		n.accounts.Refresh() // what is known of users is a moment old
 	}
 	if n.noUsersYet() {
-		return errors.New(standbyReason)
+		return errors.New(standby.Reason)
 	}
-	if !n.groups.Registered(groups.System) && !n.groups.IsStandby() && !n.promotedLately() {
-		return errUnregistered
+	if !n.groups.Registered(groups.System) && !n.groups.IsStandby() && !n.site.JustPromoted() {
+		return standby.ErrUnregistered
 	}
 	return nil
 }
@@ -119,9 +120,6 @@ func (n *Node) nobody(peer net.Addr) (api.Whoami, bool) {
 	}
 	return api.Whoami{Name: n.cfg.DefaultUser, Tags: api.Tags{api.TagAdministrator}}, true
 }
-
-// errUnregistered is why a node that has lost the system group's leader lets nobody in.
-var errUnregistered = errors.New("node cannot reach the system group's leader")
 
 // login judges callers of the admin API as AMQP clients are judged, but lets in whom it knows also while the node is cut off:
 // that is when people want to look. Who is refused then, or before the node knows anybody, hears api.Unavailable.
@@ -154,3 +152,6 @@ func peerText(peer net.Addr) string {
 	}
 	return peer.String()
 }
+
+// noUsersYet says whether this is a standby to which its source's users have not come: it cannot judge passwords.
+func (n *Node) noUsersYet() bool { return n.groups.IsStandby() && n.accounts.Registry().Version() == 0 }

@@ -109,7 +109,7 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 	if _, err := ch.QueueDeclare("expiring", true, false, false, false, map[string]any{"x-expires": int32(1500)}); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := n.linkage.switchover.Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced {
+	if a, err := n.site.Switch().Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced {
 		t.Fatalf("%+v, %v", a, err)
 	}
 	close(fenced)

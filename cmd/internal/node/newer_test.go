@@ -63,7 +63,7 @@ func TestAStandbyOutlivesAnEntryOfANewerFormat(t *testing.T) {
 	to.LinkSource = serveLogs(t, logs, func() source.Identity { return source.Identity{Cluster: "the-source", Role: "primary"} })
 	standby := start(t, to)
 	eventually(t, "all groups wait and say why", func() bool {
-		for _, g := range standby.Link().Groups {
+		for _, g := range standby.site.Link().Groups {
 			if g.State != "waiting" || g.Error == nil || !strings.Contains(*g.Error, "start a newer one") || g.Position.Index != 1 {
 				return false
 			}

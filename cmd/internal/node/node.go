@@ -27,9 +27,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -83,18 +86,19 @@ type Node struct {
 	broker *session.Broker
 	roll   *roll
 
-	listeners []port
-	shares    descriptors.Shares
-	clients   *amqp.Server
-	bridges   *bridge.Supervisor
-	federates map[string]federated // by vhost
-	clientTLS *tls.Config
-	accounts  *management.Accounts
-	alarms    *alarms
-	linkage   linkage
-	backedUp  lastBackup
-	seeded    bool // the groups began with a source's snapshot
-	gate      *gate.Gate
+	listeners  []port
+	shares     descriptors.Shares
+	clients    *amqp.Server
+	bridges    *bridge.Supervisor
+	federates  map[string]federated // by vhost
+	clientTLS  *tls.Config
+	accounts   *management.Accounts
+	alarms     *alarms
+	site       *standby.Site
+	downloaded bool // this process has downloaded an initial snapshot
+	backedUp   lastBackup
+	seeded     bool // the groups began with a source's snapshot
+	gate       *gate.Gate
 
 	management *management.Cluster
 
@@ -155,7 +159,6 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		alarms:        newAlarms(o),
 		shares:        descriptors.Of(listener.FilesMax()),
 	}
-	n.linkage.switchover = &switchover{n: n}
 	return n
 }
 
@@ -169,7 +172,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.takePassword(); err != nil {
 		return err
 	}
-	seed, err := n.seedFolder(ctx)
+	seed, err := n.fetchSeed(ctx)
 	if err != nil {
 		return err
 	}
@@ -188,8 +191,10 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openStore(); err != nil {
 		return err
 	}
-	if err := n.takeSeed(ctx, seed); err != nil {
-		return err
+	if seed != nil {
+		if err := seed.Load(ctx, n.dir, n.groups, n.cfg.Peer); err != nil {
+			return err
+		}
 	}
 	if err := n.openClients(); err != nil {
 		return err
@@ -205,13 +210,12 @@ func (n *Node) start(ctx context.Context) error {
 	n.management.Begin(n.raft)
 	work, stop := context.WithCancel(context.Background())
 	n.stop = stop
-	if err := errors.Join(n.startLink(work), n.serveAdmin()); err != nil {
+	if err := errors.Join(n.site.Start(work), n.serveAdmin()); err != nil {
 		stop()
 		return errors.Join(err, n.raft.Stop(ctx))
 	}
 	n.spawn(work, panics.Task, n.accounts.Watch)
 	n.spawn(work, panics.Task, n.management.Run)
-	n.spawn(work, panics.Task, n.watchGate)
 	n.spawn(work, panics.Task, n.watchAlarms)
 	n.spawn(work, panics.Task, n.form)
 	n.spawn(work, panics.Task, n.becomeVoter)
@@ -229,7 +233,7 @@ func (n *Node) start(ctx context.Context) error {
 }
 
 // claim makes the folder this node's, asking the cluster to join where that is wanted.
-func (n *Node) claim(ctx context.Context, seed *seedRecord) error {
+func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
 	switch known := n.dir.Identity(); {
 	case n.dir.Fresh() && n.cfg.Join != "":
@@ -273,7 +277,12 @@ func (n *Node) openStore() error {
 		return err
 	}
 	n.store = db
-	if err := n.groups.Open(db, store.GroupOptions{OnEffects: n.dispatch, OnKept: n.streamsGrew, Pinned: n.heldContents}); err != nil {
+	err = n.groups.Open(db, store.GroupOptions{ // the gate does not exist yet
+		OnEffects: n.dispatch,
+		OnKept:    func(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) },
+		Pinned:    func(group uint64, visit func(message.Loc, uint32)) { n.gate.Contents(group, visit) },
+	})
+	if err != nil {
 		return err
 	}
 	submit := make(map[uint64]session.Submitter)
@@ -284,7 +293,7 @@ func (n *Node) openStore() error {
 	}
 	n.accounts = management.NewAccounts(management.AccountsOptions{
 		Loopback: n.cfg.LoopbackUsers(),
-		View:     n.groups.System().State.View, Submit: n.groups.System().Submit, ReadOnly: n.readOnly,
+		View:     n.groups.System().State.View, Submit: n.groups.System().Submit, ReadOnly: func() error { return n.site.ReadOnly() },
 		Changed: func() { n.broker.Reauthorize() }, Audit: func(e audit.Event) { n.audit.Keep(e) },
 	})
 	n.logins = auth.New(auth.Options{Users: n.accounts.Registry()})
@@ -299,13 +308,16 @@ func (n *Node) openStore() error {
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.gate.Reader(group, stream, streams[group].Read(stream, offset, since))
 		},
-		Withheld: n.withheld,
-		Node:     n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
+		Withheld: func(group, id uint64, on func(channel uint16) bool) []session.Delivery {
+			return n.gate.Withheld(group, id, on)
+		},
+		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
-		IsTopic: n.isTopic, Admit: n.admit, Logger: n.log,
+		IsTopic: n.isTopic, Logger: n.log,
+		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
-	n.openGate()
+	n.openSite()
 	return nil
 }
 
@@ -341,7 +353,7 @@ func (n *Node) startRaft(listen string) error {
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
 
-		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.fencedForGood,
+		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,
 		PeerConnectionsMax: n.shares.Peers,
 		HoldSilence:        n.cfg.LinkHold(), HoldDiskPercent: n.cfg.LinkHoldDiskPercent,
 

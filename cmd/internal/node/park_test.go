@@ -43,7 +43,7 @@ func knock(n *Node) <-chan dialed {
 // seeks has a client ask to be let in, for as long as it takes.
 func seeks(ctx context.Context, n *Node) (answer chan error) {
 	answer = make(chan error, 1)
-	go func() { answer <- n.admit(ctx) }()
+	go func() { answer <- n.site.Admit(ctx) }()
 	return answer
 }
 
@@ -61,8 +61,8 @@ func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	standby := parking(t)
 	answer := knock(standby)
-	eventually(t, "the client waits", func() bool { return standby.linkage.parked.Load() == 1 })
-	if _, err := standby.Promote(t.Context()); err != nil {
+	eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	got := <-answer
@@ -71,7 +71,7 @@ func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
 	}
 	defer got.conn.Close()
 	send(t, got.conn, "work", "after")
-	if n := standby.linkage.parked.Load(); n != 0 {
+	if n := standby.site.Parked(); n != 0 {
 		t.Errorf("%d clients wait still", n)
 	}
 }
@@ -79,12 +79,18 @@ func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
 func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	standby := parking(t)
-	standby.linkage.parked.Add(parkedMax)
+	for range parkedMax - 1 {
+		seeks(t.Context(), standby)
+	}
+	ctx, leave := context.WithCancel(t.Context())
+	last := seeks(ctx, standby)
+	eventually(t, "the limit is reached", func() bool { return standby.site.Parked() == parkedMax })
 	wantRefused(t, seeks(context.Background(), standby))
-	standby.linkage.parked.Add(-1)
+	leave()
+	wantRefused(t, last)
 	answer := knock(standby)
-	eventually(t, "the client waits", func() bool { return standby.linkage.parked.Load() == parkedMax })
-	if _, err := standby.Promote(t.Context()); err != nil {
+	eventually(t, "the client waits", func() bool { return standby.site.Parked() == parkedMax })
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := <-answer; got.err != nil {
@@ -101,7 +107,7 @@ func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	answer := seeks(ctx, standby)
-	eventually(t, "the client waits", func() bool { return standby.linkage.parked.Load() == 1 })
+	eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
 	cancel()
 	wantRefused(t, answer)
 }
@@ -110,7 +116,7 @@ func TestAStandbyThatIsStoppedLetsItsParkedClientsGo(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	standby := parking(t)
 	answer := seeks(context.Background(), standby)
-	eventually(t, "the client waits", func() bool { return standby.linkage.parked.Load() == 1 })
+	eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
 	stop(t, standby)
 	wantRefused(t, answer)
 }
@@ -119,7 +125,7 @@ func TestAStandbyThatIsStoppedLetsItsParkedClientsGo(t *testing.T) {
 func takenOver(t *testing.T) *Node {
 	t.Helper()
 	n := parking(t)
-	if _, err := n.Promote(t.Context()); err != nil {
+	if _, err := n.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "it has served", n.served.Load)
@@ -162,7 +168,7 @@ func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
 	}
 	now, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := n.admit(now); err != nil {
+	if err := n.site.Admit(now); err != nil {
 		t.Errorf("a client is not let in: %v", err)
 	}
 	observer.Unregistered(groups.System, "no leader")

@@ -55,7 +55,7 @@ func (n *Node) recover(ctx context.Context) (r Recovered, err error) {
 	if err := n.startRaft(""); err != nil {
 		return r, err
 	}
-	r.Former = n.presentID()
+	r.Former = n.groups.ClusterID()
 	r.ClusterID = uuid.NewString()
 	err = n.renew(ctx, r.ClusterID)
 	r.Groups = n.groups.Statuses()
@@ -84,8 +84,8 @@ func (n *Node) renew(ctx context.Context, id string) error {
 		}
 	}
 	g := n.groups.System().Raft()
-	cmd := entry.ClusterInit{ID: id, Former: n.presentID()}
-	if err := g.Insist(ctx, g.Control, entry.Append(nil, &cmd), func() bool { return n.presentID() == id }); err != nil {
+	cmd := entry.ClusterInit{ID: id, Former: n.groups.ClusterID()}
+	if err := g.Insist(ctx, g.Control, entry.Append(nil, &cmd), func() bool { return n.groups.ClusterID() == id }); err != nil {
 		return fmt.Errorf("not finished: the cluster has its former id; call recover again (%w)", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,8 +14,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -32,21 +35,21 @@ func back(a, b config.Config) config.Config {
 	return a
 }
 
-func rewindOptions(dir *datadir.Dir, a, b config.Config) RewindOptions {
-	return RewindOptions{
+func rewindOptions(dir *datadir.Dir, a, b config.Config) standby.RewindOptions {
+	return standby.RewindOptions{
 		Dir: dir, Sources: []string{b.Link}, Token: a.LinkServeTokenFile, To: a.Data + ".next", Logger: slog.New(slog.DiscardHandler),
 	}
 }
 
 // windBack makes a stopped node's folder one of a standby of b.
-func windBack(t *testing.T, a, b config.Config) (*Rewound, error) {
+func windBack(t *testing.T, a, b config.Config) (*standby.Rewound, error) {
 	t.Helper()
 	dir, err := datadir.Open(nil, a.Data, tested)
 	if err != nil {
 		t.Fatal(err)
 	}
 	o := rewindOptions(dir, a, b)
-	r, err := Rewind(t.Context(), o)
+	r, err := rewind(t.Context(), o)
 	if err := dir.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +93,7 @@ func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 	stop(t, source) // the newest checkpoint is beyond the cut
 	standby = start(t, b)
 	eventually(t, "it is a standby with a leader", func() bool { return standby.Ready() == nil })
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	send(t, dial(t, standby), "work", "5")
@@ -101,7 +104,7 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	a, b, former, promoted := crashed(t)
 	eventually(t, "the log is kept for the former source", func() bool {
-		h := promoted.Link().Holds
+		h := promoted.site.Link().Holds
 		return len(h) == 1 && h[0].Name == formerName(former) && h[0].Holding
 	})
 	r, err := windBack(t, a, b)
@@ -111,7 +114,7 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 	if len(r.Groups) != 3 || r.LinkBytes == 0 || r.LinkBytes > 2000 || r.Bytes == 0 {
 		t.Errorf("%+v", r)
 	}
-	if h := promoted.Link().Holds; len(h) != 1 || !strings.HasPrefix(h[0].Name, "standby-") {
+	if h := promoted.site.Link().Holds; len(h) != 1 || !strings.HasPrefix(h[0].Name, "standby-") {
 		t.Errorf("holds %+v", h)
 	}
 	standby := start(t, back(a, b))
@@ -120,7 +123,7 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(promoted.cfg.Data, seedsDir)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a seed was made: %v", err)
 	}
-	if l := standby.Link(); l.Role != "standby" || l.Source != promoted.ClusterID() {
+	if l := standby.site.Link(); l.Role != "standby" || l.Source != promoted.ClusterID() {
 		t.Errorf("%+v", l)
 	}
 	send(t, dial(t, promoted), "work", "6")
@@ -129,7 +132,7 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 	standby = start(t, back(a, b))
 	follows(t, promoted, standby)
 	imaged(t, promoted)
-	if p, err := standby.Switchover(t.Context(), switchoverNow); err != nil || p.Kind != "planned" || p.Generation != 2 {
+	if p, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil || p.Kind != "planned" || p.Generation != 2 {
 		t.Fatalf("%+v, %v", p, err)
 	}
 	c := dial(t, standby)
@@ -160,7 +163,7 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 	imaged(t, source)
 	send(t, c, "work", "2")
 	follows(t, source, standby)
-	if _, err := standby.Switchover(t.Context(), switchoverNow); err != nil {
+	if _, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the fence for good is there", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
@@ -181,7 +184,7 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	a, b, former, promoted := crashed(t)
-	cuts, err := promoted.cuts(former)
+	cuts, err := promoted.site.Cuts(former)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,6 +193,12 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Close()
+	rewindTo := func(cuts []wire.Cut) error {
+		var told link.Cuts
+		told.Cuts = cuts
+		_, err := standby.RewindTo(t.Context(), rewindOptions(dir, a, b), "new", told)
+		return err
+	}
 	images := filepath.Join(a.Data, datadir.ImagesDir)
 	for name, c := range map[string]struct {
 		change func(t *testing.T, cuts []wire.Cut)
@@ -203,23 +212,19 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 		"an image that fails": {func(t *testing.T, _ []wire.Cut) { damage(t, images) }, "no state of group"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &rewind{o: rewindOptions(dir, a, b), fs: dir.FS(), part: filepath.Join(t.TempDir(), "part")}
-			if err := os.MkdirAll(filepath.Join(r.part, seedDir), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			r.cuts = append(r.cuts, cuts...)
-			c.change(t, r.cuts)
-			if _, err := r.files(t.Context()); !errors.Is(err, ErrNoRewind) || !strings.Contains(err.Error(), c.reason) {
+			changed := slices.Clone(cuts)
+			c.change(t, changed)
+			if err := rewindTo(changed); !errors.Is(err, errNoRewind) || !strings.Contains(err.Error(), c.reason) {
 				t.Errorf("%v, want %q", err, c.reason)
 			}
 		})
 	}
 	beyond := append([]wire.Cut{}, cuts...)
 	beyond[1].Former.Index += 1000
-	if _, err := (&rewind{o: rewindOptions(dir, a, b), fs: dir.FS(), part: t.TempDir(), cuts: beyond}).files(t.Context()); !errors.Is(err, errLagged) {
+	if err := rewindTo(beyond); !errors.Is(err, standby.ErrLagged) {
 		t.Errorf("a cut beyond the node's log: %v", err)
 	}
-	if _, err := (&rewind{o: rewindOptions(dir, a, b), fs: dir.FS(), part: t.TempDir(), cuts: cuts[1:]}).files(t.Context()); !errors.Is(err, ErrNoRewind) {
+	if err := rewindTo(cuts[1:]); !errors.Is(err, errNoRewind) {
 		t.Errorf("a cluster with fewer groups: %v", err)
 	}
 }
@@ -250,7 +255,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 	o := rewindOptions(dir, a, b)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Rewind(ctx, o); err == nil {
+	if _, err := rewind(ctx, o); err == nil {
 		t.Fatal("it goes on without end")
 	}
 	if _, err := os.Stat(o.To); !errors.Is(err, os.ErrNotExist) {
@@ -286,17 +291,17 @@ func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
 	ready(t, source, standby)
 	follows(t, source, standby)
 	for what, n := range map[string]*Node{"a source": source, "a standby": standby} {
-		if cuts, err := n.cuts(source.ClusterID()); err == nil {
+		if cuts, err := n.site.Cuts(source.ClusterID()); err == nil {
 			t.Errorf("%s tells cuts: %+v", what, cuts)
 		}
 	}
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if cuts, err := standby.cuts("another"); err == nil {
+	if cuts, err := standby.site.Cuts("another"); err == nil {
 		t.Errorf("another cluster is told %+v", cuts)
 	}
-	cuts, err := standby.cuts(source.ClusterID())
+	cuts, err := standby.site.Cuts(source.ClusterID())
 	if err != nil || len(cuts) != 3 {
 		t.Fatalf("%+v, %v", cuts, err)
 	}
@@ -313,11 +318,11 @@ func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
 	ready(t, n)
 	stop(t, n)
 	other.LinkServeTokenFile = a.LinkServeTokenFile
-	if _, err := windBack(t, other, b); !errors.Is(err, ErrNoRewind) {
+	if _, err := windBack(t, other, b); !errors.Is(err, errNoRewind) {
 		t.Errorf("a node of another cluster: %v", err)
 	}
 	stop(t, standby)
-	if _, err := windBack(t, a, b); err == nil || errors.Is(err, ErrNoRewind) {
+	if _, err := windBack(t, a, b); err == nil || errors.Is(err, errNoRewind) {
 		t.Errorf("nobody answers: %v", err)
 	}
 }

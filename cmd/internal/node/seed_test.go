@@ -22,7 +22,7 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 	ready(t, standby)
 	send(t, dial(t, source), "work", "from the log")
 	follows(t, source, standby)
-	if r := standby.Link(); r.Role != "standby" || len(standby.groups.All()) != len(source.groups.All()) {
+	if r := standby.site.Link(); r.Role != "standby" || len(standby.groups.All()) != len(source.groups.All()) {
 		t.Errorf("%+v", r)
 	}
 	if readers := source.raft.Holds(); len(readers) != 1 || readers[0].Name != readerName(standby.ClusterID()) {
@@ -38,7 +38,7 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 		t.Errorf("the seed's files are left: %v", err)
 	}
 	follows(t, source, standby)
-	if _, err := standby.Promote(t.Context()); err != nil {
+	if _, err := standby.site.Promote(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	c := dial(t, standby)

@@ -237,7 +237,7 @@ func TestWhatIsPublishedDuringADrainWaitsAndIsPublishedAgainAtTheStandby(t *test
 	follows(t, source, standby)
 	switched := make(chan error, 1)
 	go func() {
-		_, err := standby.Switchover(t.Context(), api.Switchover{DrainSeconds: 60})
+		_, err := standby.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 60})
 		switched <- err
 	}()
 	eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
@@ -251,7 +251,7 @@ func TestWhatIsPublishedDuringADrainWaitsAndIsPublishedAgainAtTheStandby(t *test
 	if held.Acked() {
 		t.Fatal("what was held back was confirmed by the source")
 	}
-	if reason := source.slowPublishers(nil)[firstVhost]; reason != handingOver {
+	if reason := source.site.SlowPublishers(nil)[firstVhost]; reason != handingOver {
 		t.Errorf("behind the fence publishers wait for %q: what is held back could be let go, and dropped", reason)
 	}
 	if n := messagesIn(standby, "q") + messagesIn(standby, "work"); n != 0 {
@@ -275,7 +275,7 @@ func TestWhatIsPublishedDuringADrainThatIsCancelledIsTakenThen(t *testing.T) {
 	defer cancel()
 	switched := make(chan error, 1)
 	go func() {
-		_, err := standby.Switchover(ctx, api.Switchover{DrainSeconds: 60})
+		_, err := standby.site.Switchover(ctx, api.Switchover{DrainSeconds: 60})
 		switched <- err
 	}()
 	eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })

@@ -18,7 +18,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	go func() {
 		err := n.raft.Stop(ctx)
 		n.stop()
-		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.linkage.close())
+		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.site.Close())
 		n.background.Wait()
 		done <- errors.Join(err, n.release())
 	}()

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -58,3 +59,15 @@ func wantUnlocked(t *testing.T, path string) {
 	}
 	_ = dir.Close()
 }
+
+// Names of package standby, which the tests' variables hide.
+const (
+	standbyReason, parkedMax                   = standby.Reason, standby.ParkedMax
+	handingOver, rewindDir                     = standby.HandingOver, standby.RewindDir
+	seedFile, seedDir, seedsDir, promotionFile = standby.SeedFile, standby.SeedDir, standby.SeedsDir, standby.PromotionFile
+)
+
+var (
+	readerName, rewind      = standby.ReaderName, standby.Rewind
+	errNoRewind, formerName = standby.ErrNoRewind, standby.FormerName
+)

@@ -1,4 +1,4 @@
-package node
+package standby
 
 import (
 	"sync"
@@ -8,10 +8,11 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// degradation counts for how long confirms have not waited for the standby that they should wait for, by data group.
+// degradation measures, by data group, for how long confirms have not waited for a standby that
+// they should wait for.
 type degradation struct {
 	mu    sync.Mutex
-	since map[uint64]time.Time // of those that are degraded now
+	since map[uint64]time.Time // groups that are degraded now
 	total map[uint64]time.Duration
 }
 
@@ -43,12 +44,15 @@ func (d *degradation) seconds(group uint64) float64 {
 
 var gateWords = map[entry.GateState]string{entry.GateOff: "off", entry.GateUp: "up", entry.GateDegraded: "degraded"}
 
-// linkMetrics is the node's part in the standby link for /metrics.
-func (n *Node) linkMetrics() telemetry.Link {
-	l := n.Link()
+// Metrics returns the replication metrics of this node.
+func (s *Site) Metrics() telemetry.Link {
+	l := s.Link()
 	out := telemetry.Link{
-		Role: l.Role, Generation: l.Generation, Fenced: l.Fenced, SplitBrain: l.SplitBrain, Seed: n.linkage.seeding.ratio(),
-		Waiting: n.broker.Flow().Vhosts(),
+		Role: l.Role, Generation: l.Generation, Fenced: l.Fenced, SplitBrain: l.SplitBrain,
+		Waiting: s.o.Broker.Flow().Vhosts(),
+	}
+	if s.o.Downloaded {
+		out.Seed = 1
 	}
 	for _, g := range l.Groups {
 		row := telemetry.LinkGroup{
@@ -71,9 +75,9 @@ func (n *Node) linkMetrics() telemetry.Link {
 	for _, h := range l.Holds {
 		out.Holds = append(out.Holds, telemetry.LinkHold{Name: h.Name, State: h.State, Bytes: h.Held, Left: h.Left})
 	}
-	for _, g := range n.groups.Data() {
+	for _, g := range s.groups.Data() {
 		out.Confirms = append(out.Confirms, telemetry.LinkConfirms{
-			Group: g, Mode: gateWords[n.groups.Link(g).Confirms], DegradedSeconds: n.linkage.degraded.seconds(g),
+			Group: g, Mode: gateWords[s.groups.Link(g).Confirms], DegradedSeconds: s.degraded.seconds(g),
 		})
 	}
 	return out

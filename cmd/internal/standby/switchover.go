@@ -1,4 +1,4 @@
-package node
+package standby
 
 import (
 	"context"
@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// drainSlack is how much longer than the drain that was asked for deliveries stay held: the fence comes before it
-	// ends.
+	// drainSlack is how much longer than the requested drain deliveries stay paused, so that the
+	// fence comes first.
 	drainSlack = 15 * time.Second
 	drainMax   = time.Hour
-	// switchoverStep bounds one request of the other side; it asks again.
+	// switchoverStep limits one request of the standby, which retries.
 	switchoverStep = 5 * time.Second
 )
 
-// switchover carries out, on a source, what a standby that takes over asks for. Every step is an entry, so any node
-// goes on where another stopped.
+// switchover carries out, on a primary, the requests of a standby that takes over. Every step is a
+// log entry, so any node can continue where another stopped.
 type switchover struct {
-	n *Node
-	// suspected is why a cluster that claims to have been promoted in this one's place was not believed; nil for none.
+	s *Site
+	// suspected is why the fence of a cluster that claims to be promoted was rejected, or nil.
 	suspected atomic.Pointer[string]
 }
 
@@ -43,14 +43,14 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
 	defer cancel()
 	if d.Cancelled {
-		err := h.carriedOut(ctx, h.n.groups.All(), func(uint64) entry.Command {
+		err := h.carriedOut(ctx, h.s.groups.All(), func(uint64) entry.Command {
 			return &entry.LinkFenceCancel{Cluster: d.Cluster, Switch: d.Switch}
 		}, func(l core.Link) bool { return l.Fence.Cancelled == d.Switch })
 		return wire.DrainAnswer{State: "cancelled"}, err
 	}
 	drain := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
-	err := h.carriedOut(ctx, h.n.groups.All(), func(uint64) entry.Command { return drain },
-		// Another switch's drain does not do: of two the shorter counts, and the machine tells which that is.
+	err := h.carriedOut(ctx, h.s.groups.All(), func(uint64) entry.Command { return drain },
+		// Another switchover's drain does not count: the state machine keeps the shorter of two.
 		func(l core.Link) bool { return l.Fence.Drain != 0 && l.Fence.Switch == d.Switch || l.Fence.Fenced })
 	if err != nil {
 		return wire.DrainAnswer{State: "draining"}, err
@@ -61,12 +61,11 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	return h.fence(ctx, d)
 }
 
-// fence fences every group for a switch. Of switches that are asked for at the same time the one counts that has
-// fenced the system group: were every group fenced for whichever came first there, none could be completed, and the
-// cluster would serve nobody.
+// fence fences every group for a switchover. Of concurrent switchovers, the one that fences the
+// system group wins. If each fenced some groups, none could finish and no cluster would serve.
 func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error) {
 	fence := &entry.LinkFence{Cluster: d.Cluster, Switch: d.Switch, Hosts: strings.Join(d.Hosts, ",")}
-	for _, ids := range [][]uint64{{groups.System}, h.n.groups.All()} {
+	for _, ids := range [][]uint64{{groups.System}, h.s.groups.All()} {
 		err := h.carriedOut(ctx, ids, func(uint64) entry.Command { return fence }, func(l core.Link) bool { return l.Fence.Fenced })
 		if err != nil {
 			return wire.DrainAnswer{State: "fencing"}, err
@@ -76,23 +75,23 @@ func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 		}
 	}
 	a := wire.DrainAnswer{State: "fenced"}
-	for _, g := range h.n.groups.All() {
-		a.Fences = append(a.Fences, wire.Position{Group: g, Position: entry.Position{Index: h.n.groups.Link(g).Fence.FencedAt}})
+	for _, g := range h.s.groups.All() {
+		a.Fences = append(a.Fences, wire.Position{Group: g, Position: entry.Position{Index: h.s.groups.Link(g).Fence.FencedAt}})
 	}
 	return a, nil
 }
 
-// fits says why this cluster does not drain for the request.
+// fits returns an error if this cluster must not drain for the request.
 func (h *switchover) fits(d wire.Drain) error {
-	role := h.n.groups.Link(groups.System).Role
+	role := h.s.groups.Link(groups.System).Role
 	switch {
-	case d.Switch == "" || d.Cluster == "" || d.Cluster != h.n.ClusterID():
-		return fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, h.n.ClusterID(), d.Cluster)
+	case d.Switch == "" || d.Cluster == "" || d.Cluster != h.s.o.ClusterID():
+		return fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, h.s.o.ClusterID(), d.Cluster)
 	case role == core.RoleStandby:
 		return fmt.Errorf("%w: %s", source.ErrConflict, source.ReasonStandby)
 	}
-	for _, g := range h.n.groups.All() {
-		if by := h.n.groups.Link(g).Fence.By; by.Number > 0 && !d.Cancelled {
+	for _, g := range h.s.groups.All() {
+		if by := h.s.groups.Link(g).Fence.By; by.Number > 0 && !d.Cancelled {
 			return fmt.Errorf("%w: cluster %s was promoted in its place already", source.ErrConflict, by.Cluster)
 		}
 	}
@@ -103,13 +102,13 @@ func (h *switchover) length(d wire.Drain) time.Duration {
 	return min(max(time.Duration(d.Millis)*time.Millisecond, 0), drainMax)
 }
 
-// drained says whether nothing is in flight any more, or the time for that is over.
+// drained reports whether no delivery is unacknowledged, or the drain time is over.
 func (h *switchover) drained(d wire.Drain) bool {
 	over, unsettled := false, uint64(0)
-	for _, g := range h.n.groups.All() {
-		h.n.groups.View(g, func(m *core.Machine) {
+	for _, g := range h.s.groups.All() {
+		h.s.groups.View(g, func(m *core.Machine) {
 			until := m.Link().Fence.Drain
-			over = over || until != 0 && h.n.groups.Now(g).Add(drainSlack).UnixMilli() >= until
+			over = over || until != 0 && h.s.groups.Now(g).Add(drainSlack).UnixMilli() >= until
 			for _, v := range m.Vhosts() {
 				unsettled += v.Unacknowledged
 			}
@@ -118,24 +117,24 @@ func (h *switchover) drained(d wire.Drain) bool {
 	return over || unsettled == 0
 }
 
-// fencedFor says why a switch cannot be completed: a group is fenced for another one.
+// fencedFor returns an error if a group is fenced for another switchover.
 func (h *switchover) fencedFor(id string, ids []uint64) error {
 	for _, g := range ids {
-		if fence := h.n.groups.Link(g).Fence; fence.Switch != id {
+		if fence := h.s.groups.Link(g).Fence; fence.Switch != id {
 			return fmt.Errorf("%w: it is fenced for another switch", source.ErrConflict)
 		}
 	}
 	return nil
 }
 
-// carriedOut has groups carry out a command that they have not, and waits until this node sees that they have.
+// carriedOut proposes a command in each group where done is false, and waits until it is true.
 func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(group uint64) entry.Command, done func(core.Link) bool) error {
 	for _, id := range ids {
-		shown := func() bool { return done(h.n.groups.Link(id)) }
+		shown := func() bool { return done(h.s.groups.Link(id)) }
 		if shown() {
 			continue
 		}
-		if err := h.n.groups.CommitLocal(ctx, id, command(id), shown); err != nil {
+		if err := h.s.groups.CommitLocal(ctx, id, command(id), shown); err != nil {
 			return fmt.Errorf("group %d has not carried it out yet: %w", id, err)
 		}
 	}
@@ -144,7 +143,7 @@ func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(
 
 // Fence implements source.Switch.
 func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer, error) {
-	own := h.n.ClusterID()
+	own := h.s.o.ClusterID()
 	switch {
 	case f.Cluster == "" || own == "":
 		return wire.FenceAnswer{}, fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, own, f.Cluster)
@@ -158,12 +157,12 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	if err := h.verify(f, cuts); err != nil {
 		text := err.Error()
 		h.suspected.Store(&text)
-		h.n.log.Error("another cluster says that it was promoted in this one's place; it is not believed", "cluster", f.Generation.Cluster, "reason", err)
+		h.s.log.Error("another cluster says that it was promoted in this one's place; it is not believed", "cluster", f.Generation.Cluster, "reason", err)
 		return wire.FenceAnswer{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
 	defer cancel()
-	err := h.carriedOut(ctx, h.n.groups.All(), func(g uint64) entry.Command {
+	err := h.carriedOut(ctx, h.s.groups.All(), func(g uint64) entry.Command {
 		return &entry.LinkFenced{Cluster: f.Cluster, Generation: f.Generation, Cut: cuts[g], Hosts: strings.Join(f.Hosts, ",")}
 	}, func(l core.Link) bool { return l.Fence.Fenced && !f.Generation.Over(l.Fence.By) })
 	if err != nil {
@@ -173,20 +172,21 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 
-// verify compares the cuts with this node's own log: one of a history that is not this cluster's fences nothing. What
-// is no longer in the log says nothing either way, but one cut must be there.
+// verify compares the cuts with this node's log, so that a cluster with another history cannot
+// fence this one. A cut that is no longer in the log proves nothing, but at least one must be
+// there.
 func (h *switchover) verify(f wire.Fence, cuts map[uint64]entry.Position) error {
-	own := h.n.groups.Link(groups.System).Generation
+	own := h.s.groups.Link(groups.System).Generation
 	if !f.Generation.Over(own) {
 		return fmt.Errorf("%w: its generation %d is not below %d", source.ErrConflict, own.Number, f.Generation.Number)
 	}
 	found := 0
-	for _, g := range h.n.groups.All() {
+	for _, g := range h.s.groups.All() {
 		cut, ok := cuts[g]
 		if !ok {
 			return fmt.Errorf("%w: no cut of group %d is told", source.ErrConflict, g)
 		}
-		group, err := h.n.groups.Raft(g)
+		group, err := h.s.groups.Raft(g)
 		if err != nil {
 			return err
 		}

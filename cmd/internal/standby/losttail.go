@@ -1,4 +1,4 @@
-package node
+package standby
 
 import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -7,13 +7,13 @@ import (
 )
 
 // HasPublish implements admin.Link.
-func (n *Node) HasPublish(p api.LostPublish) string {
-	home, ok := n.vhostHome(p.Vhost)
+func (s *Site) HasPublish(p api.LostPublish) string {
+	home, ok := s.o.VhostHome(p.Vhost)
 	if !ok {
 		return api.Unknown
 	}
 	var has, known bool
-	n.groups.View(home.Group, func(m *core.Machine) {
+	s.groups.View(home.Group, func(m *core.Machine) {
 		has, known = m.HasPublish(
 			&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Key: p.Key},
 			&entry.Publish{DedupID: p.DedupID, Publisher: p.Publisher, Sequence: p.Sequence})

@@ -1,4 +1,4 @@
-package node
+package standby
 
 import (
 	"errors"
@@ -13,37 +13,39 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// A promoted cluster keeps its log from its promotion on for its former source, which may come back without a seed (Rewind).
+// A promoted cluster retains its log from the promotion on, so that the former primary can rejoin
+// by a rewind instead of an initial snapshot.
 
-// formerName is the name of a former source's hold, until it comes back as a reader with one of its own.
-func formerName(cluster string) string { return "former-source-" + cluster }
+// FormerName is the name under which log is retained for a former primary until it rejoins.
+func FormerName(cluster string) string { return "former-source-" + cluster }
 
-// keepForFormer begins the hold for the former source, at the promotion. It holds no feature level back: who reads less waits.
-func (n *Node) keepForFormer() {
+// keepForFormer starts the log retention for the former primary. It does not hold the feature level
+// back: an older former primary has to be upgraded first.
+func (s *Site) keepForFormer() {
 	places := map[uint64]uint64{}
-	for _, g := range n.groups.All() {
-		if l := n.groups.Link(g); l.Since > 0 {
+	for _, g := range s.groups.All() {
+		if l := s.groups.Link(g); l.Since > 0 {
 			places[g] = l.Since - 1
 		}
 	}
-	n.raft.Reserve(formerName(n.groups.Link(groups.System).Source), n.level(), places)
+	s.groups.Node().Reserve(FormerName(s.groups.Link(groups.System).Source), s.o.Level, places)
 }
 
 // Returned implements source.Notes.
-func (x linkNotes) Returned(former string) { x.n.raft.Unhold(formerName(former)) }
+func (x linkNotes) Returned(former string) { x.s.groups.Node().Unhold(FormerName(former)) }
 
-// cuts are where the former source was cut.
-func (n *Node) cuts(former string) ([]wire.Cut, error) {
-	list := make([]wire.Cut, 0, len(n.groups.All()))
-	for _, g := range n.groups.All() {
-		l := n.groups.Link(g)
+// Cuts returns, for each group, the last entry that this cluster took from the former primary.
+func (s *Site) Cuts(former string) ([]wire.Cut, error) {
+	list := make([]wire.Cut, 0, len(s.groups.All()))
+	for _, g := range s.groups.All() {
+		l := s.groups.Link(g)
 		switch {
 		case g == groups.System && l.Role == core.RolePrimary || l.Role == core.RolePromoted && l.Source != former:
 			return nil, fmt.Errorf("%w: this cluster was not promoted in the place of cluster %s", source.ErrConflict, former)
 		case l.Role != core.RolePromoted:
 			return nil, fmt.Errorf("group %d is not promoted yet", g)
 		}
-		group, err := n.groups.Raft(g)
+		group, err := s.groups.Raft(g)
 		if err != nil {
 			return nil, err
 		}

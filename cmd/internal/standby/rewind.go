@@ -1,4 +1,4 @@
-package node
+package standby
 
 import (
 	"cmp"
@@ -28,53 +28,54 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// rewindDir has the copies of stores that are wound back.
-const rewindDir = "rewind"
+// RewindDir holds the copies of stores during a rewind.
+const RewindDir = "rewind"
 
-// RewindOptions say which node of a former source is to be wound back, and to where.
+// RewindOptions name the node of a former primary to rewind, and the promoted cluster.
 type RewindOptions struct {
-	Dir     *datadir.Dir // of the node, which does not run
-	Sources []string     // HOST:LINKPORT of the cluster that was promoted in its place
+	Dir     *datadir.Dir // of the stopped node
+	Sources []string     // HOST:LINKPORT of the promoted cluster
 	Token   string       // file
 	TLS     certs.Files
-	To      string // the folder that the node will begin with; one that an earlier call made goes
+	To      string // the new data directory; an existing one is removed
 	Logger  *slog.Logger
 }
 
-// Rewound is how a former source's node was wound back.
+// Rewound describes a finished rewind.
 type Rewound struct {
-	LinkBytes int64          `json:"link_bytes"` // that came from the cluster that serves now
+	LinkBytes int64          `json:"link_bytes"` // received from the promoted cluster
 	Bytes     int64          `json:"bytes"`      // of the state
 	Groups    []RewoundGroup `json:"groups"`
 }
 
-// RewoundGroup is a group's: the entry at which it was cut, and the one whose state was there to begin with.
+// RewoundGroup is the entry to which a group was rewound, and the entry of the state it started
+// from.
 type RewoundGroup struct {
 	Group uint64 `json:"group"`
 	Cut   uint64 `json:"cut"`
 	From  uint64 `json:"from"`
 }
 
-// ErrNoRewind is what an error wraps where the node cannot be wound back, and will not be able to be.
+// ErrNoRewind is wrapped by errors that a retry cannot fix: the node needs an initial snapshot.
 var ErrNoRewind = errors.New("the node cannot be wound back")
 
-// errLagged is for a node that had not come to the cut when its cluster was lost; others had.
-var errLagged = errors.New("this node lagged behind")
+// ErrLagged means that the node had not reached the cut when its cluster was lost. Another node
+// had.
+var ErrLagged = errors.New("this node lagged behind")
 
-// Rewind makes in o.To the folder of a standby's first node that stands where its former cluster was cut: a seed, made of what the node
-// has itself. A state at or before the cut, the newest checkpoint or an image, is copied, the node's own log applied to it up to
-// the cut, and the outcome compared with what the promoted cluster tells of that place: term, rolling hash, fingerprint. The
-// folder of the former node stays as it is (its log is opened, as a start of the node would), and o.To is only there once it is whole. Errors: ErrNoRewind; what may pass (nobody
-// answers, no room), or does on another node of the former source (this one lagged behind).
+// Rewind creates in o.To the data directory of a standby's first node, at the position where the
+// former primary was cut. It copies a checkpoint or image from before the cut, applies the node's
+// own log up to the cut, and compares term, rolling hash and fingerprint with the promoted
+// cluster's. The former directory keeps its content, and o.To appears only when it is complete.
+// Errors: ErrNoRewind; ErrLagged; temporary ones, such as an unreachable cluster or a full disk.
 func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
-	r := &rewind{o: o, fs: o.Dir.FS(), part: o.To + ".part"}
-	secure, err := LinkTLS(o.TLS, o.Logger)
+	secure, err := ClientTLS(o.TLS, o.Logger)
 	if err != nil {
 		return nil, err
 	}
 	standby := uuid.NewString()
 	told, err := link.AskCuts(ctx, link.SeedOptions{
-		Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: readerName(standby), Standby: standby,
+		Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: ReaderName(standby), Standby: standby,
 	}, o.Dir.Identity().ClusterID)
 	if errors.Is(err, link.ErrRefused) {
 		err = fmt.Errorf("%w: %w", ErrNoRewind, err)
@@ -82,35 +83,41 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 	if err != nil {
 		return nil, err
 	}
+	return RewindTo(ctx, o, standby, told)
+}
+
+// RewindTo is Rewind with the promoted cluster's answer at hand. standby is the new cluster id.
+func RewindTo(ctx context.Context, o RewindOptions, standby string, told link.Cuts) (*Rewound, error) {
+	r := &rewind{o: o, fs: o.Dir.FS(), part: o.To + ".part"}
 	r.cuts, r.out.LinkBytes = told.Cuts, told.Bytes
-	if err := errors.Join(r.fs.RemoveAll(o.To), r.fs.RemoveAll(r.part), r.fs.MkdirAll(filepath.Join(r.part, seedDir), 0o700)); err != nil {
+	if err := errors.Join(r.fs.RemoveAll(o.To), r.fs.RemoveAll(r.part), r.fs.MkdirAll(filepath.Join(r.part, SeedDir), 0o700)); err != nil {
 		return nil, fmt.Errorf("rewind: %w", err)
 	}
 	files, err := r.files(ctx)
 	if err != nil {
 		return nil, errors.Join(err, r.fs.RemoveAll(r.part))
 	}
-	return &r.out, r.finish(&seedRecord{
+	return &r.out, r.finish(&Seed{
 		Standby: standby, Whole: true, Rewound: true,
 		Seed: link.Fetched{Seed: wire.Seed{ID: uuid.NewString(), Cluster: told.Cluster, Generation: told.Generation, Files: files}},
 	})
 }
 
-// rewind is one under way.
+// rewind is the state of one call of RewindTo.
 type rewind struct {
 	o    RewindOptions
 	fs   vfs.FS
-	part string // the new one, until it is whole
+	part string // the new directory, until it is complete
 	cuts []wire.Cut
 	log  *log.Log
 	out  Rewound
-	// spoiled are folders with states that turned out to be damaged.
+	// spoiled are the stores that turned out to be damaged.
 	spoiled map[string]error
 }
 
-// finish writes the seed's record and gives the folder its name.
-func (r *rewind) finish(s *seedRecord) error {
-	if err := errors.Join(r.fs.RemoveAll(filepath.Join(r.part, rewindDir)), durable.SyncDir(r.fs, filepath.Join(r.part, seedDir))); err != nil {
+// finish writes the seed record and renames the directory.
+func (r *rewind) finish(s *Seed) error {
+	if err := errors.Join(r.fs.RemoveAll(filepath.Join(r.part, RewindDir)), durable.SyncDir(r.fs, filepath.Join(r.part, SeedDir))); err != nil {
 		return fmt.Errorf("rewind: %w", err)
 	}
 	if err := writeSeed(r.o.Dir.At(r.part), s); err != nil {
@@ -122,7 +129,7 @@ func (r *rewind) finish(s *seedRecord) error {
 	return nil
 }
 
-// files makes the groups' snapshots at their cuts.
+// files writes each group's snapshot at its cut.
 func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	failed := make(chan error, 1)
 	r.log, err = log.Open(log.Options{Dir: r.o.Dir.Path(datadir.LogDir), FS: r.fs, Logger: r.o.Logger, Fatal: func(err error) { failed <- err }})
@@ -141,7 +148,7 @@ func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	}
 }
 
-// attempt is files with what is not known to be spoiled.
+// attempt is one try of files, without the stores known to be damaged.
 func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error) {
 	r.out = Rewound{LinkBytes: r.out.LinkBytes}
 	from, err := r.choose()
@@ -152,7 +159,7 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 		if len(from[dir]) == 0 {
 			continue
 		}
-		copied := filepath.Join(r.part, rewindDir, strconv.Itoa(i))
+		copied := filepath.Join(r.part, RewindDir, strconv.Itoa(i))
 		if err := errors.Join(r.fs.RemoveAll(copied), r.fs.RemoveAll(copied+streamsOf)); err != nil {
 			return nil, fmt.Errorf("rewind: %w", err)
 		}
@@ -169,7 +176,7 @@ func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error)
 	return files, nil
 }
 
-// choose finds for each group the folder with its newest state at or before the cut.
+// choose finds, for each group, the store with its newest state at or before the cut.
 func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	ids := make([]uint64, len(r.cuts))
 	for i, c := range r.cuts {
@@ -208,7 +215,7 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	return from, nil
 }
 
-// reaches checks that the node's log has what lies between a state and the cut.
+// reaches checks that the log has every entry between a state and the cut.
 func (r *rewind) reaches(c wire.Cut, from uint64) error {
 	g := r.log.Group(c.Former.Group)
 	first, err1 := g.FirstIndex()
@@ -218,7 +225,7 @@ func (r *rewind) reaches(c wire.Cut, from uint64) error {
 		return fmt.Errorf("%w: %w", ErrNoRewind, errors.Join(err1, err2))
 	case last < c.Former.Index:
 		return fmt.Errorf("%w: its log of group %d ends at entry %d, and the cut is at %d: wind another node of the former source back",
-			errLagged, c.Former.Group, last, c.Former.Index)
+			ErrLagged, c.Former.Group, last, c.Former.Index)
 	case from < c.Former.Index && from+1 < first:
 		return fmt.Errorf("%w: its log of group %d begins at entry %d, and the state to begin with is of entry %d",
 			ErrNoRewind, c.Former.Group, first, from)
@@ -226,10 +233,10 @@ func (r *rewind) reaches(c wire.Cut, from uint64) error {
 	return nil
 }
 
-// streamsOf is behind a store's name in that of the folder with its streams.
+// streamsOf is the suffix of the directory with a copied store's streams.
 const streamsOf = "-streams"
 
-// replay brings groups, whose states lie in the store in dir, to their cuts in a copy of it, and writes their snapshots.
+// replay copies the store in dir, advances the groups of cuts there, and writes their snapshots.
 func (r *rewind) replay(ctx context.Context, dir, copied string, cuts []wire.Cut) (files []wire.SeedFile, err error) {
 	if err := store.CopyImage(r.fs, dir, copied); err != nil {
 		return nil, err
@@ -258,7 +265,7 @@ func (r *rewind) replay(ctx context.Context, dir, copied string, cuts []wire.Cut
 	}
 }
 
-// group brings a group to its cut and writes its snapshot.
+// group advances a group to its cut and writes its snapshot.
 func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.SeedFile, err error) {
 	id := c.Former.Group
 	g, err := db.Group(id, store.GroupOptions{Node: ^uint64(0), ReadEntry: r.log.Group(id).Bytes})
@@ -272,7 +279,7 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 		return f, fmt.Errorf("%w: group %d: %w", ErrNoRewind, id, err)
 	}
 	f = wire.SeedFile{Position: c.Here, Fingerprint: c.Fingerprint}
-	f.Bytes, f.SHA256, err = writeSnapshot(r.fs, g, link.SeedPath(filepath.Join(r.part, seedDir), id))
+	f.Bytes, f.SHA256, err = writeSnapshot(r.fs, g, link.SeedPath(filepath.Join(r.part, SeedDir), id))
 	if err != nil {
 		return f, fmt.Errorf("%w: the state of group %d at the cut cannot be written: %w", ErrNoRewind, id, err)
 	}
@@ -280,7 +287,7 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 	return f, nil
 }
 
-// rewindBytes of entries are read at a time.
+// rewindBytes is how many bytes of entries are read at a time.
 const rewindBytes = 4 << 20
 
 // apply applies the node's log to a group up to the cut.
@@ -316,7 +323,7 @@ func (r *rewind) apply(ctx context.Context, g *store.Group, c wire.Cut) error {
 	}
 }
 
-// fits compares a group at its cut with what the promoted cluster has there.
+// fits compares a group at its cut with the promoted cluster's values.
 func fits(g *store.Group, c wire.Cut) error {
 	index, term := g.Applied()
 	_, hash := g.RollingHash()
@@ -330,7 +337,7 @@ func fits(g *store.Group, c wire.Cut) error {
 	return nil
 }
 
-// writeSnapshot writes a group's snapshot to a file, which is on disk when it returns.
+// writeSnapshot writes a group's snapshot to a file and syncs it.
 func writeSnapshot(fs vfs.FS, g *store.Group, name string) (bytes int64, sha string, err error) {
 	s, err := g.Snapshot()
 	if err != nil {

@@ -1,0 +1,83 @@
+package standby
+
+import (
+	"context"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// gateInterval is how often the standby's lag is checked.
+const gateInterval = 100 * time.Millisecond
+
+// watchGate runs the gate's timeouts and blocks or unblocks publishers, until ctx is done.
+func (s *Site) watchGate(ctx context.Context) {
+	tick := time.NewTicker(gateInterval)
+	defer tick.Stop()
+	var waits map[string]string
+	for {
+		select {
+		case <-tick.C:
+			s.gate.Decide()
+			waits = s.SlowPublishers(waits)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// HandingOver is the reason for blocking publishers while a switchover drains this cluster.
+const HandingOver = "this cluster is handing over to another one"
+
+// SlowPublishers blocks the publishers of vhosts whose standby lags too much or that are being
+// drained. It returns the reasons by vhost, and logs the differences from before. In a fenced group
+// publishers stay blocked until they are closed, because their messages would be dropped.
+func (s *Site) SlowPublishers(before map[string]string) (now map[string]string) {
+	now = s.gate.Slow()
+	for _, g := range s.groups.Data() {
+		if l := s.groups.Link(g); !l.Fence.Holds() { // does not block on a stuck group
+			continue
+		}
+		s.groups.View(g, func(m *core.Machine) {
+			if l := m.Link(); l.Fence.Holds() {
+				for _, v := range m.Vhosts() {
+					now[v.Name] = HandingOver
+				}
+			}
+		})
+	}
+	s.o.Broker.Flow().SetVhosts(now)
+	for vhost, reason := range now {
+		if before[vhost] != reason {
+			s.log.Warn("publishers of a vhost have to wait", "vhost", vhost, "reason", reason)
+		}
+	}
+	for vhost := range before {
+		if _, still := now[vhost]; !still {
+			s.log.Info("publishers of a vhost go on", "vhost", vhost)
+		}
+	}
+	return now
+}
+
+// gateChanged logs and counts a change of whether confirms wait for the standby.
+func (s *Site) gateChanged(group uint64, state entry.GateState, standby, why string) {
+	s.degraded.changed(group, state == entry.GateDegraded)
+	switch state {
+	case entry.GateUp:
+		s.log.Info("confirms wait for a standby, as the vhosts' policies say", "group", group, "standby", standby, "reason", why)
+	case entry.GateDegraded:
+		s.log.Warn("confirms wait for the standby no longer", "group", group, "standby", standby, "reason", why)
+	case entry.GateOff:
+		s.log.Info("confirms wait for no standby", "group", group, "reason", why)
+	}
+}
+
+// covered records a standby's position, and forwards it to the other nodes at once if confirms
+// wait.
+func (s *Site) covered(name string, group, index uint64) {
+	if s.gate.Covered(name, group, index) && s.gate.Wants(group) {
+		s.groups.Node().Covered(name, group, index)
+	}
+}

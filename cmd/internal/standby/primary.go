@@ -1,0 +1,105 @@
+package standby
+
+import (
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// SeedsDir holds the snapshots that a primary has prepared for standbys.
+const SeedsDir = "link-seeds"
+
+// serveLink serves the link port, if one is configured.
+func (s *Site) serveLink() error {
+	if s.cfg.LinkAddress() == "" {
+		return nil
+	}
+	secure, err := s.linkServerTLS()
+	if err != nil {
+		return err
+	}
+	o := source.Options{
+		Node: s.cfg.NodeID, Logs: map[uint64]source.Log{}, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
+		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log,
+	}
+	exports := map[uint64]source.Exporter{}
+	for _, r := range s.groups.Locals() {
+		o.Logs[r.ID], exports[r.ID] = r.Raft(), r.Raft()
+	}
+	if o.Seeds, err = source.OpenSeeds(s.dir.Path(SeedsDir), exports, s.log); err != nil {
+		return err
+	}
+	o.Seeds.Room = s.o.RoomForSeed
+	for _, t := range []struct {
+		file string
+		to   **source.Tokens
+	}{{s.cfg.LinkServeTokenFile, &o.Read}, {s.cfg.LinkFenceTokenFile, &o.Fence}} {
+		if t.file == "" {
+			continue
+		}
+		if *t.to, err = source.OpenTokens(t.file, s.log); err != nil {
+			return err
+		}
+	}
+	s.source = source.New(o)
+	s.server = s.o.Serve(s.source, secure)
+	return nil
+}
+
+// Identity returns what this node reports about its cluster to standbys.
+func (s *Site) Identity() source.Identity {
+	state := s.groups.Link(groups.System)
+	id := source.Identity{Cluster: s.o.ClusterID(), Generation: state.Generation, Former: state.Source, Role: state.Role.String(), Fenced: s.groups.Fenced()}
+	if s.groups.IsStandby() { // also while it is waiting to become one
+		id.Role = source.RoleStandby
+	}
+	return id
+}
+
+// Superseded reports whether another cluster has been promoted in place of this one, or is taking
+// over in a switchover.
+func (s *Site) Superseded() bool { return s.groups.Link(groups.System).Fence.Fenced }
+
+// linkNotes records the positions of standbys and backups.
+type linkNotes struct{ s *Site }
+
+// Note implements source.Notes.
+func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Position) {
+	if wire.IsBackup(reader) {
+		after := map[uint64]uint64{}
+		for _, p := range positions {
+			if _, ok := x.s.groups.Local(p.Group); ok {
+				after[p.Group] = p.Index
+			}
+		}
+		if len(after) > 0 {
+			x.s.groups.Node().Reserve(reader, x.s.o.Level, after)
+		}
+		return
+	}
+	for _, p := range positions {
+		if _, ok := x.s.groups.Local(p.Group); ok {
+			x.s.groups.Node().Hold(reader, level, p.Group, p.Index)
+			x.s.covered(reader, p.Group, p.Index)
+		}
+	}
+}
+
+// BackedUp records the report of a backup.
+func (x linkNotes) BackedUp(until int64) { x.s.o.BackedUp(until) }
+
+// Done implements source.Notes.
+func (x linkNotes) Done(reader string) { x.s.groups.Node().Unhold(reader) }
+
+// Held implements source.Notes.
+func (x linkNotes) Held(reader string) *wire.Hold {
+	for _, h := range x.s.groups.Node().Holds() {
+		if h.Name == reader {
+			return &wire.Hold{State: string(h.State), Holding: h.Holding, Reason: h.Reason, Held: h.Held, Left: h.Left}
+		}
+	}
+	return nil
+}
+
+// Hurried implements source.Notes.
+func (x linkNotes) Hurried(group uint64) bool { return x.s.gate.Wants(group) }

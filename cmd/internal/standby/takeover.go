@@ -1,0 +1,131 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link"
+)
+
+// promotionTimeout limits the caller's wait. The promotion itself continues.
+const promotionTimeout = 2 * time.Minute
+
+// takeover is a promotion or switchover that runs in the background. The zero value is idle.
+type takeover struct {
+	work context.Context // of the node
+
+	mu   sync.Mutex
+	stop context.CancelFunc // nil if none is running
+	err  error              // why the last one failed
+}
+
+// begin starts run in the background, unless one is running.
+func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stop != nil {
+		return api.Conflict{Err: errors.New("a take-over is under way already")}
+	}
+	ctx, stop := context.WithCancel(t.work)
+	t.stop, t.err = stop, nil
+	go func() {
+		defer stop()
+		err := panics.Try(log, panics.Link, func() error { return run(ctx) })
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.stop, t.err = nil, err
+	}()
+	return nil
+}
+
+// end cancels the running one, if any.
+func (t *takeover) end() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.stop != nil {
+		t.stop()
+	}
+}
+
+func (t *takeover) state() (running bool, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stop != nil, t.err
+}
+
+// Promote makes the standby a primary, and returns once it serves.
+func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
+	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
+}
+
+// Switchover drains and fences the primary, then promotes this cluster, and returns once it serves.
+func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Promotion, error) {
+	drain := time.Duration(planned.DrainSeconds * float64(time.Second))
+	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Switchover(ctx, drain) })
+}
+
+func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Conductor) error) (api.Promotion, error) {
+	if s.conductor == nil {
+		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("%w (no --link-source is set)", link.ErrNoStandby)}
+	}
+	ctx, cancel := context.WithTimeout(ctx, promotionTimeout)
+	defer cancel()
+	err := how(ctx, s.conductor)
+	switch {
+	case err == nil:
+		p, _ := s.Promotion()
+		return p, nil
+	case errors.Is(err, link.ErrNoStandby), errors.Is(err, link.ErrCancelled):
+		return api.Promotion{}, api.Conflict{Err: err}
+	}
+	return api.Promotion{}, api.Unavailable{Err: err}
+}
+
+// Begin implements admin.Link.
+func (s *Site) Begin(planned *api.Switchover) error {
+	if s.conductor == nil || !s.groups.IsStandby() {
+		return api.Conflict{Err: link.ErrNoStandby}
+	}
+	return s.takeover.begin(s.log, func(ctx context.Context) (err error) {
+		if planned == nil {
+			_, err = s.Promote(ctx)
+		} else {
+			_, err = s.Switchover(ctx, *planned)
+		}
+		if err != nil {
+			s.log.Warn("the take-over has not come to its end", "error", err)
+		}
+		return err
+	})
+}
+
+// Cancel implements admin.Link.
+func (s *Site) Cancel(context.Context) error {
+	under := s.planned()
+	running, _ := s.takeover.state()
+	switch {
+	case s.conductor == nil || !s.groups.IsStandby():
+		return api.Conflict{Err: link.ErrNoStandby}
+	case under != nil && under.Step == "accepted":
+		return api.Conflict{Err: errors.New("it is too late: this standby promotes itself")}
+	case running:
+		s.takeover.end() // this also notifies the primary
+		return nil
+	case under == nil || under.Step == "cancelled":
+		return api.Conflict{Err: errors.New("no switchover is under way")}
+	}
+	if err := s.conductor.Cancel(under.ID); err != nil {
+		return api.Unavailable{Err: err}
+	}
+	return nil
+}
+
+// Witness implements admin.Link.
+func (s *Site) Witness(by, event string) { s.o.Audit(audit.Event{Event: event, By: by}) }
