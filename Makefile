@@ -131,7 +131,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(T) "$$(dirname "$$file")"; \
 	  done; \
 	done
-	$(GO) test ./core -count=1 -timeout 0 -run '^TestWorkIsBounded$$' -args -work-seed=0 -work-for=$(T)
+	$(GO) test ./core -count=1 -timeout 0 -run '^(TestWorkIsBounded|TestEventsThatConcernManyObjectsStayWithinBudget)$$' -args -work-seed=0 -work-for=$(T)
 	$(GO) test ./cmd/internal/node -count=1 -run '^TestWorkIsBoundedAtEveryEntrance$$' -args -work-seeds=20
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.

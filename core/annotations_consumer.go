@@ -116,14 +116,14 @@ func (m *Machine) applyModify(x *entry.Modify) {
 }
 
 // settleRemarked is settleRange for a client that says something of the messages.
-func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byte) {
+func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byte, gathered uint32) {
 	for tag := h.flight.Next(x.First); len(b) > 0 && tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
-		if x.covers(h, tag, 0) {
+		if x.covers(h, tag, gathered) {
 			m.remark(h, tag, b)
 		}
 	}
 	m.notBefore = until
-	m.settleRange(h, x, 0)
+	m.settleRange(h, x, gathered)
 	m.notBefore = 0
 }
 

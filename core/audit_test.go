@@ -54,7 +54,11 @@ func (a *audit) lists() {
 	same(a, m.sessions.len(), len(m.session), "sessions by id")
 	inOrder(a, &m.sessions, func(s *session) uint64 { return s.ID }, "sessions")
 	inOrder(a, &m.dedup.windows, func(w *window) uint64 { return w.Chunk }, "windows")
+	holds := 0
+	defer func() { same(a, m.timerHolds, holds, "tasks that hold the timers") }()
 	for _, v := range m.vhosts {
+		inOrder(a, &v.sessions, func(s *session) uint64 { return s.ID }, "sessions of a vhost")
+		v.eachBacklogged(func(x *backlogged) { holds += count(x.Kind.holdsTimers()) })
 		same(a, slices.Contains(m.draining, v), v.Deleted || len(v.pendingPurges) > 0, "vhost %d is to be drained", v.Vhost)
 	}
 }
@@ -285,7 +289,7 @@ func (a *audit) sessionsOf(v *vhost) {
 		if n++; s.named() {
 			detached += count(!s.attached())
 			named[s.User]++
-			a.must(v.byKey[sessionKey{s.User, s.Key}] == s, "session %d is not found by its key", s.ID)
+			a.must(v.byKey[sessionKey{s.User, s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
 		}
 		owned, generated := []*queue(nil), []*queue(nil)
 		for _, q := range v.queues {
@@ -299,7 +303,7 @@ func (a *audit) sessionsOf(v *vhost) {
 		a.must(slices.Equal(s.exclusive, owned), "exclusive queues of session %d", s.ID)
 		a.must(slices.Equal(s.generated, generated), "queues that session %d had named", s.ID)
 	})
-	same(a, v.sessions, n, "sessions of the vhost")
+	same(a, v.sessions.len(), n, "sessions of the vhost")
 	same(a, v.detached, detached, "detached sessions of the vhost")
 	a.must(maps.Equal(v.namedOf, named), "named sessions by user are %v, counted %v", v.namedOf, named)
 }
@@ -332,7 +336,7 @@ func (a *audit) queue(q *queue, h *holders) {
 		notes++
 		a.must(h.noted[q.ID][x.Number], "queue %s: a note on #%d, which nobody holds", q.Name, x.Number)
 	})
-	same(a, notes, len(h.noted[q.ID]), "notes of %s", q.Name)
+	a.must(notes == len(h.noted[q.ID]) || q.vhost.tearingDown(), "queue %s: notes are missing", q.Name)
 	same(a, q.notes.Len(), notes, "number of notes of %s", q.Name)
 	unread := 0
 	for i, x := range q.delayed {
@@ -396,19 +400,19 @@ func (a *audit) ring(q *queue) {
 // service checks that nobody waits.
 func (a *audit) service(q *queue) {
 	for _, c := range q.consumers {
-		if c.Claim || !c.credit() || q.set.singleActive && q.Active != c.Number && c.Owed == 0 {
+		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || q.set.singleActive && q.Active != c.Number && c.Owed == 0 {
 			continue
 		}
 		if c.Owed > 0 {
 			c.channel.flight.Each(func(tag uint64, r *ledger.Record) {
-				a.must(a.m.fenceHolds() || !owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
+				a.must(a.m.fenceHolds() || q.vhost.tearingDown() || !owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
 			})
 			continue
 		}
 		if q.set.quorum && q.set.singleActive && c.InFlight > 0 && q.outranks(c) {
 			continue
 		}
-		a.must(c.Turn != 0, "queue %s: %s has credit and no turn", q.Name, c.Tag)
+		a.must(c.Turn != 0 || q.vhost.tearingDown(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
 		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.tearingDown() {
 			continue
 		}
@@ -427,9 +431,19 @@ func (m *Machine) fenceHolds() bool {
 
 func (a *audit) session(s *session) {
 	a.must(slices.IsSortedFunc(s.channels, func(x, y *channel) int { return cmp.Compare(x.Number, y.Number) }), "channels of session %d", s.ID)
+	counted := holdings{flyingMax: a.m.flyingMaxOf(s)}
 	for _, h := range s.channels {
 		a.channel(h)
+		h.flight.Each(func(_ uint64, r *ledger.Record) {
+			counted.flying++
+			counted.noAck += count(r.Flags&flagNoAck != 0)
+			counted.reserved += count(r.Flags&flagGathered != 0)
+		})
+		for i := range h.Pending {
+			counted.pending += h.Pending[i].weight()
+		}
 	}
+	same(a, s.holdings, counted, "holdings of session %d", s.ID)
 }
 
 type tally struct {
@@ -457,7 +471,7 @@ func (a *audit) channel(h *channel) {
 			gets += owed
 		}
 		of[r.Consumer] = x
-		if r.Flags&flagGathered != 0 {
+		if r.Flags&flagGathered != 0 && !h.session.vhost.tearingDown() {
 			a.must(slices.ContainsFunc(h.Settled, func(x settled) bool { return x.First <= tag && tag <= x.Last }), "%s: %d is gathered for nothing", where, tag)
 		}
 	})

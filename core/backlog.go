@@ -18,8 +18,11 @@ const tableBacklog table = 41
 // they no longer do. It is for the session's node, not for its client: the node submits no more meanwhile.
 const EffectBacklog EffectKind = 128
 
-// policyLine is the line of a vhost's changes of policies. No session has the id.
-const policyLine = 0
+// Lines that are not a session's. No session has these ids.
+const (
+	policyLine = 0                // changes of policies
+	attachLine = teardownLine - 1 // attaches that arrived during a teardown
+)
 
 type backlogRow struct {
 	Vhost       uint32
@@ -31,8 +34,8 @@ type backlogRow struct {
 	Loc         message.Loc // of a publish's record or a fragment's piece, which ends Command
 	Size        uint32      // of that; 0 for other commands
 	Rest        bool        // Command is a Modify for the rest of a settlement that has begun
-	Epoch       uint64      // of that settlement
-	Ending      uint8       // of the channel or session of a teardown
+	Epoch       uint64      // of that settlement; for other commands, the cluster's generation
+	task                    // only in the teardown line
 }
 
 // backlogged is a command that waits.
@@ -59,8 +62,8 @@ func (x *backlogRow) code(c *rowCoder) {
 	c.u32(&x.Size)
 	c.boolean(&x.Rest)
 	c.u64(&x.Epoch)
-	if c.tail(x.Ending != 0) {
-		c.u8(&x.Ending)
+	if c.tail(x.task != task{}) {
+		x.task.code(c)
 	}
 }
 
@@ -92,7 +95,9 @@ func (m *Machine) addBacklogged(x *backlogged) {
 		at, _ := searchVhost(m.behind, v.Vhost)
 		m.behind = slices.Insert(m.behind, at, v)
 	}
-	m.wary = true
+	if m.wary = true; x.Kind.holdsTimers() {
+		m.timerHolds++
+	}
 	at, ok := v.searchLine(x.Session)
 	if ok {
 		v.backlog[at] = append(v.backlog[at], x)
@@ -111,12 +116,20 @@ func (m *Machine) loadBacklogged(c *rowCoder) {
 	if x.vhost = m.vhostOf(c, x.Vhost); x.vhost == nil {
 		return
 	}
-	cmd, rest, err := entry.Next(x.Command)
-	if _, isModify := cmd.(*entry.Modify); err != nil || len(rest) > 0 || x.Rest && !isModify || int(x.Ending) >= len(causes) {
+	if !x.wellFormed() {
 		c.fail("a waiting command is malformed")
 		return
 	}
 	m.addBacklogged(x)
+}
+
+func (x *backlogRow) wellFormed() bool {
+	if x.Session == teardownLine {
+		return x.Kind != taskNone && x.Kind < taskKinds && int(x.Ending) < len(causes)
+	}
+	cmd, rest, err := entry.Next(x.Command)
+	_, isModify := cmd.(*entry.Modify)
+	return err == nil && len(rest) == 0 && (isModify || !x.Rest) && x.task == task{}
 }
 
 // enterBacklog has a command of the batch at hand wait. The session's node is told to pause it.
@@ -168,7 +181,7 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	if v == nil || len(v.backlog) == 0 && !m.overShare(v.Busy) {
 		return m.applyNext(b)
 	}
-	row := backlogRow{Session: session, Command: clone(b[:len(b)-len(rest)])}
+	row := backlogRow{Session: session, Epoch: m.header.Generation, Command: clone(b[:len(b)-len(rest)])}
 	switch x := cmd.(type) {
 	case *entry.Publish:
 		row.Size = uint32(len(x.Record))
@@ -193,10 +206,8 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.vhost[x.Vhost], policyLine
 	case *entry.AttachClient:
 		return m.lineOf(&x.Attach)
-	case *entry.Attach: // it must not overtake the End or the settlements of the attachment before it
-		if v := m.vhost[x.Vhost]; v != nil && x.Key != "" && m.batch.Incarnation != 0 {
-			s = v.byKey[sessionKey{x.User, x.Key}]
-		}
+	case *entry.Attach:
+		return m.lineOfAttach(x)
 	case interface{ Sender() *entry.Ref }:
 		s = m.sessionOf(x.Sender())
 	}
@@ -204,6 +215,21 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return nil, 0
 	}
 	return s.vhost, s.ID
+}
+
+// lineOfAttach is lineOf for an attach. It must not overtake the commands of the session's previous
+// connection, nor a task, which may still end sessions or free their client ids.
+func (m *Machine) lineOfAttach(x *entry.Attach) (v *vhost, line uint64) {
+	if v = m.vhost[x.Vhost]; v == nil || m.batch.Incarnation == 0 {
+		return nil, 0
+	}
+	if s := v.byKey[sessionKey{x.User, x.Key}]; s != nil {
+		return v, s.ID
+	}
+	if _, othersWait := v.searchLine(attachLine); othersWait || v.tearingDown() {
+		return v, attachLine
+	}
+	return nil, 0
 }
 
 // workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns. Which
@@ -235,10 +261,11 @@ func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	m.resumed, m.unfinished = x, false
 	switch n := m.node(x.Node); {
 	case x.Session == teardownLine:
-		m.unfinished = !m.resumeTeardown(x)
+		m.unfinished = !m.resumeTask(x)
 	case x.Session != policyLine && (n == nil || !n.Up || n.Incarnation != x.Incarnation):
 	case x.Rest:
 		m.resumeSettlement(x)
+	case x.Session != policyLine && x.Epoch != m.header.Generation: // n is another cluster's node
 	default:
 		_, _ = m.applyNext(x.Command) // it has been decoded before
 	}
@@ -268,6 +295,9 @@ func (m *Machine) leaveBacklog(x *backlogged) {
 	if x.Size > 0 {
 		m.live.remove(uint64(x.Loc), x.Size)
 	}
+	if x.Kind.holdsTimers() {
+		m.timerHolds--
+	}
 	x.gone, x.Command = true, nil
 	m.steps += stepsDecode
 	m.touch(x)
@@ -287,7 +317,7 @@ func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks
 		highest = remarkedTags
 	}
 	if x.First == x.Last || h.flight.Len() <= highest || !m.header.guarded() {
-		m.settleRemarked(h, x, until, remarks)
+		m.settleRemarked(h, x, until, remarks, 0)
 		return
 	}
 	for rest := *x; ; {
@@ -295,7 +325,7 @@ func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks
 		if beyond := h.flight.After(rest.First, highest); beyond != 0 && beyond <= rest.Last {
 			part.Last, rest.First = beyond-1, beyond
 		}
-		if m.settleRemarked(h, &part, until, remarks); part.Last == rest.Last {
+		if m.settleRemarked(h, &part, until, remarks, 0); part.Last == rest.Last {
 			return
 		}
 		if m.sliceSpent() {

@@ -21,9 +21,11 @@ const (
 	rowBytes      = 32  // one step more for so many of its bytes
 	stepsObject   = 150 // to make or delete a queue, exchange, binding, consumer or delayed message
 	stepsCopy     = 8   // a message enters or leaves a queue
-	stepsDelivery = 12  // a delivery begins, changes or ends
+	stepsDelivery = 12  // a delivery begins, moves or ends
+	stepsMark     = 6   // its flags or its consumer change
 	stepsLetter   = 60  // a dead letter, before it is routed
 	stepsVisit    = 2   // to look at one item of a list
+	stepsSession  = 10  // to look at a session, which is rarely in the cache
 	stepsOrder    = 4   // to put a binding into the order of a teardown
 	pointersMoved = 16  // in a slice, per step
 )

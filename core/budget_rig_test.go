@@ -34,12 +34,15 @@ type tenant struct {
 	refusals    []string
 	effects     map[core.EffectKind]int
 	entryMax    uint64 // steps of the most expensive entry
+	check       func() // is called after every entry; may be nil
 	lettersEach int    // by which a load divides its steps, where its output grows with its input
 }
 
 // newTenant has session 1 with channel 1 in vhost "/".
-func newTenant(t testing.TB, level uint8) *tenant {
-	x := &tenant{t: t, m: core.New(1), stamp: 1000, effects: map[core.EffectKind]int{}}
+func newTenant(t testing.TB, level uint8) *tenant { return newTenantOf(t, core.New(1), level) }
+
+func newTenantOf(t testing.TB, m *core.Machine, level uint8) *tenant {
+	x := &tenant{t: t, m: m, stamp: 1000, effects: map[core.EffectKind]int{}}
 	x.control(&entry.LevelRaise{Level: level}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 	x.do(&entry.Attach{Vhost: "/", Key: "k", Expiry: 60}, &entry.ChannelOpen{Ref: ref})
 	return x
@@ -54,6 +57,9 @@ func (x *tenant) apply(b entry.Batch, cmds []entry.Command) {
 	before := x.m.Work().Steps
 	if err := x.m.Apply(uint64(len(x.log)), x.log[len(x.log)-1], &fx); err != nil {
 		x.t.Fatal(err)
+	}
+	if x.check != nil {
+		x.check()
 	}
 	x.entryMax = max(x.entryMax, x.m.Work().Steps-before)
 	for i := range fx.List {
@@ -100,6 +106,33 @@ func (x *tenant) wait(millis int64) {
 		default:
 			return
 		}
+	}
+}
+
+// sessions attaches n further sessions, with the ids from 2 on. Each has channel 1, on which it
+// sends the commands that also returns.
+func (x *tenant) sessions(n int, named bool, also func(entry.Ref) []entry.Command) {
+	var cmds []entry.Command
+	for i := range n {
+		attach, r := &entry.Attach{Vhost: "/", Expiry: 60}, entry.Ref{Session: uint64(2 + i), Epoch: 1, Channel: 1}
+		if named {
+			attach.Key = nth(i)
+		}
+		cmds = append(append(cmds, attach, &entry.ChannelOpen{Ref: r}), also(r)...)
+		if len(cmds) > 500 || i == n-1 { // few enough not to wait, which would reorder the attaches
+			x.do(cmds...)
+			x.wait(100)
+			cmds = nil
+		}
+	}
+}
+
+// promote fails over to a standby that has the same state, and does the work that follows.
+func (x *tenant) promote() {
+	x.apply(entry.Batch{}, []entry.Command{&entry.LinkAttach{Source: "primary", Fingerprint: x.m.Fingerprint()}})
+	x.apply(entry.Batch{}, []entry.Command{&entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: "standby"}}})
+	if x.control(&entry.LeaderUp{Node: 1, Term: 2}); x.m.Link().Role != core.RolePromoted {
+		x.t.Fatal("the group was not promoted")
 	}
 }
 

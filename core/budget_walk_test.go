@@ -44,7 +44,7 @@ func inFlight(x *tenant, n int) {
 	x.each(n, func(int) entry.Command { return publishTo("", nth(0), nil) })
 }
 
-var loads = []load{
+var loads = append([]load{
 	{"selectors", 5000, func(x *tenant, n int, r *rand.Rand) func() {
 		text := oneOf(r, longSum, "s LIKE '%"+strings.Repeat("x", 2000)+"y'", "s IN ("+strings.Repeat("'y',", 1000)+"'z')", strings.Repeat("s=a OR ", 500)+"a=s")
 		x.queues(1, nil)
@@ -166,7 +166,7 @@ var loads = []load{
 		return sending(x, &entry.Detach{Ref: ref}, &entry.Attach{Vhost: "/", Key: "k", Expiry: 60}, &entry.ChannelOpen{Ref: again},
 			&entry.Consume{Ref: again, Queue: nth(0), Tag: "c"})
 	}},
-	{"closing with deliveries", 500_000, func(x *tenant, n int, r *rand.Rand) func() {
+	{"closing with deliveries", 200_000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.queues(1, oneOf(r, nil, table("x-message-ttl", int32(100_000))))
 		inFlight(x, n)
 		return oneOf(r, sending(x, &entry.ChannelClose{Ref: ref}), sending(x, &entry.End{Ref: ref}), sending(x, &entry.Get{Ref: ref, Queue: "missing"}),
@@ -190,7 +190,7 @@ var loads = []load{
 		x.lettersEach = n // each letter is routed past all members
 		return sending(x, publishTo("amq.fanout", "", nil))
 	}},
-}
+}, teardownLoads()...)
 
 // measure returns the steps of a load, and whether anything of it was refused.
 func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused bool) {

@@ -52,7 +52,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 	m.use(q)
 	if !c.Claim { // the tag of a claim may be another consumer's
 		delete(c.channel.byTag, c.Tag)
-		if q.stream != nil {
+		if q.stream != nil && !c.channel.Dead { // stopChannel has ended the reader
 			m.endReading(c)
 		}
 	}
@@ -70,20 +70,32 @@ func (m *Machine) unlistConsumer(c *consumer) {
 	m.replaceActive(q)
 }
 
+// replaceActive lets a queue with a single active consumer continue after consumers have ended.
 func (m *Machine) replaceActive(q *queue) {
-	if q.Active != 0 && q.vhost.consumer[q.Active] == nil {
+	if q.Active == 0 {
+		return
+	}
+	if active := q.vhost.consumer[q.Active]; active == nil {
 		m.promote(q)
+	} else if m.header.guarded() { // it may have been yielding to one of them
+		m.regain(active)
 	}
 }
 
 func without(list []*consumer, c *consumer) []*consumer {
-	at, _ := slices.BinarySearchFunc(list, c.Number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
+	at := searchConsumer(list, c.Number)
 	return slices.Delete(list, at, at+1)
+}
+
+// searchConsumer returns the position that a consumer number has, or would have, in a sorted list.
+func searchConsumer(list []*consumer, number uint32) int {
+	at, _ := slices.BinarySearchFunc(list, number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
+	return at
 }
 
 // tellCancelled tells a consumer that its queue is deleted.
 func (m *Machine) tellCancelled(c *consumer) {
-	if c.Claim {
+	if c.Claim || c.channel.Dead {
 		return
 	}
 	if e := m.emit(c.channel.session, EffectConsumerCancelled, c.Channel); e != nil {

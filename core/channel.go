@@ -208,7 +208,10 @@ func (m *Machine) forget(h *channel) {
 // release undoes all that a channel holds: its consumers go, its deliveries return to their places.
 func (m *Machine) release(h *channel, how ending) {
 	outcome := m.outcome(how)
-	consumers := m.endConsumers(h)
+	m.rollback(h)
+	h.Tx = false
+	consumers := slices.Clone(h.consumers)
+	m.removeConsumers(consumers, slices.Backward(consumers))
 	m.cause = causes[how]
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		if h.failsAgain(tag, outcome) {
@@ -232,15 +235,6 @@ func (m *Machine) release(h *channel, how ending) {
 	h.Owed, h.OwedGets, h.Resent, h.resentTimes = 0, 0, nil, nil
 	h.grant = grant{}
 	m.touch(h)
-}
-
-// endConsumers rolls back a channel's transaction, and ends and returns its consumers.
-func (m *Machine) endConsumers(h *channel) []*consumer {
-	m.rollback(h)
-	h.Tx = false
-	consumers := slices.Clone(h.consumers)
-	m.removeConsumers(consumers, slices.Backward(consumers))
-	return consumers
 }
 
 // deleteLeft deletes the auto-delete queues that have lost their last consumer with these.
@@ -295,15 +289,10 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 
 // fail has a session do nothing more until it is attached anew or ends. To a named one it is like a lost connection.
 func (m *Machine) fail(s *session) {
-	switch {
-	case s.named():
+	if s.named() {
 		m.parkAll(s)
-	case s.channelSteps() <= m.teardownRoom():
-		m.closeChannels(s, closed)
-	default:
-		for _, h := range s.channels {
-			m.failChannel(h, closed)
-		}
+	} else {
+		m.failAnonymous(s)
 	}
 	s.Failed = true
 	m.touch(s)
@@ -386,6 +375,11 @@ func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 	if c != nil && c.Limit == 0 && unwritten {
 		m.renew(c, &r)
 	}
+	if r.Flags&flagGathered != 0 { // its channel ends before a task has settled it
+		h.session.reserved--
+		r.Flags &^= flagGathered
+	}
+	m.uncountFlight(h.session, r.Flags)
 	return r, q
 }
 

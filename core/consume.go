@@ -150,7 +150,9 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	if q.exclusive != nil && q.exclusive != claim || m.alone(q, x) && (others > 0 || q.set.singleActive) {
 		return nil, nil, CodeAccessRefused, q.vhost.named("queue", q.Name) + " in exclusive use"
 	}
-	code, text = m.checkConsumers(h)
+	if code, text = m.checkConsumers(h); code == CodeOK && claim == nil {
+		code, text = m.checkSessionConsumers(h.session)
+	}
 	return q, claim, code, text
 }
 

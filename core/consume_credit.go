@@ -57,7 +57,7 @@ func (h *channel) tellCredit(e *Effect) {
 // tellActive tells a consumer whether it is the one that its quorum queue serves. Clients that grant no credit have no word for it.
 func (m *Machine) tellActive(c *consumer) {
 	h, q := c.channel, c.queue
-	if h.Granted == 0 || !q.set.singleActive || !q.set.quorum {
+	if h.Granted == 0 || h.Dead || !q.set.singleActive || !q.set.quorum {
 		return
 	}
 	if e := m.emit(h.session, EffectActive, h.Number); e != nil {
@@ -75,7 +75,7 @@ func (h *channel) waiting() (ready uint32, none bool) {
 	for _, c := range h.consumers {
 		n := c.queue.ready.len() + int(c.Owed)
 		ready += uint32(n)
-		if n > 0 && !h.exhausted() && c.windowed() && !c.credit() {
+		if n > 0 && !h.exhausted() && c.windowed() && !c.credit() && !c.paused() {
 			none = false
 		}
 	}

@@ -91,6 +91,7 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 // fly enters a delivery of r into the channel's ledger. c is nil for a get.
 func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool) (tag uint64) {
 	m.countDelivery()
+	m.countFlight(h.session, noAck)
 	rec := ledger.Record{Ref: r, Queue: q.ID}
 	if c != nil {
 		rec.Consumer = c.Number
@@ -176,6 +177,10 @@ func (m *Machine) applyGet(x *entry.Get) {
 		if e := m.emit(h.session, EffectGetEmpty, h.Number); e != nil {
 			e.Command = entry.KindGet
 		}
+		return
+	}
+	if code, text := m.checkGet(h); code != CodeOK {
+		m.refuse(h, entry.KindGet, code, text)
 		return
 	}
 	r := m.takeReady(q)

@@ -17,7 +17,7 @@ func (c *consumer) windowed() bool { return c.Limit == 0 }
 
 // credit says whether the consumer may get one more delivery.
 func (c *consumer) credit() bool {
-	if c.channel.exhausted() {
+	if c.channel.exhausted() || c.paused() {
 		return false
 	}
 	if c.windowed() {

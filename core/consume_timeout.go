@@ -3,8 +3,6 @@ package core
 import (
 	"fmt"
 	"sort"
-
-	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
 // A consumer that does not settle a delivery in time loses its channel, as with RabbitMQ. When a delivery was made is kept
@@ -60,21 +58,23 @@ func (m *Machine) allow(h *channel, limit int64) {
 	}
 }
 
-// lookAgain has all channels judge what they have in flight: it may have less time, and no less than limit, than when it was made.
+// lookAgain makes a vhost's channels check their deliveries again after a policy has changed. No
+// timeout has become shorter than limit.
 func (m *Machine) lookAgain(v *vhost, limit int64) {
-	if limit >= consumerTimeout {
-		return
+	if limit < consumerTimeout {
+		m.passOver(v, passShortenTimeout, uint64(limit))
 	}
-	m.sessions.each(func(s *session) {
-		m.steps += (1 + len(s.channels)) * stepsVisit
-		for _, h := range s.channels {
-			if s.vhost == v && h.flight.Len() > 0 {
-				h.Checked = 0
-				m.allow(h, limit)
-				m.touch(h)
-			}
+}
+
+func (m *Machine) shortenTimeout(s *session, limit int64) {
+	m.steps += len(s.channels) * stepsVisit
+	for _, h := range s.channels {
+		if h.flight.Len() > 0 {
+			h.Checked = 0
+			m.allow(h, limit)
+			m.touch(h)
 		}
-	})
+	}
 }
 
 // beginRun begins a run, and forgets those that no delivery is of any more.
@@ -124,30 +124,40 @@ func (h *channel) deadline() int64 {
 	return max(made+shortest, h.Checked)
 }
 
-// due refuses the channel where a delivery is late.
+// due fails the channel if one of its deliveries is late.
 func (h *channel) due(m *Machine) {
 	if h.gone || h.Dead || len(h.Runs) == 0 {
 		return
 	}
-	v := h.session.vhost
-	m.steps += h.flight.Len() * 2 * stepsVisit
-	next, missed := m.header.Stamp+consumerTimeout, int64(0)
-	h.flight.Each(func(tag uint64, r *ledger.Record) {
-		if r.Flags&(flagNoAck|flagOwed) != 0 || missed != 0 {
-			return
-		}
-		limit := timeoutOf(v.queueByID(r.Queue), v.consumerByNumber(r.Consumer))
-		if at := h.madeBy(tag) + limit; at > m.header.Stamp {
-			next = min(next, at)
-		} else {
-			missed = limit
-		}
-	})
-	if missed != 0 {
-		m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf("delivery acknowledgement on channel %d timed out. Timeout value used: %d ms."+
-			" This timeout value can be configured, see consumers doc guide to learn more", h.Number, missed), late)
-		return
+	h.Checked = m.header.Stamp + consumerTimeout
+	if t := h.task(taskFindLate, late); !m.findLate(h, &t) {
+		m.addTask(h.session.vhost, t, nil)
 	}
-	h.Checked = next
-	m.touch(h)
 }
+
+// findLate checks deliveries from the task's cursor on, and lowers Checked to the earliest of their
+// deadlines. It reports whether the search is finished.
+func (m *Machine) findLate(h *channel, t *task) (done bool) {
+	v := h.session.vhost
+	m.touch(h)
+	for tag := h.flight.Next(max(t.Cursor, 1)); tag != 0; tag = h.flight.Next(tag + 1) {
+		if r := h.flight.Get(tag); r.Flags&(flagNoAck|flagOwed) == 0 {
+			limit := timeoutOf(v.queueByID(r.Queue), v.consumerByNumber(r.Consumer))
+			at := h.madeBy(tag) + limit
+			if at <= m.header.Stamp {
+				m.refuseAs(h, 0, CodePreconditionFailed, fmt.Sprintf(timedOutText, h.Number, limit), late)
+				return true
+			}
+			h.Checked = min(h.Checked, at)
+		}
+		if m.steps += 2 * stepsVisit; m.sliceSpent() {
+			t.Cursor = tag + 1
+			return false
+		}
+	}
+	return true
+}
+
+// timedOutText is RabbitMQ's.
+const timedOutText = "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms." +
+	" This timeout value can be configured, see consumers doc guide to learn more"

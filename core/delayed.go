@@ -255,14 +255,20 @@ func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
 func (m *Machine) dropDelayed(q *queue) (n int) {
 	for left := 0; len(q.delayed) > left; {
 		x := q.delayed[left]
-		if x.isUnread() && !q.vhost.Deleted {
+		if !x.droppable() {
 			left++
 			continue
 		}
-		m.endDelay(x) // and another one has its place
-		r := x.ref()
-		m.dispose(q.vhost, q, &r)
+		m.dropOneDelayed(q, x) // another one takes its place in the list
 		n++
 	}
 	return n
+}
+
+func (x *delayed) droppable() bool { return !x.isUnread() || x.vhost.Deleted }
+
+func (m *Machine) dropOneDelayed(q *queue, x *delayed) {
+	m.endDelay(x)
+	r := x.ref()
+	m.dispose(q.vhost, q, &r)
 }

@@ -257,35 +257,46 @@ func (m *Machine) applyExchangeDelete(x *entry.ExchangeDelete) {
 // deleteExchange removes an exchange with its bindings, and then the auto-delete exchanges that have lost their last one.
 func (m *Machine) deleteExchange(v *vhost, x *exchange) {
 	m.doomed = append(m.doomed[:0], x)
+	m.removeExchange(v, x)
 	m.deleteDoomed(v)
 }
 
-// deleteDoomed works on a list, since a chain of auto-delete exchanges may be long.
+// deleteDoomed deletes the doomed exchanges, and those that this dooms in turn, as far as the budget
+// goes. Each round is sorted, because the order in which bindings go differs between replicas.
 func (m *Machine) deleteDoomed(v *vhost) {
-	for i := 0; i < len(m.doomed); i++ {
-		x := m.doomed[i]
-		if x.gone {
-			continue
+	for done := 0; done < len(m.doomed); {
+		round := m.doomed[done:]
+		done = len(m.doomed)
+		slices.SortFunc(round, func(a, b *exchange) int { return strings.Compare(a.Name, b.Name) })
+		m.steps += len(round) * stepsCopy
+		for _, x := range round {
+			if !x.gone && !m.deleteExchangeLater(v, x) {
+				m.removeExchange(v, x)
+			}
 		}
-		x.gone = true
-		for len(x.from) > 0 {
-			m.removeBinding(v, x.from[len(x.from)-1])
-		}
-		for len(x.to) > 0 {
-			m.removeBinding(v, x.to[len(x.to)-1])
-		}
-		m.steps += stepsObject
-		delete(v.exchange, x.Name)
-		v.router.Delete(x.Name)
-		if x.Delayed {
-			v.delaying--
-		}
-		v.lastExchange = nil
-		m.touch(x)
 	}
 	m.unlistExchanges(v)
 	clear(m.doomed)
 	m.doomed = m.doomed[:0]
+}
+
+// removeExchange removes a doomed exchange with its bindings, but leaves it in the vhost's list.
+func (m *Machine) removeExchange(v *vhost, x *exchange) {
+	x.gone = true
+	for len(x.from) > 0 {
+		m.removeBinding(v, x.from[len(x.from)-1])
+	}
+	for len(x.to) > 0 {
+		m.removeBinding(v, x.to[len(x.to)-1])
+	}
+	m.steps += stepsObject
+	delete(v.exchange, x.Name)
+	v.router.Delete(x.Name)
+	if x.Delayed {
+		v.delaying--
+	}
+	v.lastExchange = nil
+	m.touch(x)
 }
 
 // unlistExchanges takes the doomed exchanges out of their vhost's list, in one pass if there are several.
@@ -293,7 +304,8 @@ func (m *Machine) unlistExchanges(v *vhost) {
 	switch len(v.exchanges) - len(v.exchange) {
 	case 0:
 	case 1:
-		at, _ := v.searchExchange(m.doomed[0].Name)
+		gone := slices.IndexFunc(m.doomed, func(x *exchange) bool { return x.gone })
+		at, _ := v.searchExchange(m.doomed[gone].Name)
 		m.steps += (len(v.exchanges) - at) / pointersMoved
 		v.exchanges = slices.Delete(v.exchanges, at, at+1)
 	default:

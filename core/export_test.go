@@ -11,7 +11,7 @@ func NewFrugal(group uint64) *Machine {
 func NewNarrow(group uint64) *Machine {
 	m := New(group)
 	m.bounds = bounds{queues: 12, exchanges: 13, bindings: 30, consumers: 4, copies: 2, windowIDs: 300, groupIDs: 600, numbering: 3,
-		tombstones: 3, clears: 2, dues: 3, unread: 2, trims: 2, cascades: 4, traced: 9}
+		tombstones: 3, clears: 2, dues: 3, unread: 2, trims: 2, cascades: 4, traced: 9, inFlight: 10, sessionConsumers: 6, transacted: 8}
 	m.budget.spread = 6
 	return m
 }
@@ -41,6 +41,33 @@ func NewSlicing(group uint64) *Machine {
 	m.budget.slice, m.budget.teardown = 600, 1500
 	return m
 }
+
+// NewSliced returns a maker of machines with these steps per slice and deliveries per named session.
+func NewSliced(steps, inFlight int) func(group uint64) *Machine {
+	return func(group uint64) *Machine {
+		m := New(group)
+		m.budget.slice, m.budget.teardown, m.bounds.inFlight = steps, steps, inFlight
+		return m
+	}
+}
+
+// TaskKinds is the number of kinds of task.
+const TaskKinds = int(taskKinds) - 1
+
+// Tasks returns the kinds of the unfinished tasks.
+func Tasks(m *Machine) (kinds []int) {
+	for _, v := range m.behind {
+		v.eachBacklogged(func(x *backlogged) {
+			if x.Kind != taskNone {
+				kinds = append(kinds, int(x.Kind))
+			}
+		})
+	}
+	return kinds
+}
+
+// The limits of a session.
+var InFlightMax, SessionConsumersMax, TransactedMax = ourBounds.inFlight, ourBounds.sessionConsumers, ourBounds.transacted
 
 // StepsMax is 50 ms of apply, at the 10 ns per step that BenchmarkStep checks.
 const StepsMax = 5_000_000

@@ -19,6 +19,22 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending"}
 
+// taskFields are the fields of a backlog row that TestTasksLookAsTheirFormatSays covers.
+var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun"}
+
+func TestTasksLookAsTheirFormatSays(t *testing.T) {
+	var now strings.Builder
+	for _, kind := range []taskKind{taskCloseChannel, taskFailChannel, taskFailSession, taskEndSession, taskGiveUp,
+		taskFindLate, taskSettle, taskDeleteQueue, taskPurgeQueue, taskDeleteExchange, passNodeRestarted, passNodeDown,
+		passFenceCancelled, passDisown, passVhostDeleted, passShortenTimeout, passPromote, passRestartExpiry, passSpare,
+		passDoubt, passWake} {
+		c := rowCoder{encoding: true}
+		(&task{Ending: lost, Kind: kind, Subject: 300, Channel: 301, Cursor: 302, Begun: true}).code(&c)
+		fmt.Fprintf(&now, "task %x\n", c.buf)
+	}
+	golden.Check(t, "testdata/tasks.golden", now.String())
+}
+
 // Rows as they lie in the store: of every table one in which each field says something of its own. Their number is the store's.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
@@ -30,7 +46,9 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		}
 		seen[table] = true
 		o = reflect.New(reflect.TypeOf(o).Elem()).Interface().(object)
-		fields := fieldsOf(row(o), "")
+		fields := slices.DeleteFunc(fieldsOf(row(o), ""), func(x rowField) bool {
+			return table == byte(tableBacklog) && slices.Contains(taskFields, x.name)
+		})
 		slices.SortStableFunc(fields, func(a, b rowField) int { return slices.Index(tails, a.name) - slices.Index(tails, b.name) })
 		print := func() {
 			c := rowCoder{encoding: true}

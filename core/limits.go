@@ -5,19 +5,22 @@ import "fmt"
 // bounds are how much of each thing a vhost or channel may have, so that one client's loop does not become everybody's
 // memory. They are the machine's, the same in every version that reads an entry: replicas must agree on a refusal.
 type bounds struct {
-	queues     int // per vhost
-	exchanges  int // per vhost
-	bindings   int // per vhost
-	consumers  int // per channel
-	copies     int // keys in the CC and BCC headers of a message
-	windowIDs  int // that a session remembers at least, if the group has room
-	groupIDs   int // that the group remembers: some 60 bytes each
-	numbering  int // publishers that the group remembers: some 700 bytes each
-	tombstones int // of deleted vhosts, in the system group
-	clears     int // messages, and queues of deleted vhosts, that an entry lets go of
-	dues       int // things that an entry carries out because their time has come, messages expired and the like; what is left stays due
-	unread     int // dead letters of a vhost that wait for a reader, until which no more messages expire; they take much more memory
-	trims      int // messages that were there before a command and that it drops from one queue where a limit is new; likewise
+	queues           int // per vhost
+	exchanges        int // per vhost
+	bindings         int // per vhost
+	consumers        int // per channel
+	inFlight         int // deliveries of a named session, before further ones pause
+	sessionConsumers int // per named session
+	transacted       int // uncommitted publishes and settled deliveries, per session
+	copies           int // keys in the CC and BCC headers of a message
+	windowIDs        int // that a session remembers at least, if the group has room
+	groupIDs         int // that the group remembers: some 60 bytes each
+	numbering        int // publishers that the group remembers: some 700 bytes each
+	tombstones       int // of deleted vhosts, in the system group
+	clears           int // messages, and queues of deleted vhosts, that an entry lets go of
+	dues             int // things that an entry carries out because their time has come, messages expired and the like; what is left stays due
+	unread           int // dead letters of a vhost that wait for a reader, until which no more messages expire; they take much more memory
+	trims            int // messages that were there before a command and that it drops from one queue where a limit is new; likewise
 	// Dead letters that a command makes of messages that are dead letters of this very command: queues that overflow into each other
 	// in every order would otherwise never come to an end. Further ones are dropped.
 	cascades int
@@ -25,7 +28,8 @@ type bounds struct {
 }
 
 var ourBounds = bounds{queues: 500_000, exchanges: 500_000, bindings: 500_000, consumers: 10_000, copies: 1_000, windowIDs: 20_000, groupIDs: 2_000_000,
-	numbering: 100_000, tombstones: tombstonesMax, clears: 2_000, dues: 5_000, unread: 10_000, trims: 1_000, cascades: 1 << 14, traced: 100_000}
+	numbering: 100_000, tombstones: tombstonesMax, clears: 2_000, dues: 5_000, unread: 10_000, trims: 1_000, cascades: 1 << 14, traced: 100_000,
+	inFlight: 200_000, sessionConsumers: 20_000, transacted: 100_000}
 
 // The texts are RabbitMQ's where it has such a limit.
 

@@ -38,7 +38,8 @@ func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
 			CodePreconditionFailed, "invalid message: 3 routing keys in headers 'CC' and 'BCC', at most 2 are taken"},
 	} {
 		m := New(1)
-		m.bounds = bounds{queues: 2, exchanges: 11, bindings: 2, consumers: 2, copies: 2, clears: 2}
+		m.bounds = bounds{queues: 2, exchanges: 11, bindings: 2, consumers: 2, copies: 2, clears: 2,
+			inFlight: 100, sessionConsumers: 100, transacted: 100}
 		index, seq := uint64(0), uint64(0)
 		apply := func(cmds ...entry.Command) (fx Effects) {
 			var b []byte

@@ -380,7 +380,7 @@ func (m *Machine) applyLinkFenceCancel(x *entry.LinkFenceCancel) {
 		return
 	}
 	if f.Fenced { // the clients were closed, and could not say so
-		m.detachAll("the hand-over to another cluster was taken back")
+		m.passOverGroup(passFenceCancelled, 0)
 	}
 	m.liftFence(f)
 	m.linked(x.Kind(), "")
@@ -407,16 +407,7 @@ func (m *Machine) ownGeneration() entry.Generation {
 func (m *Machine) liftFence(f *Fence) {
 	*f = Fence{Cancelled: f.Cancelled}
 	m.touch(&m.link)
-	for _, v := range m.vhosts {
-		for _, q := range v.queues {
-			m.wait(q)
-			for _, c := range q.consumers {
-				if c.Owed > 0 {
-					m.awaitResend(c)
-				}
-			}
-		}
-	}
+	m.passOverGroup(passWake, 0)
 }
 
 // drained ends a drain whose time is up.

@@ -56,7 +56,7 @@ func (m *Machine) beginPromoted(generation uint64) {
 
 // disown detaches every session and forgets the source's nodes.
 func (m *Machine) disown() {
-	m.detachAll("")
+	m.passOverGroup(passDisown, 0)
 	for _, n := range m.nodes {
 		n.gone = true
 		m.touch(n)

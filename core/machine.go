@@ -52,11 +52,12 @@ type config struct {
 
 // agenda indexes the work of future Ticks. It is derived from the rows.
 type agenda struct {
-	returns  timers   // of sessions and channels, which requeue deliveries
-	timers   timers   // of all other objects
-	draining []*vhost // deleted, or with pending purges; by number
-	behind   []*vhost // with a backlog; by number
-	busy     int64    // an upper bound of every vhost's Busy
+	returns    timers   // of sessions and channels, which requeue deliveries
+	timers     timers   // of all other objects
+	draining   []*vhost // deleted, or with pending purges; by number
+	behind     []*vhost // with a backlog; by number
+	busy       int64    // an upper bound of every vhost's Busy
+	timerHolds int      // tasks that the timers wait for
 }
 
 // current describes the entry and the command that are being applied.

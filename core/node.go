@@ -50,9 +50,9 @@ func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 	} else if n.Nonce == x.Nonce {
 		return
 	}
-	m.detachNode(x.Node, "node was started again")
+	m.passOverGroup(passNodeRestarted, x.Node)
 	if n.Incarnation > 0 {
-		m.doubt()
+		m.passOverGroup(passDoubt, 0)
 	}
 	n.Incarnation++
 	n.Nonce, n.Seq, n.Up, n.Alarms = x.Nonce, 0, true, 0
@@ -67,44 +67,16 @@ func (m *Machine) applyNodeDown(x *entry.NodeDown) {
 	}
 	n.Up, n.Alarms = false, 0
 	m.touch(n)
-	m.detachNode(x.Node, "node is down")
+	m.passOverGroup(passNodeDown, x.Node)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: x.Node, Request: n.Nonce})
-}
-
-// detachNode ends the attachment of every session that the node holds.
-func (m *Machine) detachNode(id uint64, reason string) {
-	m.detachWhere(reason, func(s *session) bool { return s.Node == id })
-}
-
-// detachAll ends every attachment.
-func (m *Machine) detachAll(reason string) {
-	m.detachWhere(reason, func(s *session) bool { return s.Node != 0 })
-}
-
-func (m *Machine) detachWhere(reason string, meant func(*session) bool) {
-	var list []*session
-	m.sessions.each(func(s *session) {
-		if meant(s) {
-			list = append(list, s)
-		}
-	})
-	for _, s := range list {
-		if e := m.emit(s, EffectDetached, 0); e != nil {
-			e.Text = reason
-		}
-		m.detach(s, crashed)
-	}
 }
 
 func (m *Machine) applyLeaderUp(x *entry.LeaderUp) {
 	m.header.Leader, m.header.Term = x.Node, x.Term
 	m.touch(&m.header)
-	for _, v := range m.vhosts {
-		for _, q := range v.queues {
-			m.spare(q) // nobody could use it while there was no leader
-		}
-	}
-	m.restartTimers()
+	// No client could use a queue or resume a session while there was no leader.
+	m.passOverGroup(passSpare, 0)
+	m.passOverGroup(passRestartExpiry, 0)
 }
 
 func (m *Machine) applyClusterInit(x *entry.ClusterInit) {

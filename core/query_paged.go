@@ -127,7 +127,7 @@ func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 // Sessions lists a vhost's sessions by id. It looks at up to so many of the group's.
 func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 	v := m.vhost[vhost]
-	if v == nil || v.sessions == 0 {
+	if v == nil || v.sessions.len() == 0 {
 		at.ended = true
 		return nil
 	}
@@ -152,7 +152,7 @@ func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 // Channels lists a vhost's open channels, by session and number. It looks at up to so many of the group's sessions and channels.
 func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 	v := m.vhost[vhost]
-	if v == nil || v.sessions == 0 {
+	if v == nil || v.sessions.len() == 0 {
 		at.ended = true
 		return nil
 	}

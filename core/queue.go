@@ -411,7 +411,7 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	n := q.ready.len()
 	m.clearQueue(q)
 	if m.header.Level >= 2 {
-		n += m.dropDelayed(q)
+		n += m.purgeDelayed(q)
 	}
 	m.replyNamed(h, entry.KindQueuePurge, x.NoWait, x.Name, n, 0)
 }

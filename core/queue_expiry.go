@@ -214,19 +214,12 @@ func (m *Machine) spare(q *queue) {
 	}
 }
 
-// doubt begins the wait of queues that are not durable and that nobody uses: whoever made them may be gone for good, as they were told
-// that a restart ends the queue.
-func (m *Machine) doubt() {
-	if m.header.Level < 2 {
-		return
-	}
-	for _, v := range m.vhosts {
-		for _, q := range v.queues {
-			if !q.Durable && q.Owner == 0 && q.set.expires == none && len(q.consumers) == 0 && q.Used == 0 {
-				q.Used = m.header.Stamp
-				m.touch(q)
-			}
-		}
+// doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
+// may never return, since RabbitMQ deletes such a queue at a restart.
+func (m *Machine) doubt(q *queue) {
+	if m.header.Level >= 2 && !q.Durable && q.Owner == 0 && q.set.expires == none && len(q.consumers) == 0 && q.Used == 0 {
+		q.Used = m.header.Stamp
+		m.touch(q)
 	}
 }
 

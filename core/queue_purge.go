@@ -120,11 +120,11 @@ func (m *Machine) takeApart(v *vhost) bool {
 		return false
 	}
 	for ; len(v.queues) > 0; m.clearLeft-- {
-		if m.clearLeft <= 0 || m.sliceSpent() {
+		q := v.queues[len(v.queues)-1]
+		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteQueueLater(q) {
 			return false
 		}
-		m.deleteQueue(v.queues[len(v.queues)-1])
-		if !m.drainPurges(v) {
+		if m.deleteQueue(q); !m.drainPurges(v) || v.tearingDown() {
 			return false
 		}
 	}
@@ -139,10 +139,13 @@ func (m *Machine) takeApart(v *vhost) bool {
 		m.dispose(v, nil, &r)
 	}
 	for ; len(v.exchanges) > 0; m.clearLeft-- {
-		if m.clearLeft <= 0 || m.sliceSpent() {
+		x := v.exchanges[len(v.exchanges)-1]
+		if m.clearLeft <= 0 || m.sliceSpent() || m.deleteExchangeLater(v, x) {
 			return false
 		}
-		m.deleteExchange(v, v.exchanges[len(v.exchanges)-1])
+		if m.deleteExchange(v, x); v.tearingDown() {
+			return false
+		}
 	}
 	v.ranking, v.operatorRanking = nil, nil
 	v.policies = withdraw(m, v.policies, func(*policy) bool { return true })

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -347,7 +348,7 @@ func (m *Machine) Loaded() error {
 	m.sessions.each(func(s *session) {
 		for _, h := range s.channels {
 			h.flight.Loaded(h.LastTag)
-			h.countFlying()
+			h.countHoldings()
 			slices.SortFunc(h.consumers, func(a, b *consumer) int { return compare(a.Number, b.Number) })
 		}
 	})
@@ -364,14 +365,22 @@ func (m *Machine) Loaded() error {
 	return nil
 }
 
-// countFlying counts the channel's deliveries for their queues.
-func (h *channel) countFlying() {
-	v := h.session.vhost
-	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-		r := h.flight.Get(tag)
-		if q := v.queueByID(r.Queue); q != nil && r.Flags&flagNoAck == 0 {
+// countHoldings counts a channel's deliveries and transaction for its session and the queues.
+func (h *channel) countHoldings() {
+	s, v := h.session, h.session.vhost
+	s.flying += h.flight.Len()
+	h.flight.Each(func(_ uint64, r *ledger.Record) {
+		if r.Flags&flagGathered != 0 {
+			s.reserved++
+		}
+		if r.Flags&flagNoAck != 0 {
+			s.noAck++
+		} else if q := v.queueByID(r.Queue); q != nil {
 			q.flying += v.sizeOf(&r.Ref)
 		}
+	})
+	for i := range h.Pending {
+		s.pending += h.Pending[i].weight()
 	}
 }
 

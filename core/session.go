@@ -27,6 +27,7 @@ type session struct {
 	lastUsed   *channel
 	lastEffect int // place of its newest effect in Effects.List
 	counted    *Counters
+	holdings
 }
 
 func (s *session) key(dst []byte) []byte { return keyOf(dst, tableSession, s.ID) }

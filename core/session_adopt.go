@@ -66,8 +66,7 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 func (m *Machine) move(c *consumer, from, to *channel) {
 	m.steps += from.flight.Len()*stepsVisit + len(from.Runs)
 	from.consumers = without(from.consumers, c)
-	at, _ := slices.BinarySearchFunc(to.consumers, c.Number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
-	to.consumers = slices.Insert(to.consumers, at, c)
+	to.consumers = slices.Insert(to.consumers, searchConsumer(to.consumers, c.Number), c)
 	c.channel = to
 	for tag := from.flight.Next(1); tag != 0; tag = from.flight.Next(tag + 1) {
 		if from.flight.Get(tag).Consumer == c.Number { // none is in a transaction (claimFor)
@@ -80,7 +79,7 @@ func (m *Machine) move(c *consumer, from, to *channel) {
 }
 
 func (m *Machine) moveOne(c *consumer, from, to *channel, tag uint64) {
-	m.steps += 2 * stepsDelivery
+	m.steps += stepsDelivery
 	r, _ := from.flight.Take(&m.tagPool, tag)
 	m.fingerprint -= flightHash(from, tag, &r)
 	from.InFlight--
@@ -108,21 +107,18 @@ func (m *Machine) adopt(c *consumer) {
 	if !h.Resumed || h.session.Adopt == 0 {
 		return
 	}
-	m.steps += h.flight.Len() * stepsVisit
 	if c.NoAck {
-		for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
-			if h.flight.Get(tag).Consumer == c.Number {
-				m.giveBack(h, tag, entry.Released)
-			}
-		}
+		m.requeueWhere(h, closed, func(r *ledger.Record) bool { return r.Consumer == c.Number })
 		return
 	}
+	m.steps += h.flight.Len() * stepsVisit
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
 		r := h.flight.Get(tag)
 		if r.Flags&flagOwed == 0 || r.Queue != c.queue.ID || r.Consumer == 0 || m.holder(h, r) != nil {
 			continue
 		}
 		m.fingerprint -= flightHash(h, tag, r)
+		m.steps += stepsMark
 		h.flight.Assign(tag, c.Number)
 		m.fingerprint += flightHash(h, tag, r)
 		c.InFlight++
@@ -144,7 +140,7 @@ func (m *Machine) awaitResend(c *consumer) {
 func (m *Machine) resendAll() {
 	for _, c := range m.owing {
 		c.owing = false
-		if c.gone || c.Claim || m.fence.Holds() {
+		if c.gone || c.Claim || c.channel.Dead || m.fence.Holds() {
 			continue
 		}
 		if m.resend(c); c.Owed == 0 {
@@ -200,13 +196,10 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 	}
 }
 
-// giveBackOwed returns what a consumer that is gone was owed.
+// giveBackOwed requeues the deliveries that a cancelled consumer was owed.
 func (m *Machine) giveBackOwed(c *consumer) {
-	h := c.channel
-	for tag := h.flight.Before(h.LastTag); tag != 0 && c.Owed > 0; tag = h.flight.Before(tag - 1) {
-		if m.steps += stepsVisit; owedTo(c, h.flight.Get(tag)) {
-			m.giveBack(h, tag, entry.Released)
-		}
+	if c.Owed > 0 {
+		m.requeueWhere(c.channel, closed, func(r *ledger.Record) bool { return owedTo(c, r) })
 	}
 }
 

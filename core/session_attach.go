@@ -40,7 +40,7 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	s.counters().SessionsOpened++
 	m.touch(s)
 	if e := m.emit(s, EffectAttached, 0); e != nil {
-		e.Request, e.State, e.Count, e.Messages, e.Name = x.Request, s.State, s.Released, uint32(s.inFlight()), s.Address
+		e.Request, e.State, e.Count, e.Messages, e.Name = x.Request, s.State, s.Released, uint32(s.flying-s.reserved), s.Address
 	}
 }
 
@@ -90,7 +90,7 @@ func (m *Machine) newSession(v *vhost, old *session, x *entry.Attach) *session {
 		if old.attached() {
 			m.tellTaken(old)
 		}
-		m.end(old, closed)
+		m.endSession(old, closed)
 	}
 	m.addSession(s)
 	return s
@@ -98,7 +98,8 @@ func (m *Machine) newSession(v *vhost, old *session, x *entry.Attach) *session {
 
 func (m *Machine) addSession(s *session) {
 	v := s.vhost
-	v.sessions++
+	v.sessions.add(s)
+	s.flyingMax = m.flyingMaxOf(s)
 	m.sessions.add(s)
 	m.session[s.ID] = s
 	s.countClient(1)
@@ -112,13 +113,7 @@ func (m *Machine) addSession(s *session) {
 	}
 }
 
-func (s *session) inFlight() int {
-	n := 0
-	for _, h := range s.channels {
-		n += h.flight.Len()
-	}
-	return n
-}
+func (s *session) inFlight() int { return s.flying }
 
 // sessionOf answers the session that a command speaks for; nil if it is unknown, or the command was sent under an
 // attachment that is over.
@@ -192,6 +187,7 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 
 // end ends a session: its channels close, and its exclusive queues go.
 func (m *Machine) end(s *session, how ending) {
+	m.steps += stepsObject
 	m.closeChannels(s, how)
 	m.forgetPublishes(s)
 	if s.attached() {
@@ -207,11 +203,12 @@ func (m *Machine) end(s *session, how ending) {
 		m.unnamed(s.generated[len(s.generated)-1])
 	}
 	v := s.vhost
-	v.sessions--
 	s.setClient(client{})
 	delete(m.session, s.ID)
 	if s.named() {
-		delete(v.byKey, sessionKey{s.User, s.Key})
+		if key := (sessionKey{s.User, s.Key}); v.byKey[key] == s { // else a new session has replaced s
+			delete(v.byKey, key)
+		}
 		if !s.attached() {
 			v.detached--
 		}
@@ -225,6 +222,7 @@ func (m *Machine) end(s *session, how ending) {
 	s.gone = true
 	m.touch(s)
 	m.sessions.tidy()
+	v.sessions.tidy()
 }
 
 func (m *Machine) closeChannels(s *session, how ending) {

@@ -187,6 +187,7 @@ func (m *Machine) dropWindow(w *window) {
 // forgetPublishes ends what a session remembers.
 func (m *Machine) forgetPublishes(s *session) {
 	for len(s.windows) > 0 {
+		m.steps += s.windows[len(s.windows)-1].len() * stepsVisit
 		m.dropWindow(s.windows[len(s.windows)-1])
 	}
 	for _, p := range s.publishers {

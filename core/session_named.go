@@ -135,48 +135,46 @@ func (s *session) due(m *Machine) {
 	}
 }
 
-// restartTimers begins the timers of named sessions anew: nobody could come back while there was no leader.
-func (m *Machine) restartTimers() {
-	m.sessions.each(func(s *session) {
-		switch {
-		case !s.named():
-			return
-		case !s.attached():
-			s.Left = m.header.Stamp
-		case s.Adopt != 0:
-			s.Adopt = m.header.Stamp + adoptWait
-		default:
-			return
-		}
-		m.touch(s)
-	})
+// restartExpiry restarts the timer of a named session.
+func (m *Machine) restartExpiry(s *session) {
+	switch {
+	case !s.named():
+		return
+	case !s.attached():
+		s.Left = m.header.Stamp
+	case s.Adopt != 0:
+		s.Adopt = m.header.Stamp + adoptWait
+	default:
+		return
+	}
+	m.touch(s)
 }
 
-// promoteSessions makes of a standby's sessions those of a cluster of its own: named ones are detached, under a generation
-// that orders above all epochs of the source's, and keep their deliveries; anonymous ones end. Delivery tags jump, so that
-// none is minted again that the source may have minted last, also on a channel that it opened last. Expiries begin with the first leader: the stamp of the cut is
-// old.
+// promoteSessions starts a new generation, whose epochs order above all of the former primary's.
 func (m *Machine) promoteSessions(generation uint64) {
 	m.header.Generation = generation
 	m.touch(&m.header)
-	var all []*session
-	m.sessions.each(func(s *session) { all = append(all, s) })
-	for _, s := range all {
-		if !s.named() || s.attached() && m.endsWithAttachment(s) {
-			m.end(s, crashed)
-			continue
-		}
-		if s.attached() {
-			m.detach(s, crashed)
-		}
-		s.Epoch = generation << epochCounterBits
-		s.Left = 0
-		s.Tags += gapTags
-		m.touch(s)
-		for _, h := range s.channels {
-			h.LastTag += gapTags
-			h.flight.Loaded(h.LastTag)
-			m.touch(h)
-		}
+	m.passOverGroup(passPromote, generation)
+}
+
+// promoteSession ends an anonymous session, and detaches a named one, which keeps its deliveries.
+// Delivery tags jump past any that the former primary may have assigned, also on channels that the
+// standby never saw. The expiry starts with the first leader, because the last stamp is old.
+func (m *Machine) promoteSession(s *session, generation uint64) {
+	if !s.named() || s.attached() && m.endsWithAttachment(s) {
+		m.endSession(s, crashed)
+		return
+	}
+	if s.attached() {
+		m.detach(s, crashed)
+	}
+	s.Epoch = generation << epochCounterBits
+	s.Left = 0
+	s.Tags += gapTags
+	m.touch(s)
+	for _, h := range s.channels {
+		h.LastTag += gapTags
+		h.flight.Loaded(h.LastTag)
+		m.touch(h)
 	}
 }

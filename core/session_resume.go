@@ -123,25 +123,36 @@ func (m *Machine) reclaim(h *channel, keep, failed bool) {
 		m.touch(c)
 	}
 	h.restartRuns(m.header.Stamp)
+	var later settlementList
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-		m.reclaimOne(h, tag, keep, failed)
+		if m.reclaimOne(h, tag, keep, failed) {
+			later.requeue(h, tag)
+		} else {
+			later.skip(m)
+		}
 	}
+	later.submit(m, h.session.vhost, closed)
 	h.Checked = 0
 	m.touch(h)
 }
 
-func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) {
+// reclaimOne is reclaim for one delivery. It reports whether the delivery has exceeded its queue's
+// delivery limit and is reserved for a task, which will dead-letter it.
+func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) (reserved bool) {
 	r := *h.flight.Get(tag)
 	r.Flags &^= flagOwed
 	r.Flags |= flagAgain
 	q := h.session.vhost.queueByID(r.Queue)
 	if failed && q != nil {
 		if countFailure(&r.Ref); q.failedTooOften(&r.Ref) {
+			if h.session.Released++; !m.maySettle(q.vhost) {
+				m.mark(h, tag, r.Flags|flagGathered, ^uint32(0))
+				return true
+			}
 			m.mark(h, tag, 0, flagOwed)
 			m.takeFlight(h, tag)
 			m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
-			h.session.Released++
-			return
+			return false
 		}
 	}
 	if !keep {
@@ -149,6 +160,7 @@ func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) {
 		m.owe(h, &r)
 	}
 	m.mark(h, tag, r.Flags, ^uint32(0))
+	return false
 }
 
 // owe counts a delivery that is to be sent again.
@@ -247,29 +259,44 @@ func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 	return last
 }
 
-// giveUp ends the wait for a client to adopt what was left for it: claims end, and deliveries that nobody has adopted
-// return to their places.
+// giveUp stops waiting for a client to adopt its former consumers: their claims end, and deliveries
+// that nothing has adopted are requeued.
 func (m *Machine) giveUp(s *session) {
 	s.Adopt = 0
 	m.touch(s)
-	m.cause = TroubleConnection
-	for _, h := range s.channels {
-		var left []*queue
-		var claims []*consumer
-		for _, c := range h.consumers {
-			if c.Claim && c.queue.stream == nil { // a reader's keeps nothing from others
-				claims, left = append(claims, c), append(left, c.queue)
-			}
-		}
-		m.removeConsumers(claims, slices.All(claims))
-		m.steps += h.flight.Len() * stepsVisit
-		for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
-			r := h.flight.Get(tag)
-			if h.Parked || r.Flags&flagOwed != 0 && r.Flags&flagGathered == 0 && m.holder(h, r) == nil {
-				m.giveBack(h, tag, entry.Released)
-			}
-		}
-		m.autoDelete(left...)
+	if t := (task{Kind: taskGiveUp, Subject: s.ID}); s.vhost.tearingDown() || !m.giveUpSlice(s, &t) {
+		m.addTask(s.vhost, t, nil)
 	}
-	m.cause = ""
+}
+
+// giveUpSlice continues giveUp at the task's channel, and reports whether it is finished.
+func (m *Machine) giveUpSlice(s *session, t *task) (done bool) {
+	at, _ := s.searchChannel(t.Channel)
+	for _, h := range s.channels[at:] {
+		if t.Channel = h.Number; m.sliceSpent() || !m.giveUpChannel(h) {
+			return false
+		}
+	}
+	return true
+}
+
+func (m *Machine) giveUpChannel(h *channel) (done bool) {
+	var claims []*consumer
+	m.steps += len(h.consumers)
+	for _, c := range h.consumers {
+		if c.Claim && c.queue.stream == nil { // a claim on a stream keeps nothing from others
+			claims = append(claims, c)
+		}
+	}
+	if done = len(claims) <= m.batchItems() || !m.header.guarded(); !done {
+		claims = claims[:m.batchItems()]
+	}
+	m.removeConsumers(claims, slices.All(claims))
+	if done {
+		m.requeueWhere(h, lost, func(r *ledger.Record) bool {
+			return h.Parked || r.Flags&flagOwed != 0 && m.holder(h, r) == nil
+		})
+	}
+	m.deleteLeft(claims, lost)
+	return done
 }

@@ -1,9 +1,6 @@
 package core
 
-import (
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/internal/ledger"
-)
+import "github.com/understudy-mq/understudy/core/entry"
 
 // SessionState is how a session came to its attachment.
 type SessionState uint8
@@ -58,24 +55,23 @@ func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 	if s == nil || s.Failed || x.Channel != 0 && m.channelOf(&x.Ref) == nil {
 		return
 	}
-	m.steps += (len(s.channels) + s.inFlight()) * stepsVisit
+	m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * stepsVisit
 	if e := m.emit(s, EffectStatus, x.Channel); e != nil {
 		e.Command, e.Status = entry.KindSessionStatus, s.status()
 	}
 }
 
 func (s *session) status() *SessionStatus {
-	x := &SessionStatus{State: s.State, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, Released: int(s.Released)}
+	x := &SessionStatus{State: s.State, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, InFlight: s.flying - s.noAck, Released: int(s.Released)}
+	listed := 0
 	for _, h := range s.channels {
 		c := ChannelStatus{Number: h.Number, Highest: h.LastTag}
-		h.flight.Each(func(tag uint64, r *ledger.Record) {
-			if r.Flags&flagNoAck != 0 {
-				return
-			}
-			if x.InFlight++; x.InFlight <= statusTagsMax {
+		for tag := h.flight.Next(1); tag != 0 && listed < statusTagsMax; tag = h.flight.Next(tag + 1) {
+			if h.flight.Get(tag).Flags&flagNoAck == 0 {
 				c.InFlight = append(c.InFlight, tag)
+				listed++
 			}
-		})
+		}
 		x.Channels = append(x.Channels, c)
 	}
 	for _, p := range s.publishers {

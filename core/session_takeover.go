@@ -27,6 +27,7 @@ func (s *session) follow(process string) {
 	}
 	if len(s.Former) >= formerMax {
 		s.Former = s.Former[1:]
+		s.vhost.noteLimit(&s.vhost.reached.Incarnations, "a session of user", s.User)
 	}
 	s.Former = append(slices.Clip(s.Former), digest)
 }

@@ -18,6 +18,7 @@ type published struct {
 // calm looks at what an entry does to each message: none may vanish but for a reason that the entry gives, none comes back, what is known of
 // it stays, nothing overtakes, and what was taken in is not taken in again.
 type calm struct {
+	off   bool // its rules assume that a command takes effect in its own entry
 	t     coretest.TB
 	d     *coretest.Driver
 	taken map[published]int64 // when a session's publish was taken in
@@ -40,6 +41,9 @@ type calm struct {
 }
 
 func (c *calm) before(node uint64, cmds []entry.Command) {
+	if c.off {
+		return
+	}
 	c.node, c.remarked = node, false
 	cmds = slices.Clone(cmds)
 	for i, cmd := range cmds {
@@ -52,6 +56,9 @@ func (c *calm) before(node uint64, cmds []entry.Command) {
 }
 
 func (c *calm) after(effects []core.Effect) {
+	if c.off {
+		return
+	}
 	c.refused = len(only(effects, core.EffectRefused)) > 0
 	has := core.Copies(c.d.Machine)
 	still := core.QueueLooks(c.d.Machine)

@@ -52,19 +52,20 @@ func TestEverythingTogether(t *testing.T) {
 // storm is one random run.
 type storm struct {
 	*testing.T
-	seed uint64
-	r    *rand.Rand
-	d    *coretest.Driver
-	calm calm
-	log  []string
-	made int // names, ids and bodies so far
+	walks *coretest.Walks
+	seed  uint64
+	r     *rand.Rand
+	d     *coretest.Driver
+	calm  calm
+	log   []string
+	made  int // names, ids and bodies so far
 
 	plain     *core.Machine // one that keeps no further side table where the others do, or follows no traced messages
 	witnesses int           // of messages that were looked at
 }
 
 func newStorm(t *testing.T, seed uint64) *storm {
-	x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2))}
+	x := &storm{T: t, walks: storms, seed: seed, r: rand.New(rand.NewPCG(seed, 2))}
 	make := pick(x, core.New, core.NewFrugal, core.NewNarrow)
 	x.d = coretest.NewOf(x, make)
 	x.d.Audit = core.Audit
@@ -127,13 +128,18 @@ func (x *storm) source() *rand.Rand { return x.r }
 // Fatalf tells what was done, and how to do it again.
 func (x *storm) Fatalf(format string, args ...any) {
 	x.Helper()
-	x.T.Fatalf("%s\n%s\n%s", strings.Join(x.log[max(0, len(x.log)-60):], "\n"), fmt.Sprintf(format, args...), storms.Again(x.seed))
+	x.T.Fatalf("%s\n%s\n%s", strings.Join(x.log[max(0, len(x.log)-60):], "\n"), fmt.Sprintf(format, args...), x.walks.Again(x.seed))
 }
 
 // Fatal is Fatalf for coretest.
 func (x *storm) Fatal(args ...any) { x.Helper(); x.Fatalf("%s", fmt.Sprint(args...)) }
 
 func (x *storm) run(steps int) {
+	x.storm(steps)
+	changePlaces(x.d)
+}
+
+func (x *storm) storm(steps int) {
 	x.control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.NodeUp{Node: 2, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
 	x.entry(1, &entry.Attach{Vhost: "/", User: "u"})
 	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 3}
@@ -147,7 +153,6 @@ func (x *storm) run(steps int) {
 	for range steps {
 		x.step()
 	}
-	changePlaces(x.d)
 }
 
 func (x *storm) one(n int) int { return x.r.IntN(n) }

@@ -62,7 +62,7 @@ func (u *unbinding) Pop() any {
 // unbindSlice reports whether the bindings to and from an object are few enough to be deleted with
 // it. If they are not, it removes a slice of them.
 func (m *Machine) unbindSlice(v *vhost, of object, to, from []*binding) (few bool) {
-	if roomAfter(m.budget.slice, to, from) >= 0 {
+	if roomAfter(m.budget.slice/2, to, from) >= 0 {
 		return true
 	}
 	if v.unbinding == nil || v.unbinding.of != of {

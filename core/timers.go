@@ -138,7 +138,7 @@ func (m *Machine) NextDeadline() int64 {
 
 // nextDue answers what is due next in a heap, as far as the entry's budget goes; nil for nothing.
 func (m *Machine) nextDue(h *timers) timed {
-	if m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
+	if m.timerHolds > 0 || m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
 		return nil
 	}
 	m.dueLeft--

@@ -156,6 +156,7 @@ func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, meta *me
 	}
 	m.live.add(uint64(p.Loc), p.Size)
 	h.Pending = append(h.Pending, p)
+	h.session.pending += p.weight()
 	m.touch(h)
 	m.steps += stepsDecode + len(p.Routes) + p.Annotations.annotationData.steps()
 	if text := m.checkGathered(h); text != "" {
@@ -179,7 +180,11 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 			open = true
 		}
 		h.Settled[len(h.Settled)-1].Last = tag
-		m.mark(h, tag, flagGathered, 0)
+		if m.mark(h, tag, flagGathered, 0); m.transactionsFull(h.session) {
+			m.work.Refused++
+			m.refuseSettle(h, said, m.transactionsFullText())
+			return
+		}
 	}
 	if m.touch(h); len(h.Settled) > txMax {
 		m.refuseSettle(h, said, tooLarge(txMax, "settlements"))
@@ -188,10 +193,17 @@ func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 
 // mark changes the flags of a delivery.
 func (m *Machine) mark(h *channel, tag uint64, set, clear uint32) {
-	m.steps += stepsDelivery
+	m.steps += stepsMark
 	r := h.flight.Get(tag)
 	m.fingerprint -= flightHash(h, tag, r)
+	wasReserved := r.Flags&flagGathered != 0
 	h.flight.Mark(tag, set, clear)
+	switch reserved := r.Flags&flagGathered != 0; {
+	case reserved && !wasReserved:
+		h.session.reserved++
+	case !reserved && wasReserved:
+		h.session.reserved--
+	}
 	m.fingerprint += flightHash(h, tag, r)
 	m.touch(h)
 }
@@ -209,6 +221,9 @@ func (m *Machine) unmark(h *channel, x *settled) {
 func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	p, s := h.Pending, h.Settled
 	h.Pending, h.Settled, h.gathered = nil, nil, gathered{}
+	for i := range p {
+		h.session.pending -= p[i].weight()
+	}
 	m.steps += len(p) * stepsCommand
 	m.touch(h)
 	return p, s
@@ -234,9 +249,7 @@ func (m *Machine) commit(h *channel) {
 	for i := range published {
 		m.commitPublish(h, &published[i])
 	}
-	for i := range settlements {
-		m.settleRange(h, &settlement{settled: settlements[i]}, flagGathered)
-	}
+	m.commitSettlements(h, settlements)
 }
 
 // commitPublish enters a gathered message into those of its queues that are still there.

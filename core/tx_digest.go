@@ -75,6 +75,8 @@ func (m *Machine) checkGathered(h *channel) string {
 	switch g := m.digest(h); {
 	case g.publishes.bytes > m.budget.txBytes:
 		return tooLarge(m.budget.txBytes, "bytes of routes and keys")
+	case m.transactionsFull(h.session):
+		return m.transactionsFullText()
 	case g.steps+h.session.vhost.copySteps(g.copies) > m.budget.message:
 		return tooLarge(m.budget.message, fmt.Sprintf("steps of work, with %d copies of messages in queues", g.copies))
 	}

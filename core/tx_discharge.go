@@ -20,10 +20,7 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 		return
 	}
 	m.commit(h)
-	for i := range settles {
-		s := &settles[i]
-		m.settleRemarked(s.on, &settlement{settled: s.settled}, s.Until, s.Remarks)
-	}
+	m.dischargeSettlements(h.session.vhost, settles)
 	m.reply(h, entry.KindDischarge, false)
 }
 
@@ -35,8 +32,11 @@ type settledOn struct {
 	Remarks []byte
 }
 
+func (x *settledOn) count() int { return int(x.Last + 1 - min(x.First, x.Last+1)) }
+
 // settles reads settlements, or says why one cannot be carried out.
 func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string) {
+	deliveries := 0
 	for len(b) > 0 {
 		var x entry.Modify
 		rest, err := entry.Decode(b, &x)
@@ -56,7 +56,10 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 			return nil, "a link has ended that had a delivery of the transaction"
 		}
 		for tag := x.First; tag <= x.Last; tag++ {
-			if !on.unsettled(tag) {
+			if deliveries++; deliveries > m.bounds.transacted && m.header.guarded() {
+				return nil, m.transactionsFullText()
+			}
+			if m.steps += stepsVisit; !on.unsettled(tag) {
 				return nil, fmt.Sprintf("delivery %d of the transaction is no longer its receiver's", tag)
 			}
 		}

@@ -66,12 +66,12 @@ type vhost struct {
 	lastExchange             *exchange
 	counted                  []*Counters // by node, in no order
 	deadLettered             [len(reasonNames)]uint64
-	arrived                  uint64                  // dead letters that came to a queue
-	fresh                    uint64                  // number of the newest message from before the command that freshIn tells
-	freshIn                  uint64                  // Machine.commands when fresh was set
-	ready                    uint64                  // messages in the queues
-	unacked                  uint64                  // deliveries in flight that await a settlement
-	sessions                 int                     // of any kind
+	arrived                  uint64 // dead letters that came to a queue
+	fresh                    uint64 // number of the newest message from before the command that freshIn tells
+	freshIn                  uint64 // Machine.commands when fresh was set
+	ready                    uint64 // messages in the queues
+	unacked                  uint64 // deliveries in flight that await a settlement
+	sessions                 series[*session]
 	detached                 int                     // of the named ones
 	byKey                    map[sessionKey]*session // the named ones
 	namedOf                  map[string]uint32       // named sessions per user
@@ -200,20 +200,7 @@ func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 	m.touch(v)
 	m.drainLater(v)
 	delete(m.vhost, v.Name)
-	var list []*session
-	m.sessions.each(func(s *session) {
-		if s.vhost == v {
-			list = append(list, s)
-		}
-	})
-	for _, s := range list {
-		if s.attached() {
-			if e := m.emit(s, EffectDetached, 0); e != nil {
-				e.Text = fmt.Sprintf("vhost '%s' is deleted", v.Name)
-			}
-		}
-		m.end(s, closed)
-	}
+	m.passOver(v, passVhostDeleted, 0)
 }
 
 // giveType gives a queue that does not name its type the vhost's, where it can have it: a quorum queue or a stream is durable and is
@@ -252,7 +239,7 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 
 // checkConnectionLimit refuses one more session than the vhost may have; "" is good.
 func (v *vhost) checkConnectionLimit(user string) string {
-	if v.MaxConnections == none || int64(v.sessions) < v.MaxConnections {
+	if v.MaxConnections == none || int64(v.sessions.len()) < v.MaxConnections {
 		return ""
 	}
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s': connection limit (%d) is reached", v.Name, user, v.MaxConnections)

@@ -42,6 +42,16 @@ var (
 		Effect: "The oldest ids were forgotten early: a repeated message would be enqueued again.",
 		Remedy: "Number messages with a publisher sequence instead of ids, or spread the vhosts over more groups.",
 	}
+	InFlight = &Limit{
+		Name: "unacknowledged deliveries of a named session", Value: "200,000",
+		Effect: "Deliveries to the session pause until it acknowledges some. No message is lost.",
+		Remedy: "Set a prefetch on its consumers, acknowledge sooner, or use more connections.",
+	}
+	Incarnations = &Limit{
+		Name: "former incarnations that a session refuses", Value: "256",
+		Effect: "The oldest incarnation was forgotten. If its process still runs, it could take the session over.",
+		Remedy: "Find out why the client restarts so often, and make sure that its old processes have ended.",
+	}
 	Traces = &Limit{
 		Name: "traced messages of a group", Value: "100,000",
 		Effect: "The oldest message is no longer traced. It is still delivered.",

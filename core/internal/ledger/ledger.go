@@ -60,6 +60,7 @@ type Ledger struct {
 	chunks  []*chunk // by base; only the last may be empty
 	last    uint64   // highest tag given out
 	n       int
+	found   int      // result of the last binary search: a scan finds its next tag there
 	dropped []uint64 // bases of stored chunks that are gone
 }
 
@@ -122,7 +123,11 @@ func (l *Ledger) find(tag uint64) int {
 	if len(l.chunks) > 1 && tag >= l.chunks[0].base && tag < l.chunks[1].base {
 		return 0
 	}
-	return sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].base > tag }) - 1
+	if at := l.found; at >= 0 && at+1 < len(l.chunks) && tag >= l.chunks[at].base && tag < l.chunks[at+1].base {
+		return at
+	}
+	l.found = sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].base > tag }) - 1
+	return l.found
 }
 
 // Get answers a delivery, nil if the tag is not in flight. The record may be read until the next change.

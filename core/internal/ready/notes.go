@@ -141,6 +141,13 @@ func (l *Notes) Remove(p *Pool, number uint64) (Note, bool) {
 	return x, true
 }
 
+// Pop removes and returns the note with the lowest number. There must be one.
+func (l *Notes) Pop(p *Pool) Note {
+	c := l.chunks[0]
+	x, _ := l.Remove(p, c.notes[c.first].Number)
+	return x
+}
+
 func (l *Notes) free(p *Pool, at int) {
 	c := l.chunks[at]
 	if c.stored {

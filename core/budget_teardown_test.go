@@ -1,0 +1,271 @@
+package core_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// A population is a state with n objects of one kind, and the events that concern all of them at once.
+type population struct {
+	name   string
+	max    int // n in long runs of TestWorkIsBounded
+	quick  int // an n at which the first event would exceed the budget if it were not sliced or limited
+	build  func(x *tenant, n int)
+	events []event
+}
+
+type event struct {
+	name string
+	do   func(x *tenant)
+}
+
+func client(name string, cmds ...entry.Command) event {
+	return event{name, func(x *tenant) { x.do(cmds...) }}
+}
+
+func operation(name string, cmds ...entry.Command) event {
+	return event{name, func(x *tenant) { x.control(cmds...) }}
+}
+
+func connectionError(of entry.Ref) event {
+	return client("connection error", &entry.Refuse{Ref: of, Code: uint8(core.CodeNotAllowed), Text: "over a limit of the endpoint"})
+}
+
+func after(name string, millis int64, cmds ...entry.Command) event {
+	return event{name, func(x *tenant) { x.do(cmds...); x.wait(millis) }}
+}
+
+// Session 1 is named, and resumed is its next attachment. Session 2 is anonymous in some populations.
+var (
+	resumed      = entry.Ref{Session: 1, Epoch: 2, Channel: 1}
+	resumedOther = entry.Ref{Session: 1, Epoch: 2, Channel: 2}
+	anonymous    = entry.Ref{Session: 2, Epoch: 1, Channel: 1}
+	takeOver     = &entry.Attach{Vhost: "/", Key: "k", Expiry: 60}
+
+	nodeDown     = operation("node down", &entry.NodeDown{Node: 1, Incarnation: 1})
+	nodeRestart  = operation("node restart", &entry.NodeUp{Node: 1, Nonce: 8})
+	vhostDeleted = operation("vhost deleted", &entry.VhostDelete{ID: "v"})
+	newLeader    = event{"new leader after an outage", func(x *tenant) {
+		x.stamp += 2 * 24 * 3_600_000
+		x.control(&entry.LeaderUp{Node: 1, Term: 2})
+	}}
+	failover       = event{"promotion", (*tenant).promote}
+	replaced       = client("replaced", &entry.Attach{Vhost: "/", Key: "k", Expect: entry.ExpectNew})
+	unfenced       = operation("switchover cancelled", &entry.LinkFence{Switch: "s"}, &entry.LinkFenceCancel{Switch: "s"})
+	shorterTimeout = operation("shorter timeout", &entry.PolicySet{Vhost: "/", Name: "p", ApplyTo: "queues", Definition: table("consumer-timeout", int32(60_000))})
+	queueDeleted   = client("queue deleted", &entry.QueueDelete{Ref: ref, Name: nth(0)})
+)
+
+// retrying are the arguments of a queue in which a requeue is expensive: the message is delayed.
+var retrying = table("x-queue-type", "quorum", "x-delayed-retry-type", "all", "x-delayed-retry-min", int32(3_600_000))
+
+func quorumQueue(x *tenant, arguments []byte) {
+	x.do(&entry.QueueDeclare{Ref: ref, Name: nth(0), Durable: true, Arguments: arguments})
+}
+
+func publishToFirst(x *tenant, n int) {
+	cmd := publishTo("", nth(0), nil)
+	x.each(n, func(int) entry.Command { return cmd })
+}
+
+func anonymousInFlight(x *tenant, n int, consumerArguments []byte) {
+	x.sessions(1, false, func(r entry.Ref) []entry.Command {
+		return []entry.Command{&entry.Qos{Ref: r, Prefetch: 1 << 30}, &entry.Consume{Ref: r, Queue: nth(0), Tag: "c", Arguments: consumerArguments}}
+	})
+	publishToFirst(x, n)
+}
+
+// manyConsumers gives a session n consumers of the first queue, on channels from 2 on.
+func manyConsumers(x *tenant, of entry.Ref, n int) {
+	on := func(i int) entry.Ref { of.Channel = uint16(2 + i); return of }
+	const each = 5000
+	x.each(n/each+1, func(i int) entry.Command { return &entry.ChannelOpen{Ref: on(i)} })
+	x.each(n, func(i int) entry.Command { return &entry.Consume{Ref: on(i / each), Queue: nth(0), Tag: nth(i)} })
+}
+
+func nothingMore(entry.Ref) []entry.Command { return nil }
+
+var populations = []population{
+	{"deliveries of a named session", core.InFlightMax, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, retrying)
+		inFlight(x, n)
+	}, []event{
+		after("given up", 31_000, takeOver), replaced, vhostDeleted, failover, nodeDown,
+		client("adopted", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}),
+		client("moved", takeOver, &entry.ChannelOpen{Ref: resumedOther}, &entry.Consume{Ref: resumedOther, Queue: nth(0)}),
+		client("adopted without acks", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Consume{Ref: resumed, Queue: nth(0), NoAck: true}),
+		client("cancelled while owed", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Qos{Ref: resumed, Prefetch: 1},
+			&entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}, &entry.Cancel{Ref: resumed, Tag: "c"}),
+		client("recovered", &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, KeepInFlight: true}, &entry.ChannelOpen{Ref: resumed},
+			&entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}, &entry.Recover{Ref: resumed}),
+	}},
+	{"deliveries at their delivery limit", core.InFlightMax, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, table("x-queue-type", "quorum", "x-delivery-limit", int32(0), "x-dead-letter-exchange", "amq.direct"))
+		inFlight(x, n)
+	}, []event{client("new process", &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, Process: "new"})}},
+	{"settlements of a transaction", core.TransactedMax, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, retrying)
+		inFlight(x, n)
+		x.do(&entry.TxSelect{Ref: ref}, &entry.Settle{Ref: ref, Multiple: true, Outcome: entry.Released})
+	}, []event{
+		client("commit", &entry.TxCommit{Ref: ref}), client("rollback", &entry.TxRollback{Ref: ref}),
+		client("takeover", takeOver), client("close", &entry.ChannelClose{Ref: ref}), nodeDown,
+	}},
+	{"settlements of a discharge", 65_000, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, retrying)
+		anonymousInFlight(x, n, nil)
+		x.do(&entry.TxSelect{Ref: ref})
+	}, []event{{"commit", func(x *tenant) {
+		var list []byte
+		for tag := range uint64(x.effects[core.EffectDelivered]) {
+			list = entry.Append(list, &entry.Modify{Settle: entry.Settle{Ref: anonymous, Outcome: entry.Released, First: tag + 1, Last: tag + 1}})
+		}
+		x.do(&entry.Discharge{Ref: ref, Settled: list})
+	}}}},
+	{"deliveries of an anonymous session", 500_000, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, retrying)
+		anonymousInFlight(x, n, nil)
+	}, []event{
+		failover, vhostDeleted, nodeDown, connectionError(anonymous),
+		client("status", &entry.SessionStatus{Ref: anonymous}), after("late", 3_600_000),
+	}},
+	{"deliveries that are not late", 2_000_000, 1_300_000, func(x *tenant, n int) {
+		x.queues(1, nil)
+		anonymousInFlight(x, n, table("x-consumer-timeout", int32(7_200_000)))
+	}, []event{after("search", 3_600_000)}},
+	{"consumers of an anonymous session", 300_000, 30_000, func(x *tenant, n int) {
+		x.queues(1, table("x-single-active-consumer", true))
+		x.sessions(1, false, nothingMore)
+		manyConsumers(x, anonymous, n)
+	}, []event{queueDeleted, connectionError(anonymous), vhostDeleted, nodeDown}},
+	{"consumers of a named session", core.SessionConsumersMax, core.SessionConsumersMax, func(x *tenant, n int) {
+		x.queues(1, nil)
+		manyConsumers(x, ref, n)
+	}, []event{after("given up", 31_000, takeOver), connectionError(ref), replaced, nodeDown}},
+	{"delayed messages", 500_000, 30_000, func(x *tenant, n int) {
+		quorumQueue(x, retrying)
+		anonymousInFlight(x, n, nil)
+		x.do(&entry.End{Ref: anonymous})
+	}, []event{queueDeleted, client("purge", &entry.QueuePurge{Ref: ref, Name: nth(0)}), vhostDeleted}},
+	{"messages with a TTL", 3_000_000, 0, func(x *tenant, n int) {
+		x.queues(1, table("x-message-ttl", int32(3_600_000)))
+		publishToFirst(x, n)
+	}, []event{queueDeleted, vhostDeleted}},
+	{"anonymous sessions", 200_000, 40_000, func(x *tenant, n int) {
+		x.queues(1, nil)
+		inFlight(x, 1)
+		x.sessions(n, false, nothingMore)
+	}, []event{nodeDown, nodeRestart, unfenced, shorterTimeout, failover, vhostDeleted}},
+	{"named sessions", 200_000, 0, func(x *tenant, n int) {
+		x.sessions(n, true, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Detach{Ref: r}} })
+	}, []event{newLeader, failover, vhostDeleted}},
+	{"transient queues", 300_000, 0, func(x *tenant, n int) { x.queues(n, nil) }, []event{
+		nodeRestart, {"new leader", func(x *tenant) { nodeRestart.do(x); newLeader.do(x) }},
+	}},
+	{"drained queues", 200_000, 0, func(x *tenant, n int) {
+		x.queues(n, nil)
+		x.sessions(n/100, false, func(r entry.Ref) (cmds []entry.Command) {
+			for i := range 100 {
+				cmds = append(cmds, &entry.Consume{Ref: r, Queue: nth(int(r.Session-2)*100 + i), Tag: nth(i)})
+			}
+			return cmds
+		})
+		x.control(&entry.LinkDrain{Switch: "s", Millis: 3_600_000})
+		x.each(n, func(i int) entry.Command { return publishTo("", nth(i), nil) })
+	}, []event{operation("drain cancelled", &entry.LinkFenceCancel{Switch: "s"})}},
+	{"chain of auto-delete exchanges", 200_000, 20_000, func(x *tenant, n int) {
+		autoDeleteExchanges(x, n, func(i int) string { return nth(max(i-1, 0)) })
+	}, []event{client("deleted", &entry.ExchangeDelete{Ref: ref, Name: nth(0)}), vhostDeleted}},
+	{"bindings to an auto-delete exchange", 200_000, 20_000, func(x *tenant, n int) {
+		autoDeleteExchanges(x, n, first)
+		x.queues(1, nil)
+		x.do(bindTo(nth(0), nth(0), "", nil))
+	}, []event{queueDeleted, vhostDeleted}},
+}
+
+// autoDeleteExchanges declares n exchanges, and binds each but the first to another one.
+func autoDeleteExchanges(x *tenant, n int, destination func(i int) string) {
+	x.each(n, func(i int) entry.Command {
+		return &entry.ExchangeDeclare{Ref: ref, Name: nth(i), Type: "fanout", AutoDelete: true}
+	})
+	x.each(n-1, func(i int) entry.Command {
+		return &entry.ExchangeBind{Binding: entry.Binding{Ref: ref, Source: nth(i + 1), Destination: destination(i + 1)}}
+	})
+}
+
+// teardownLoads returns the populations as loads of TestWorkIsBounded. The seed chooses the event.
+func teardownLoads() (list []load) {
+	for _, c := range populations {
+		list = append(list, load{c.name, c.max, func(x *tenant, n int, r *rand.Rand) func() {
+			c.build(x, n)
+			return func() { oneOf(r, c.events...).do(x) }
+		}})
+	}
+	return list
+}
+
+// The short run of TestWorkIsBounded has inputs that would fit into one command. This test has
+// each population at a size that does not: with its first event, or with -work-for with all, at full size.
+func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
+	for _, c := range populations {
+		n, events := c.quick, c.events[:min(c.quick, 1)]
+		if *workFor > 0 {
+			n, events = c.max, c.events
+		}
+		for _, e := range events {
+			x := newTenant(t, entry.Level)
+			c.build(x, n)
+			e.do(x)
+			if peak := x.m.Work().Peak; peak > core.StepsMax || len(core.Tasks(x.m)) > 0 {
+				t.Errorf("%d %s, %s: a command took %d steps; tasks left: %v", n, c.name, e.name, peak, core.Tasks(x.m))
+			}
+		}
+	}
+}
+
+// summary describes what clients and operators can see of a tenant.
+func (x *tenant) summary() string {
+	live, _ := x.m.Live(0, 1<<40)
+	text := fmt.Sprintln(live, "messages; refusals", x.refusals, "; effects", x.effects[core.EffectDelivered], x.effects[core.EffectConsumerCancelled],
+		x.effects[core.EffectDetached], "; exchanges", len(coretest.Exchanges(x.m, "/")), "; consumers", len(coretest.Consumers(x.m, "/")))
+	for _, q := range coretest.Queues(x.m, "/") {
+		text += fmt.Sprintln("queue", q.Name, q.Ready, q.Unacknowledged)
+	}
+	for _, s := range coretest.Sessions(x.m, "/") {
+		text += fmt.Sprintln("session", s.ID, s.Epoch, s.Attached, s.InFlight)
+	}
+	return text
+}
+
+func TestEveryTaskHasTheResultOfWorkAtOnce(t *testing.T) {
+	kinds := map[int]bool{}
+	for _, c := range populations {
+		for _, e := range c.events {
+			run := func(m *core.Machine) string {
+				x := newTenantOf(t, m, entry.Level)
+				c.build(x, 100)
+				x.check = func() {
+					for _, kind := range core.Tasks(m) {
+						kinds[kind] = true
+					}
+					if err := core.Audit(m); err != nil {
+						t.Fatalf("%s, %s: %v", c.name, e.name, err)
+					}
+				}
+				e.do(x)
+				return x.summary()
+			}
+			if got, want := run(core.NewSliced(150, core.InFlightMax)(1)), run(core.New(1)); got != want {
+				t.Errorf("%s, %s: in slices\n%swant\n%s", c.name, e.name, got, want)
+			}
+		}
+	}
+	if len(kinds) != core.TaskKinds {
+		t.Errorf("only these of %d kinds of task occurred: %v", core.TaskKinds, kinds)
+	}
+}

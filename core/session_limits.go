@@ -1,0 +1,130 @@
+package core
+
+import (
+	"fmt"
+	"math"
+)
+
+// A detach or resume changes every delivery, consumer and open transaction of a session in one
+// command, because the client must find the result at once. From entry.LevelGuards on, these limits
+// keep that command within its budget. Anonymous sessions never resume, so only their transactions
+// are limited.
+
+// holdings counts the deliveries and transactions of all channels of a session.
+type holdings struct {
+	flying    int // deliveries in flight
+	noAck     int // of flying: those that need no settlement
+	reserved  int // of flying: those with flagGathered
+	pending   int // the weight of uncommitted publishes
+	flyingMax int // constant; at this count deliveries start to pause
+}
+
+func (m *Machine) flyingMaxOf(s *session) int {
+	if s.named() {
+		return m.bounds.inFlight
+	}
+	return math.MaxInt
+}
+
+// pressure says how a session's deliveries in flight compare to its limit.
+type pressure uint8
+
+const (
+	belowLimit pressure = iota
+	// A further tenth is for consumers and channels without any delivery, so that one greedy
+	// consumer cannot keep replies or control messages from the others.
+	atLimit
+	reserveUsed
+)
+
+func (s *session) pressure() pressure {
+	switch {
+	case s.flying < s.flyingMax || !s.vhost.header.guarded():
+		return belowLimit
+	case s.flying < s.flyingMax+s.flyingMax/10:
+		return atLimit
+	}
+	return reserveUsed
+}
+
+// pauses reports whether the limit denies a new delivery to a holder of so many.
+func (s *session) pauses(held int) bool {
+	p := s.pressure()
+	return p == reserveUsed || p == atLimit && held > 0
+}
+
+// paused reports whether a consumer waits because of its session's limit. Owed deliveries are in
+// flight already, so they are always sent.
+func (c *consumer) paused() bool {
+	s := c.channel.session
+	return s.flying >= s.flyingMax && c.Owed == 0 && s.pauses(int(c.InFlight+c.Unwritten))
+}
+
+// countFlight counts a new delivery.
+func (m *Machine) countFlight(s *session, noAck bool) {
+	if noAck {
+		s.noAck++
+	}
+	if s.flying++; s.flying < s.flyingMax || !m.header.guarded() {
+		return
+	}
+	if o := &m.work.Limits.InFlight; o.Stamp != m.header.Stamp {
+		s.vhost.noteLimit(o, "a session of user", s.User)
+	}
+}
+
+// uncountFlight counts the end of a delivery, and resumes the consumers that the limit had paused.
+func (m *Machine) uncountFlight(s *session, flags uint32) {
+	if flags&flagNoAck != 0 {
+		s.noAck--
+	}
+	if s.flying < s.flyingMax {
+		s.flying--
+		return
+	}
+	before := s.pressure()
+	if s.flying--; s.pressure() == before {
+		return
+	}
+	m.steps += len(s.channels) * stepsVisit
+	for _, h := range s.channels {
+		m.regainAll(h)
+	}
+}
+
+// checkGet refuses a basic.get at the limit, since an empty reply would be untrue.
+func (m *Machine) checkGet(h *channel) (Code, string) {
+	if !h.session.pauses(h.flight.Len()) {
+		return CodeOK, ""
+	}
+	return CodePreconditionFailed, fmt.Sprintf("the session has reached the limit of %d unacknowledged deliveries: "+
+		"acknowledge some before the next basic.get", m.bounds.inFlight)
+}
+
+// checkSessionConsumers refuses a further consumer of a named session.
+func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
+	if !s.named() || !m.header.guarded() {
+		return CodeOK, ""
+	}
+	n := 0
+	for _, h := range s.channels {
+		n += len(h.consumers)
+	}
+	if m.steps += len(s.channels); n < m.bounds.sessionConsumers {
+		return CodeOK, ""
+	}
+	return CodeNotAllowed, fmt.Sprintf("the session has reached the limit of %d consumers: "+
+		"spread them over more connections", m.bounds.sessionConsumers)
+}
+
+// weight is 1, plus 1 for each KiB of memory that a publish's routes and keys take.
+func (p *pending) weight() int { return 1 + (8*len(p.Routes)+p.Annotations.annotationData.size())>>10 }
+
+// transactionsFull reports whether a session's open transactions exceed their common limit.
+func (m *Machine) transactionsFull(s *session) bool {
+	return s.reserved+s.pending > m.bounds.transacted && m.header.guarded()
+}
+
+func (m *Machine) transactionsFullText() string {
+	return tooLarge(m.bounds.transacted, "uncommitted publishes and acknowledged deliveries on one connection")
+}

@@ -1,0 +1,100 @@
+package core_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// narrowTenant has a named session that may hold 10 deliveries and 6 consumers, and 8 items in its
+// transactions. The first queue has 30 messages, and the second has 2.
+func narrowTenant(t *testing.T, level uint8) *tenant {
+	x := newTenantOf(t, core.NewNarrow(1), level)
+	x.check = func() {
+		if err := core.Audit(x.m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	x.queues(2, nil)
+	publishToFirst(x, 30)
+	x.do(publishTo("", nth(1), nil), publishTo("", nth(1), nil), &entry.ChannelOpen{Ref: secondChannel})
+	return x
+}
+
+var secondChannel = entry.Ref{Session: 1, Epoch: 1, Channel: 2}
+
+func (x *tenant) wantReady(first, second int) {
+	x.t.Helper()
+	if a, b := x.ready(nth(0)), x.ready(nth(1)); a != first || b != second {
+		x.t.Errorf("%d and %d messages are ready, want %d and %d", a, b, first, second)
+	}
+}
+
+func TestDeliveriesToANamedSessionPauseAtItsLimit(t *testing.T) {
+	x := narrowTenant(t, entry.LevelGuards)
+	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "greedy"})
+	x.wantReady(20, 2)
+	x.reached(func(l *core.Limits) *core.Overrun { return &l.InFlight }, 1, "a session of user")
+	x.do(&entry.Consume{Ref: secondChannel, Queue: nth(1), Tag: "modest"})
+	x.wantReady(20, 1) // the reserve serves a consumer that holds nothing
+	x.do(&entry.Settle{Ref: ref, Multiple: true, Last: 4})
+	x.wantReady(17, 1)
+	x.do(&entry.Cancel{Ref: ref, Tag: "greedy"}, &entry.Settle{Ref: ref, First: 5, Last: 5})
+	x.wantReady(17, 0) // a settlement on another channel resumes a consumer
+	x.do(&entry.Get{Ref: ref, Queue: nth(0)})
+	x.refusedWith("limit of 10 unacknowledged deliveries")
+}
+
+func TestOnlyNamedSessionsPauseAndOnlyFromTheirLevelOn(t *testing.T) {
+	x := narrowTenant(t, 2)
+	x.do(&entry.Consume{Ref: ref, Queue: nth(0), Tag: "c"})
+	x.wantReady(0, 2)
+	x = narrowTenant(t, entry.LevelGuards)
+	x.sessions(1, false, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Consume{Ref: r, Queue: nth(0)}} })
+	x.wantReady(0, 2)
+}
+
+func TestTheLimitsOfASessionCoverAllItsChannels(t *testing.T) {
+	on := func(i int) entry.Ref { return entry.Ref{Session: 1, Epoch: 1, Channel: uint16(1 + i%2)} }
+	publishes := func(x *tenant, n int) {
+		x.do(&entry.TxSelect{Ref: ref}, &entry.TxSelect{Ref: secondChannel})
+		x.each(n, func(i int) entry.Command {
+			cmd := publishTo("", nth(1), nil).(*entry.Publish)
+			cmd.Ref = on(i)
+			return cmd
+		})
+	}
+	for want, exceed := range map[string]func(*tenant){
+		"limit of 6 consumers": func(x *tenant) {
+			x.each(7, func(i int) entry.Command { return &entry.Consume{Ref: on(i), Queue: nth(1), Tag: nth(i)} })
+		},
+		"limit of 8 uncommitted": func(x *tenant) { publishes(x, 9) },
+		"acknowledged deliveries on one connection": func(x *tenant) {
+			publishes(x, 4)
+			x.each(5, func(int) entry.Command { return &entry.Get{Ref: ref, Queue: nth(0)} })
+			x.do(&entry.Settle{Ref: ref, Multiple: true})
+		},
+	} {
+		x := narrowTenant(t, 2)
+		if exceed(x); len(x.refusals) > 0 {
+			t.Errorf("level 2 refuses: %q", x.refusals)
+		}
+		x = narrowTenant(t, entry.LevelGuards)
+		exceed(x)
+		x.refusedWith(want)
+	}
+}
+
+func TestAForgottenIncarnationIsCounted(t *testing.T) {
+	counter := func(l *core.Limits) *core.Overrun { return &l.Incarnations }
+	x := newTenant(t, entry.LevelGuards)
+	attach := func(i int) entry.Command {
+		return &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, Process: fmt.Sprint(i)}
+	}
+	x.each(257, attach)
+	x.reached(counter, 0, "")
+	x.do(attach(257))
+	x.reached(counter, 1, "a session of user")
+}

@@ -1,0 +1,143 @@
+package core
+
+import "slices"
+
+// A pass visits all sessions or queues of a vhost in the order of their ids, for example when a
+// node is down. It starts within its command, and becomes a task when the slice is spent.
+
+// holdsTimers reports whether the group's timers wait for a task. These passes postpone deadlines,
+// or mark queues for later Ticks, so a timer that fired first would act on outdated state.
+func (k taskKind) holdsTimers() bool { return k >= passPromote && k != passDoubt }
+
+// passOverGroup runs a pass in every vhost.
+func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
+	if kind < passSpare && !m.header.guarded() { // older levels go by session id across vhosts
+		var all []*session
+		m.sessions.each(func(s *session) { all = append(all, s) })
+		for _, s := range all {
+			m.visitSession(s, &task{Kind: kind, Subject: subject})
+		}
+		return
+	}
+	for _, v := range m.vhosts {
+		m.passOver(v, kind, subject)
+	}
+}
+
+// passOver runs a pass in one vhost.
+func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
+	t, visit, n := task{Kind: kind, Subject: subject}, m.visitSessions, v.sessions.len()
+	if kind >= passSpare {
+		visit, n = m.visitQueues, len(v.queues)
+	}
+	if n > 0 && (v.tearingDown() || !visit(v, &t)) {
+		m.addTask(v, t, nil)
+	}
+}
+
+// visitSessions continues a pass over sessions, and reports whether it is finished.
+func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
+	search := func(id uint64) int {
+		at, _ := slices.BinarySearchFunc(v.sessions.list, id, func(s *session, id uint64) int { return compare(s.ID, id) })
+		return at
+	}
+	for at := search(t.Cursor); at < len(v.sessions.list); at++ {
+		s := v.sessions.list[at]
+		if s.gone {
+			continue
+		}
+		if m.sliceSpent() || m.needsOwnSlice(s) {
+			t.Cursor = s.ID
+			return false
+		}
+		m.steps += stepsSession
+		if m.visitSession(s, t); s.gone { // the list may have been compacted
+			at = search(s.ID+1) - 1
+		}
+	}
+	return true
+}
+
+// needsOwnSlice reports whether a session is too large for the rest of the slice: a named session
+// is detached in one piece.
+func (m *Machine) needsOwnSlice(s *session) bool {
+	return s.named() && s.flying > m.batchItems() && m.steps >= m.budget.slice/4 && m.header.guarded()
+}
+
+func (m *Machine) visitSession(s *session, t *task) {
+	switch kind := t.Kind; {
+	case kind == passNodeRestarted && s.Node == t.Subject:
+		m.disconnect(s, "the node was restarted")
+	case kind == passNodeDown && s.Node == t.Subject:
+		m.disconnect(s, "node is down")
+	case kind == passFenceCancelled && s.attached():
+		m.disconnect(s, "the switchover to another cluster was cancelled")
+	case kind == passDisown && s.attached():
+		m.detach(s, crashed)
+	case kind == passVhostDeleted:
+		m.tellDetached(s, "vhost '"+s.vhost.Name+"' is deleted")
+		m.endSession(s, closed)
+	case kind == passShortenTimeout:
+		m.shortenTimeout(s, int64(t.Subject))
+	case kind == passPromote:
+		m.promoteSession(s, t.Subject)
+	case kind == passRestartExpiry:
+		m.restartExpiry(s)
+	}
+}
+
+// disconnect detaches a session whose node cannot do so itself.
+func (m *Machine) disconnect(s *session, reason string) {
+	m.tellDetached(s, reason)
+	m.detach(s, crashed)
+}
+
+func (m *Machine) tellDetached(s *session, reason string) {
+	if !s.attached() {
+		return
+	}
+	if e := m.emit(s, EffectDetached, 0); e != nil {
+		e.Text = reason
+	}
+}
+
+// visitQueues continues a pass over queues, and reports whether it is finished.
+func (m *Machine) visitQueues(v *vhost, t *task) (done bool) {
+	at, _ := searchQueue(v.queues, uint32(t.Cursor))
+	for _, q := range v.queues[at:] {
+		if m.sliceSpent() {
+			t.Cursor = uint64(q.ID)
+			return false
+		}
+		m.steps += stepsVisit
+		switch t.Kind {
+		case passSpare:
+			m.spare(q)
+		case passDoubt:
+			m.doubt(q)
+		default:
+			m.wake(q)
+		}
+	}
+	return true
+}
+
+// wake restarts a queue's deliveries. A task cannot deliver, so it leaves them to a Tick.
+func (m *Machine) wake(q *queue) {
+	m.steps += len(q.consumers)
+	owed := slices.ContainsFunc(q.consumers, func(c *consumer) bool { return c.Owed > 0 })
+	if m.inTask() {
+		if owed || q.stalled() {
+			m.leaveBehind(q)
+		}
+		return
+	}
+	if m.wait(q); q.waiting || owed {
+		m.steps += stepsRow // serve may have to leave the queue to a Tick
+	}
+	for _, c := range q.consumers {
+		if c.Owed > 0 {
+			m.awaitResend(c)
+		}
+	}
+}

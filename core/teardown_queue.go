@@ -1,0 +1,142 @@
+package core
+
+import "slices"
+
+// roomAfter subtracts the steps for deleting the queue from room, like the function of that name.
+func (q *queue) roomAfter(room int) int {
+	room -= (1+len(q.consumers)+q.droppable())*stepsItem + q.notes.Len()*stepsVisit
+	return roomAfter(room, q.bindings)
+}
+
+// droppable returns the number of delayed messages that a purge or deletion of the queue drops.
+func (q *queue) droppable() int {
+	if q.vhost.Deleted {
+		return len(q.delayed)
+	}
+	return len(q.delayed) - q.unread
+}
+
+// deleteQueueLater leaves a queue's deletion to a task if it is over budget, and reports whether
+// it did.
+func (m *Machine) deleteQueueLater(q *queue) bool {
+	if q.roomAfter(m.teardownRoom(q.vhost)) >= 0 {
+		return false
+	}
+	m.addTask(q.vhost, task{Kind: taskDeleteQueue, Subject: uint64(q.ID)}, nil)
+	return true
+}
+
+// purgeDelayed is dropDelayed, at once or in a task.
+func (m *Machine) purgeDelayed(q *queue) (n int) {
+	if n = q.droppable(); n*stepsItem <= m.teardownRoom(q.vhost) {
+		return m.dropDelayed(q)
+	}
+	m.addTask(q.vhost, task{Kind: taskPurgeQueue, Subject: uint64(q.ID)}, nil)
+	return n
+}
+
+func (m *Machine) resumeQueueTask(q *queue, t *task) (done bool) {
+	if t.Kind == taskPurgeQueue {
+		if done = m.dropDelayedSlice(q, t); done {
+			m.dropDelayed(q)
+			m.clearQueue(q) // some delays may have ended since the purge began
+		}
+		return done
+	}
+	if !t.Begun {
+		m.steps += len(q.bindings) * stepsOrder
+	}
+	if done = m.shrinkQueue(q, t); done {
+		m.deleteQueue(q)
+	}
+	return done
+}
+
+// shrinkQueue removes a slice of the objects that belong to a queue, and reports whether the rest
+// can be deleted with it.
+func (m *Machine) shrinkQueue(q *queue, t *task) (small bool) {
+	return m.unbindSlice(q.vhost, q, q.bindings, nil) && m.cancelSlice(q) &&
+		m.dropDelayedSlice(q, t) && m.dropNotesSlice(q) && !m.sliceSpent()
+}
+
+// cancelSlice cancels a queue's newest consumers, and reports whether few are left.
+func (m *Machine) cancelSlice(q *queue) (few bool) {
+	for len(q.consumers) > m.batchItems() {
+		if m.sliceSpent() {
+			return false
+		}
+		c := q.consumers[len(q.consumers)-1]
+		m.tellCancelled(c)
+		m.removeConsumer(c)
+		if q.Active == c.Number { // the oldest is removed last, so no further successor is needed
+			q.Active = q.consumers[0].Number
+		}
+		q.consumers = without(q.consumers, c)
+		h := c.channel
+		m.steps += (len(h.consumers) - searchConsumer(h.consumers, c.Number)) / pointersMoved
+		h.consumers = without(h.consumers, c)
+	}
+	return true
+}
+
+// dropDelayedSlice drops a slice of a queue's delayed messages, and reports whether few were left
+// before. It walks the vhost's list, because the order of the queue's differs between replicas.
+func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
+	if q.droppable() <= m.batchItems() {
+		return true
+	}
+	var batch []*delayed
+	list := q.vhost.delayed.list
+	at, _ := slices.BinarySearchFunc(list, t.Cursor, func(x *delayed, id uint64) int { return compare(x.ID, id) })
+	t.Cursor = 0
+	for _, x := range list[at:] {
+		if x.gone {
+			continue
+		}
+		if m.steps+len(batch)*stepsItem >= m.budget.slice {
+			t.Cursor = x.ID
+			break
+		}
+		if m.steps += stepsVisit; x.Queue == q.ID && x.droppable() {
+			batch = append(batch, x)
+		}
+	}
+	for _, x := range batch {
+		m.dropOneDelayed(q, x)
+	}
+	return false
+}
+
+// dropNotesSlice drops a slice of the notes of a queue that is being deleted, and reports whether
+// few were left before.
+func (m *Machine) dropNotesSlice(q *queue) (few bool) {
+	if q.notes.Len()*stepsVisit <= m.budget.slice/4 {
+		return true
+	}
+	m.clearQueue(q) // the queue's byte count and deadline depend on the notes of ready messages
+	for q.notes.Len() > 0 && !m.sliceSpent() {
+		note := q.notes.Pop(&m.queuePool)
+		m.fingerprint -= noteHash(q, &note)
+		m.steps += 2 * stepsVisit
+	}
+	return false
+}
+
+// deleteExchangeLater is deleteQueueLater for an exchange.
+func (m *Machine) deleteExchangeLater(v *vhost, x *exchange) bool {
+	if roomAfter(m.teardownRoom(v), x.from, x.to) >= 0 {
+		return false
+	}
+	m.addTask(v, task{Kind: taskDeleteExchange}, []byte(x.Name))
+	return true
+}
+
+func (m *Machine) deleteExchangeSlice(v *vhost, x *exchange, t *task) (done bool) {
+	if !t.Begun {
+		m.steps += (len(x.from) + len(x.to)) * stepsOrder
+	}
+	if done = m.unbindSlice(v, x, x.to, x.from); done {
+		m.deleteExchange(v, x)
+	}
+	return done
+}

@@ -1,0 +1,164 @@
+package core
+
+import "slices"
+
+// teardownSteps estimates the release of a channel.
+func (h *channel) teardownSteps() int {
+	return (h.flight.Len()+len(h.consumers))*stepsItem + len(h.Pending)*stepsCommand
+}
+
+func (s *session) channelSteps() (steps int) {
+	for _, h := range s.channels {
+		steps += h.teardownSteps()
+	}
+	return steps
+}
+
+func (h *channel) task(kind taskKind, how ending) task {
+	return task{Kind: kind, Ending: how, Subject: h.Session, Channel: h.Number}
+}
+
+// closeChannel is forget, at once or in a task.
+func (m *Machine) closeChannel(h *channel) {
+	if v := h.session.vhost; h.teardownSteps() > m.teardownRoom(v) {
+		m.addTask(v, h.task(taskCloseChannel, h.closing()), nil)
+		m.stopChannel(h)
+		return
+	}
+	m.forget(h)
+}
+
+// failChannel is release, at once or in a task. Later commands for the channel are ignored.
+func (m *Machine) failChannel(h *channel, how ending) {
+	if v := h.session.vhost; h.teardownSteps() > m.teardownRoom(v) {
+		m.addTask(v, h.task(taskFailChannel, how), nil)
+		m.stopChannel(h)
+		return
+	}
+	m.release(h, how)
+	h.Dead = true
+}
+
+// stopChannel silences a channel that a task will release: its consumers cause no more effects.
+func (m *Machine) stopChannel(h *channel) {
+	if h.Dead {
+		return
+	}
+	m.steps += len(h.consumers) * stepsVisit
+	for _, c := range h.consumers {
+		if c.queue.stream != nil && !c.Claim {
+			m.endReading(c)
+		}
+	}
+	h.Dead = true
+	m.touch(h)
+}
+
+// failAnonymous closes the channels of an anonymous session, at once or in a task.
+func (m *Machine) failAnonymous(s *session) {
+	if s.channelSteps() > m.teardownRoom(s.vhost) {
+		m.addTask(s.vhost, task{Kind: taskFailSession, Subject: s.ID}, nil)
+		return
+	}
+	m.closeChannels(s, closed)
+}
+
+// endSession is end, at once or in a task.
+func (m *Machine) endSession(s *session, how ending) {
+	room := m.teardownRoom(s.vhost) - s.channelSteps() - len(s.generated)*stepsRow
+	for i := 0; i < len(s.exclusive) && room >= 0; i++ {
+		room = s.exclusive[i].roomAfter(room)
+	}
+	if room >= 0 {
+		m.end(s, how)
+		return
+	}
+	s.setClient(client{}) // a new connection may have its client id
+	s.Left, s.Adopt = 0, 0
+	m.touch(s)
+	m.addTask(s.vhost, task{Kind: taskEndSession, Subject: s.ID, Ending: how}, nil)
+}
+
+func (m *Machine) resumeSessionTask(s *session, t *task) (done bool) {
+	switch t.Kind {
+	case taskGiveUp:
+		return !s.attached() || m.giveUpSlice(s, t)
+	case taskFailSession:
+		if done = m.emptyChannels(s, t.Ending); done {
+			m.closeChannels(s, t.Ending)
+		}
+	case taskEndSession:
+		if done = m.emptyChannels(s, t.Ending) && m.releaseQueues(s, t); done {
+			m.end(s, t.Ending)
+		}
+	default:
+		h := s.channel(t.Channel)
+		return h == nil || m.resumeChannelTask(h, t)
+	}
+	return done
+}
+
+func (m *Machine) resumeChannelTask(h *channel, t *task) (done bool) {
+	switch {
+	case t.Kind == taskFindLate:
+		return h.Dead || m.findLate(h, t)
+	case !m.emptyChannel(h, t.Ending):
+		return false
+	case t.Kind == taskCloseChannel:
+		m.forget(h)
+	default:
+		m.release(h, t.Ending)
+	}
+	return true
+}
+
+func (m *Machine) emptyChannels(s *session, how ending) (done bool) {
+	for _, h := range s.channels {
+		if h.teardownSteps() > 0 && (m.sliceSpent() || !m.emptyChannel(h, how)) {
+			return false
+		}
+	}
+	return true
+}
+
+// emptyChannel rolls back a channel's transaction, requeues its deliveries, oldest first, and
+// removes its consumers. It stops when the slice is spent, and reports whether nothing is left.
+func (m *Machine) emptyChannel(h *channel, how ending) (done bool) {
+	if !h.Dead || len(h.Pending)+len(h.Settled) > 0 {
+		m.stopChannel(h)
+		m.rollback(h)
+	}
+	m.cause = causes[how]
+	for tag := h.flight.Next(1); tag != 0 && !m.sliceSpent(); tag = h.flight.Next(tag + 1) {
+		m.giveBack(h, tag, m.outcome(how))
+	}
+	m.cause = ""
+	for len(h.consumers) > 0 && !m.sliceSpent() {
+		newest := slices.Clone(h.consumers[max(len(h.consumers)-m.batchItems(), 0):])
+		m.removeConsumers(newest, slices.Backward(newest))
+		m.deleteLeft(newest, how)
+	}
+	return h.teardownSteps() == 0
+}
+
+// batchItems is the number of objects that a slice may remove without looking at its steps.
+func (m *Machine) batchItems() int { return max(m.budget.slice/4/stepsItem, 1) }
+
+// releaseQueues deletes a session's exclusive queues and disowns its server-named ones. It stops
+// when the slice is spent, and reports whether none is left.
+func (m *Machine) releaseQueues(s *session, t *task) (done bool) {
+	var gone []*queue
+	for len(s.exclusive) > 0 && !m.sliceSpent() {
+		q := s.exclusive[len(s.exclusive)-1]
+		if !m.shrinkQueue(q, t) {
+			break
+		}
+		m.dissolveQueue(q)
+		gone = append(gone, q)
+	}
+	m.unlistQueues(s.vhost, gone)
+	for len(s.exclusive) == 0 && len(s.generated) > 0 && !m.sliceSpent() {
+		m.unnamed(s.generated[len(s.generated)-1])
+	}
+	return len(s.exclusive)+len(s.generated) == 0
+}

@@ -1,0 +1,150 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ledger"
+)
+
+// settlementList collects the settlements of a taskSettle. Their deliveries are reserved with
+// flagGathered, as for a transaction, so that they are neither sent again nor settled by a client.
+type settlementList struct {
+	encoded []byte       // entry.Modify commands
+	run     entry.Modify // adjacent deliveries that are not encoded yet; Last is 0 for none
+}
+
+func settlementOf(h *channel, x settled) entry.Settle {
+	return entry.Settle{Ref: entry.Ref{Session: h.Session, Channel: h.Number},
+		Outcome: entry.Outcome(x.Outcome), First: x.First, Last: x.Last}
+}
+
+func (l *settlementList) add(m *Machine, x *entry.Modify) {
+	m.steps += stepsCommand
+	l.encoded = entry.Append(l.encoded, x)
+}
+
+// requeue lists a reserved delivery. It joins the previous one unless skip was called in between.
+func (l *settlementList) requeue(h *channel, tag uint64) {
+	if l.run.Last == 0 {
+		l.run.Settle = settlementOf(h, settled{uint8(entry.Released), tag, tag})
+	}
+	l.run.First, l.run.Last = min(l.run.First, tag), max(l.run.Last, tag)
+}
+
+func (l *settlementList) skip(m *Machine) {
+	if l.run.Last != 0 {
+		l.add(m, &l.run)
+		l.run.Last = 0
+	}
+}
+
+// submit adds the task, unless the list is empty.
+func (l *settlementList) submit(m *Machine, v *vhost, how ending) {
+	if l.skip(m); len(l.encoded) > 0 {
+		m.addTask(v, task{Kind: taskSettle, Ending: how}, l.encoded)
+	}
+}
+
+// maySettle reports whether the current command may settle one more delivery itself.
+func (m *Machine) maySettle(v *vhost) bool { return !m.sliceSpent() && m.teardownRoom(v) >= 0 }
+
+// requeueWhere requeues the matching deliveries of a channel, at once or in a task. It leaves out
+// those that are reserved already.
+func (m *Machine) requeueWhere(h *channel, how ending, match func(*ledger.Record) bool) {
+	var later settlementList
+	v := h.session.vhost
+	m.cause = causes[how]
+	for tag := h.flight.Before(h.LastTag); tag != 0; tag = h.flight.Before(tag - 1) {
+		switch r := h.flight.Get(tag); {
+		case r.Flags&flagGathered != 0 || !match(r):
+			later.skip(m)
+		case m.maySettle(v):
+			m.giveBack(h, tag, entry.Released)
+		default:
+			m.mark(h, tag, flagGathered, 0)
+			later.requeue(h, tag)
+		}
+		m.steps += stepsVisit
+	}
+	m.cause = ""
+	later.submit(m, v, how)
+}
+
+// commitSettlements applies the settlements of a transaction, at once or in a task.
+func (m *Machine) commitSettlements(h *channel, list []settled) {
+	var later settlementList
+	atOnce := h.session.reserved*stepsItem <= m.teardownRoom(h.session.vhost)
+	for _, x := range list {
+		if atOnce {
+			m.settleRange(h, &settlement{settled: x}, flagGathered)
+		} else {
+			later.add(m, &entry.Modify{Settle: settlementOf(h, x)})
+		}
+	}
+	later.submit(m, h.session.vhost, closed)
+}
+
+// dischargeSettlements is commitSettlements for AMQP 1.0, whose deliveries are not reserved yet.
+func (m *Machine) dischargeSettlements(v *vhost, list []settledOn) {
+	room := m.teardownRoom(v)
+	for i := range list {
+		room -= list[i].steps()
+	}
+	var later settlementList
+	for i := range list {
+		x := &list[i]
+		if room >= 0 {
+			m.settleRemarked(x.on, &settlement{settled: x.settled}, x.Until, x.Remarks, 0)
+			continue
+		}
+		for tag := x.First; tag <= x.Last; tag++ {
+			m.mark(x.on, tag, flagGathered, 0)
+		}
+		later.add(m, &entry.Modify{Settle: settlementOf(x.on, x.settled), Until: x.Until, Remarks: x.Remarks})
+	}
+	later.submit(m, v, closed)
+}
+
+// steps estimates a settlement. Its annotations are merged with those that a message has already.
+func (x *settledOn) steps() int {
+	each := stepsItem
+	if len(x.Remarks) > 0 {
+		each += stepsByte * (remarksMax + 2*len(x.Remarks))
+	}
+	return x.count() * each
+}
+
+// settleSlice applies a slice of a task's settlements, and reports whether none is left.
+func (m *Machine) settleSlice(t *backlogged) (done bool) {
+	m.cause = causes[t.Ending]
+	for len(t.Command) > 0 && !m.sliceSpent() {
+		var x entry.Modify
+		rest, err := entry.Decode(t.Command, &x)
+		if h := m.channelBy(x.Session, x.Channel); h != nil && err == nil {
+			t.Cursor = m.settlePart(h, &x, max(x.First, t.Cursor))
+		} else {
+			t.Cursor = 0
+		}
+		if m.steps += stepsCommand; t.Cursor == 0 {
+			t.Command = rest
+		}
+	}
+	m.cause = ""
+	return len(t.Command) == 0
+}
+
+// settlePart settles some deliveries of a range, from tag first on. It returns the tag at which
+// to continue, 0 at the end of the range.
+func (m *Machine) settlePart(h *channel, x *entry.Modify, first uint64) (next uint64) {
+	n := m.batchItems()
+	if len(x.Remarks) > 0 {
+		n = min(n, remarkedTags)
+	}
+	part := settlement{settled: settled{uint8(x.Outcome), first, x.Last}}
+	if x.Last-first >= uint64(n) {
+		if beyond := h.flight.After(first, n); beyond != 0 && beyond <= x.Last {
+			part.Last, next = beyond-1, beyond
+		}
+	}
+	m.settleRemarked(h, &part, x.Until, x.Remarks, flagGathered)
+	return next
+}
