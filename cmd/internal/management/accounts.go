@@ -103,19 +103,6 @@ func (a *Accounts) Refresh() {
 	}
 }
 
-// Authenticate is what judge answers by the newest that the system group's state says: what the registry knows is a moment old.
-func (a *Accounts) Authenticate(authenticate func() (*auth.Identity, error)) (*auth.Identity, error) {
-	known := a.registry.Version()
-	who, err := authenticate()
-	if err == nil {
-		return who, nil
-	}
-	if a.Refresh(); a.registry.Version() != known {
-		return authenticate()
-	}
-	return nil, err
-}
-
 // Applied takes the system group's effects, in its apply goroutine.
 func (a *Accounts) Applied(node uint64, fx *core.Effects) {
 	for i := range fx.List {

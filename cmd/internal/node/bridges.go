@@ -2,34 +2,25 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"net"
-	"slices"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
-	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Bridges run where their vhost's group is led. What they do in this cluster goes through connections within the process, which log in as who
 // has set the bridge, without a password.
 
-// insider is the address of such a connection's client.
-type insider struct{ user, vhost, title string }
-
-func (insider) Network() string  { return "process" }
-func (a insider) String() string { return a.title }
-
 // inside is a connection from an insider.
 type inside struct {
 	net.Conn
-	from insider
+	from login.Bridge
 }
 
 func (c inside) RemoteAddr() net.Addr { return c.from }
@@ -208,40 +199,11 @@ func clientValue(v any) any {
 
 // enter opens a connection within the process.
 func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
-	if _, err := n.insider(insider{user: user, vhost: vhost}); err != nil {
+	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
+	if _, err := n.logins.Owner(from); err != nil {
 		return nil, err
 	}
 	client, server := net.Pipe()
-	n.clients.Take(inside{server, insider{user, vhost, title}})
+	n.clients.Take(inside{server, from})
 	return client, nil
-}
-
-// insider answers whose rights a bridge has. Definitions that a node was started with are an administrator's.
-func (n *Node) insider(at insider) (*auth.Identity, error) {
-	users := n.accounts.Registry()
-	if at.user == loadedBy {
-		for _, u := range n.accounts.Users() {
-			if slices.Contains(u.Tags, api.TagAdministrator) && n.accounts.MayEnter(u.Name, at.vhost) {
-				return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
-			}
-		}
-		return nil, fmt.Errorf("no administrator may enter vhost '%s', whose rights the bridge would have", at.vhost)
-	}
-	u, known := users.User(at.user)
-	if !known {
-		return nil, fmt.Errorf("user '%s', who has set the bridge, is not there any more: set it again", at.user)
-	}
-	return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
-}
-
-// insiderLogin judges a bridge that enters: as who has set it, or as another user whose password its URI has.
-func (n *Node) insiderLogin(at insider, user, password string) (*auth.Identity, error) {
-	if user == at.user && password == "" {
-		who, err := n.insider(at)
-		if err != nil {
-			return nil, &auth.Refusal{Reason: err.Error()}
-		}
-		return who, nil
-	}
-	return n.logins.Authenticate(user, password, at) // whoever has set it was not on this machine
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 )
 
@@ -75,7 +76,7 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 	shovelIs(t, n, "loop", "stays stopped", func(s api.Shovel) bool {
 		return s.State == "terminated" && strings.Contains(s.Reason, "its own source, the queue 'to'")
 	})
-	if _, err := n.insiderLogin(insider{user: "u", vhost: "/"}, "guest", "guest"); err == nil {
+	if _, err := n.logins.Authenticate(t.Context(), login.Credentials{Peer: login.Bridge{Owner: "u", Vhost: "/"}, User: "guest", Password: "guest"}); err == nil {
 		t.Error("a URI lets in who may come from this machine alone")
 	}
 	set("none", `{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp:///none","dest-queue":"to"}`, 201)

@@ -32,8 +32,8 @@ func (n *Node) openClients() error {
 	n.clients = amqp.New(amqp.Options{
 		Endpoint: endpoint.Options{
 			Attach:          n.attachClient,
-			Authenticate:    n.clientLogin,
-			Certified:       n.certifiedLogin,
+			Authenticate:    n.logins.Password,
+			Certified:       n.logins.Certificate,
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
 			Flow:            n.broker.Flow(),
 			Version:         n.o.Version,

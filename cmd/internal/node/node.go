@@ -26,6 +26,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -38,7 +39,6 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
-	"github.com/understudy-mq/understudy/session/auth"
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
@@ -106,8 +106,7 @@ type Node struct {
 	adminHandler   swappableHandler
 	metricsHandler swappableHandler
 	audit          *audit.Log
-	logins         *auth.Authenticator
-	attempts       attempts
+	logins         *login.Service
 	admin          *http.Server
 
 	password   string // of the first user
@@ -291,12 +290,7 @@ func (n *Node) openStore() error {
 	for _, r := range n.groups.Locals()[1:] {
 		submit[r.ID], contents[r.ID], streams[r.ID] = r, r.State, r.State
 	}
-	n.accounts = management.NewAccounts(management.AccountsOptions{
-		Loopback: n.cfg.LoopbackUsers(),
-		View:     n.groups.System().State.View, Submit: n.groups.System().Submit, ReadOnly: func() error { return n.site.ReadOnly() },
-		Changed: func() { n.broker.Reauthorize() }, Audit: func(e audit.Event) { n.audit.Keep(e) },
-	})
-	n.logins = auth.New(auth.Options{Users: n.accounts.Registry()})
+	n.openAccounts()
 	n.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
 		defer panics.Recover(n.log, panics.Peer, nil)
 		return n.management.Attached(ctx, node, sessions)

@@ -143,7 +143,7 @@ func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 	n.served.Store(false)
 	go n.serveAsPromoted(t.Context())
 	answer := knock(n)
-	eventually(t, "its login is judged", func() bool { return n.attempts.amqp091.succeeded.Load() > 0 })
+	eventually(t, "its login is judged", func() bool { return n.logins.Attempts()[0].Succeeded > 0 })
 	for i, g := range n.groups.All() {
 		if n.served.Load() || len(answer) > 0 {
 			t.Errorf("it serves with %d of %d groups", i, len(n.groups.All()))

@@ -1,8 +1,9 @@
-package management
+package login
 
 import (
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -12,10 +13,10 @@ import (
 // While a login is judged a user is made, and nobody has looked since.
 func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	system := coretest.New(t)
-	a := NewAccounts(AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
 	a.Refresh()
 	calls := 0
-	_, err := a.Authenticate(func() (*auth.Identity, error) {
+	_, err := byNewestUsers(a, func() (*auth.Identity, error) {
 		if calls++; calls == 2 {
 			return &auth.Identity{User: "app"}, nil
 		}
@@ -25,7 +26,7 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	if err != nil || calls != 2 {
 		t.Errorf("judged %d times: %v", calls, err)
 	}
-	_, err = a.Authenticate(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
+	_, err = byNewestUsers(a, func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
 	if err == nil || calls != 3 {
 		t.Errorf("where nothing has changed: judged %d times, %v", calls-2, err)
 	}

@@ -1,0 +1,30 @@
+package login
+
+import (
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// attempts counts logins since the node started, by protocol. Undecided ones are not counted.
+type attempts struct{ amqp091, http tally }
+
+type tally struct{ succeeded, failed atomic.Uint64 }
+
+func (t *tally) note(refusal error) {
+	if refusal != nil {
+		t.failed.Add(1)
+	} else {
+		t.succeeded.Add(1)
+	}
+}
+
+func (t *tally) row(protocol string) api.LoginAttempts {
+	failed, succeeded := t.failed.Load(), t.succeeded.Load()
+	return api.LoginAttempts{Protocol: protocol, All: failed + succeeded, Failed: failed, Succeeded: succeeded}
+}
+
+// Attempts returns the login counters of this node.
+func (s *Service) Attempts() []api.LoginAttempts {
+	return []api.LoginAttempts{s.attempts.amqp091.row("amqp091"), s.attempts.http.row("http")}
+}
