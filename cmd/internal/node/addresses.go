@@ -20,8 +20,8 @@ func (n *Node) tellAddress(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.clientAddress(), Level: n.level()}
-	known := func() bool { return slices.Contains(n.told(), own) }
+	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.clientAddress(), Level: n.levels.reads}
+	known := func() bool { return slices.Contains(reported(n.groups), own) }
 	if known() {
 		return
 	}
@@ -77,16 +77,10 @@ func (n *Node) clientAddress() string {
 
 func (n *Node) addresses() map[uint64]string {
 	known := map[uint64]string{}
-	for _, a := range n.told() {
+	for _, a := range reported(n.groups) {
 		known[a.Node] = a.Address
 	}
 	return known
-}
-
-// told is what the nodes have told of themselves.
-func (n *Node) told() (list []core.NodeAddress) {
-	n.groups.View(groups.System, func(m *core.Machine) { list = m.Addresses() })
-	return list
 }
 
 // hosts are the addresses of the cluster's nodes for clients, this node's first.
@@ -105,4 +99,10 @@ func (n *Node) hosts() []string {
 		}
 	}
 	return hosts
+}
+
+// told is what the nodes have told of themselves.
+func reported(set *groups.Set) (list []core.NodeAddress) {
+	set.View(groups.System, func(m *core.Machine) { list = m.Addresses() })
+	return list
 }

@@ -23,7 +23,7 @@ func (n *Node) serveAdmin() error {
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
-	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchBackup(n.lastBackupAge)); err != nil {
+	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchBackup(n.backedUp.age)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	m := n.management
@@ -45,8 +45,8 @@ func (n *Node) manage() {
 	n.management = management.New(management.Options{
 		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, Groups: n.groups, Broker: n.broker,
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.site.ReadOnly, Listeners: n.Listeners,
-		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarmMetrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site.Link,
-		AwaitStandby: n.gate.Await, BackupAge: n.lastBackupAge, Limits: n.limits,
+		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site.Link,
+		AwaitStandby: n.gate.Await, BackupAge: n.backedUp.age, Limits: n.limits,
 	})
 }
 

@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/v091"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -32,27 +34,37 @@ type toSay struct {
 	properties, body     []byte
 }
 
+// announcer publishes the broker's own messages to clients.
+type announcer struct {
+	groups  *groups.Set
+	broker  *session.Broker
+	log     *slog.Logger
+	ready   func() error
+	hosts   func() []string
+	pending chan toSay
+}
+
 // sayToQueue sends a message to one queue, soon.
-func (n *Node) sayToQueue(vhost, queue string, properties, body []byte) {
+func (a *announcer) sayToQueue(vhost, queue string, properties, body []byte) {
 	select {
-	case n.announcements <- toSay{vhost: vhost, key: queue, properties: properties, body: body}:
+	case a.pending <- toSay{vhost: vhost, key: queue, properties: properties, body: body}:
 	default:
-		n.log.Warn("an announcement is left out: too many wait", "vhost", vhost, "queue", queue)
+		a.log.Warn("an announcement is left out: too many wait", "vhost", vhost, "queue", queue)
 	}
 }
 
-// speak sends what there is to say, and tells of changes.
-func (n *Node) speak(ctx context.Context) {
+// Run sends what there is to say, and tells of changes.
+func (a *announcer) Run(ctx context.Context) {
 	look := time.NewTicker(changesEvery)
 	defer look.Stop()
 	told := map[uint64]standing{}
 	for {
 		select {
-		case m := <-n.announcements:
-			n.say(ctx, m)
+		case m := <-a.pending:
+			a.say(ctx, m)
 		case <-look.C:
-			if n.Ready() == nil {
-				n.tellChanges(ctx, told)
+			if a.ready() == nil {
+				a.tellChanges(ctx, told)
 			}
 		case <-ctx.Done():
 			return
@@ -68,11 +80,11 @@ type standing struct {
 
 // tellChanges tells what has changed since the last time, in the vhosts whose group this node leads. One that has just begun to lead
 // does not know what its clients were told, and tells them.
-func (n *Node) tellChanges(ctx context.Context, told map[uint64]standing) {
-	hosts := n.hosts()
-	for _, id := range n.groups.Data() {
-		now, speaks := standing{hosts: hosts}, n.groups.Leads(id)
-		n.groups.View(id, func(m *core.Machine) {
+func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
+	hosts := a.hosts()
+	for _, id := range a.groups.Data() {
+		now, speaks := standing{hosts: hosts}, a.groups.Leads(id)
+		a.groups.View(id, func(m *core.Machine) {
 			link := m.Link()
 			now.generation = link.Generation.Number
 			speaks = speaks && link.Role != core.RoleStandby // its clients are the source's
@@ -87,15 +99,15 @@ func (n *Node) tellChanges(ctx context.Context, told map[uint64]standing) {
 		if !moved && !promoted {
 			continue
 		}
-		for _, vhost := range n.listening(id) {
-			n.tell(ctx, vhost, now, moved, promoted)
+		for _, vhost := range a.listening(id) {
+			a.tell(ctx, vhost, now, moved, promoted)
 		}
 	}
 }
 
 // listening are the vhosts of a group in which something is bound to an exchange of the broker's own.
-func (n *Node) listening(group uint64) (names []string) {
-	n.groups.View(group, func(m *core.Machine) {
+func (a *announcer) listening(group uint64) (names []string) {
+	a.groups.View(group, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
 			if slices.ContainsFunc(hostExchanges, func(exchange string) bool { return m.HasBindings(v.Name, exchange) }) {
 				names = append(names, v.Name)
@@ -105,16 +117,16 @@ func (n *Node) listening(group uint64) (names []string) {
 	return names
 }
 
-func (n *Node) tell(ctx context.Context, vhost string, now standing, moved, promoted bool) {
+func (a *announcer) tell(ctx context.Context, vhost string, now standing, moved, promoted bool) {
 	if moved {
 		for _, exchange := range hostExchanges {
 			key, properties, body := v091.AnnounceHosts(exchange, now.hosts)
-			n.say(ctx, toSay{vhost, exchange, key, properties, body})
+			a.say(ctx, toSay{vhost, exchange, key, properties, body})
 		}
 	}
 	if promoted {
 		properties, body := v091.AnnounceGeneration(now.generation)
-		n.say(ctx, toSay{vhost, "amq.session", "generation", properties, body})
+		a.say(ctx, toSay{vhost, "amq.session", "generation", properties, body})
 	}
 }
 
@@ -126,12 +138,12 @@ func (mute) Closed(*session.Error)  {}
 func (mute) Ending() bool           { return false }
 
 // say publishes a message on a session of the broker's own.
-func (n *Node) say(ctx context.Context, m toSay) {
+func (a *announcer) say(ctx context.Context, m toSay) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	s, err := n.broker.Attach(ctx, session.Attach{Vhost: m.vhost, Connection: announceName, Own: true}, mute{})
+	s, err := a.broker.Attach(ctx, session.Attach{Vhost: m.vhost, Connection: announceName, Own: true}, mute{})
 	if err != nil {
-		n.log.Warn("cannot announce", "vhost", m.vhost, "key", m.key, "error", err)
+		a.log.Warn("cannot announce", "vhost", m.vhost, "key", m.key, "error", err)
 		return
 	}
 	defer s.End()

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"net"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 )
 
@@ -22,4 +24,23 @@ func (n *Node) isAdministrator(user string) bool {
 func (n *Node) isOwnPort(port int) bool {
 	return slices.ContainsFunc(n.Listeners(), func(l api.Listener) bool { return l.Port == port }) ||
 		slices.ContainsFunc(n.hosts(), func(address string) bool { _, advertised := management.HostPort(address); return advertised == port })
+}
+
+// inside is a connection from an insider.
+type inside struct {
+	net.Conn
+	from login.Bridge
+}
+
+func (c inside) RemoteAddr() net.Addr { return c.from }
+
+// enter opens a connection within the process.
+func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
+	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
+	if _, err := n.logins.Owner(from); err != nil {
+		return nil, err
+	}
+	client, server := net.Pipe()
+	n.clients.Take(inside{server, from})
+	return client, nil
 }

@@ -86,7 +86,7 @@ func TestSettingAShovelAgainUnchangedKeepsItsOwner(t *testing.T) {
 	n := tenants(t, "q")
 	const path, value = "/api/parameters/shovel/a/s", `{"value":{"src-uri":"amqp:///b","src-queue":"q","dest-uri":"amqp:///a","dest-queue":"out","reconnect-delay":1}}`
 	owner := func() string {
-		for b := range n.knownBridges() {
+		for b := range n.newBridgeFinder().knownBridges() {
 			return b.User
 		}
 		return ""
@@ -169,7 +169,7 @@ func TestQueuesThatFederateEachOtherComeToRest(t *testing.T) {
 	for vhost, ch := range channels {
 		succeed(t, ch.Publish("", "q", false, false, amqp.Publishing{}))
 		<-deliveries[vhost]
-		if d := n.bridgesLook().Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
+		if d := bridgesLook(n.viewVhost).Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
 			t.Errorf("with its only application busy, %s has the demand %+v", vhost, d)
 		}
 	}

@@ -2,28 +2,20 @@ package node
 
 import (
 	"context"
-	"net"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/login"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // Bridges run where their vhost's group is led. What they do in this cluster goes through connections within the process, which log in as who
 // has set the bridge, without a password.
-
-// inside is a connection from an insider.
-type inside struct {
-	net.Conn
-	from login.Bridge
-}
-
-func (c inside) RemoteAddr() net.Addr { return c.from }
 
 func (n *Node) openBridges() error {
 	guard, err := bridge.NewGuard(n.cfg.BridgeHostList())
@@ -31,7 +23,7 @@ func (n *Node) openBridges() error {
 		return err // config.Validate has looked
 	}
 	n.bridges = bridge.New(bridge.Options{
-		Guard: guard, Rights: n.bridgeRights(), Known: n.knownBridges, Look: n.bridgesLook(), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
+		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(n.viewVhost), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
 		Positions: bridge.Positions{
 			Load: func(b bridge.Bridge) string { return n.management.BridgePosition(b) },
 			Store: func(ctx context.Context, b bridge.Bridge, value string) error {
@@ -43,15 +35,31 @@ func (n *Node) openBridges() error {
 	return nil
 }
 
+// bridgeFinder finds the configured shovels and federation links. Only the supervisor's goroutine
+// uses it.
+type bridgeFinder struct {
+	groups          *groups.Set
+	ready           func() error
+	vhostHome       func(vhost string) (session.Home, bool)
+	isAdministrator func(user string) bool
+	federates       map[string]federated // by vhost
+}
+
+func (n *Node) newBridgeFinder() *bridgeFinder {
+	return &bridgeFinder{
+		groups: n.groups, ready: n.Ready, vhostHome: n.vhostHome, isAdministrator: n.isAdministrator, federates: map[string]federated{},
+	}
+}
+
 // knownBridges are those of all vhosts, and which of them this node runs.
-func (n *Node) knownBridges() map[bridge.Bridge]bool {
-	if n.Ready() != nil || n.groups.IsStandby() || n.site.ReadOnly() != nil {
+func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
+	if f.ready() != nil || f.groups.IsStandby() {
 		return nil
 	}
 	known := map[bridge.Bridge]bool{}
-	for _, group := range n.groups.Data() {
+	for _, group := range f.groups.Data() {
 		var list []bridge.Bridge
-		n.groups.View(group, func(m *core.Machine) {
+		f.groups.View(group, func(m *core.Machine) {
 			for _, p := range m.AllVhostParameters() {
 				list = append(list, management.BridgeOf(m, p))
 			}
@@ -59,10 +67,10 @@ func (n *Node) knownBridges() map[bridge.Bridge]bool {
 		if len(list) == 0 {
 			continue
 		}
-		leads := n.groups.Leads(group)
+		leads := f.groups.Leads(group)
 		federates := map[string][]bridge.Bridge{}
 		for _, b := range list {
-			home, ok := n.vhostHome(b.Vhost)
+			home, ok := f.vhostHome(b.Vhost)
 			switch b.VhostID = home.ID; {
 			case !ok:
 			case b.Component == bridge.ComponentShovel:
@@ -72,7 +80,7 @@ func (n *Node) knownBridges() map[bridge.Bridge]bool {
 			}
 		}
 		for vhost, parameters := range federates {
-			for _, link := range bridge.Links(parameters, n.federated(group, vhost), n.isAdministrator) {
+			for _, link := range bridge.Links(parameters, f.federated(group, vhost), f.isAdministrator) {
 				known[link] = leads
 			}
 		}
@@ -89,11 +97,11 @@ type federated struct {
 }
 
 // federated are the exchanges and queues of a vhost that a policy federates. For the supervisor's goroutine.
-func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
-	if known := n.federates[vhost]; time.Now().Before(known.until) {
+func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated {
+	if known := f.federates[vhost]; time.Now().Before(known.until) {
 		return known.list
 	}
-	replica, ok := n.groups.Local(group)
+	replica, ok := f.groups.Local(group)
 	if !ok {
 		return nil
 	}
@@ -129,19 +137,19 @@ func (n *Node) federated(group uint64, vhost string) []bridge.Federated {
 			}
 		})
 	}
-	n.federates[vhost] = federated{list, time.Now().Add(federatedFor)}
+	f.federates[vhost] = federated{list, time.Now().Add(federatedFor)}
 	return list
 }
 
 // bridgesLook shows bridges what there is.
-func (n *Node) bridgesLook() bridge.Look {
+func bridgesLook(viewVhost func(vhost string, read func(*core.Machine))) bridge.Look {
 	return bridge.Look{
 		Queue: func(vhost, name string) (d bridge.Demand) {
-			n.viewVhost(vhost, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
+			viewVhost(vhost, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
 			return d
 		},
 		Exchange: func(vhost, name string) (x bridge.Exchange) {
-			n.viewVhost(vhost, func(m *core.Machine) {
+			viewVhost(vhost, func(m *core.Machine) {
 				for at := (core.Place{}); !at.Ended(); {
 					for _, e := range m.Exchanges(vhost, &at, sessionsAtOnce) {
 						if e.Name == name {
@@ -153,7 +161,7 @@ func (n *Node) bridgesLook() bridge.Look {
 			return x
 		},
 		Bindings: func(vhost, exchange string) (list []bridge.Binding) {
-			n.viewVhost(vhost, func(m *core.Machine) {
+			viewVhost(vhost, func(m *core.Machine) {
 				for _, b := range m.BindingsBy(vhost, exchange) {
 					list = append(list, bridge.Binding{Destination: b.Destination, Key: b.Key, Arguments: tableOf(b.Arguments)})
 				}
@@ -171,8 +179,8 @@ func tableOf(b []byte) amqp.Table {
 
 func clientTable(t message.Table) amqp.Table {
 	out := amqp.Table{}
-	for _, f := range t {
-		out[f.Key] = clientValue(f.Value)
+	for _, field := range t {
+		out[field.Key] = clientValue(field.Value)
 	}
 	return out
 }
@@ -195,15 +203,4 @@ func clientValue(v any) any {
 		return int64(v)
 	}
 	return v
-}
-
-// enter opens a connection within the process.
-func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
-	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
-	if _, err := n.logins.Owner(from); err != nil {
-		return nil, err
-	}
-	client, server := net.Pipe()
-	n.clients.Take(inside{server, from})
-	return client, nil
 }

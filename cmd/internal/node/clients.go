@@ -7,8 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -29,9 +31,14 @@ func (n *Node) openClients() error {
 			injected = n.tracer.Context
 		}
 	}
+	holders := &occupancy{groups: n.groups, broker: n.broker, vhostHome: n.vhostHome}
+	holders.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
+		defer panics.Recover(n.log, panics.Peer, nil)
+		return n.management.Attached(ctx, node, sessions)
+	})
 	n.clients = amqp.New(amqp.Options{
 		Endpoint: endpoint.Options{
-			Attach:          n.attachClient,
+			Attach:          holders.attachClient,
 			Authenticate:    n.logins.Password,
 			Certified:       n.logins.Certificate,
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
@@ -39,8 +46,8 @@ func (n *Node) openClients() error {
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
 			Hosts:           n.hosts,
-			Announce:        n.sayToQueue,
-			Occupied:        n.occupied,
+			Announce:        n.announcer.sayToQueue,
+			Occupied:        holders.occupied,
 			Look:            n.look(),
 			Delivered:       delivered,
 			Context:         injected,

@@ -13,7 +13,7 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 		n.site.Applied(fx)
 	}
 	if fx.Unread {
-		n.lettersWait()
+		n.letters.wake()
 	}
 	if len(fx.Steps) > 0 {
 		n.stepsOver(group, fx)

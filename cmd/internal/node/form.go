@@ -29,7 +29,7 @@ func (n *Node) form(ctx context.Context) {
 	defer tick.Stop()
 	var proposed proposal
 	var since, waiting time.Time
-	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.unraised())
+	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.levels.unraised())
 	for {
 		var changed <-chan struct{} // what was proposed may have come; asked for before anybody looks
 		if g, err := n.groups.Raft(proposed.group); err == nil && !proposed.at.IsZero() {
@@ -41,12 +41,12 @@ func (n *Node) form(ctx context.Context) {
 		}
 		if _, unregistered := n.groups.Unregistered(); n.formed.Load() && !unregistered {
 			n.meetOnce.Do(func() { since = time.Now(); close(n.met) })
-			if n.bootstrapping.Store(n.unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
+			if n.bootstrapping.Store(n.levels.unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
 				n.loadDefinitions(ctx)
 			}
 		}
 		if n.Ready() == nil {
-			n.pending.Store(nil) // a standby has what its source has
+			n.loader.pending.Store(nil) // a standby has what its source has
 			n.tellUnmadeUser()
 			n.admitClients()
 			return
@@ -94,33 +94,11 @@ func (n *Node) learn() error {
 		return err
 	}
 	n.clusterID.Store(&id)
-	if !n.groups.IsStandby() && n.servesFirstVhost() && n.hasUsers() {
+	if !n.groups.IsStandby() && servesFirstVhost(n.groups) && hasUsers(n.groups) {
 		n.accounts.Refresh()
 		n.formed.Store(true)
 	}
 	return nil
-}
-
-// servesFirstVhost says whether the first vhost is there, or was: it may have been deleted.
-func (n *Node) servesFirstVhost() bool {
-	v, there, ever := n.registeredFirst()
-	late := !n.groups.Registered(v.Group)
-	return ever && (!there || late && n.hasUsers() || n.holds(v)) // the first user is made after the vhost
-}
-
-// registeredFirst is the first vhost as the system group has it, and whether any vhost was ever registered.
-func (n *Node) registeredFirst() (v core.RegisteredVhost, there, ever bool) {
-	n.groups.View(groups.System, func(m *core.Machine) {
-		if ever = m.VhostsVersion() > 0; ever {
-			v, there = m.RegisteredVhost(firstVhost)
-		}
-	})
-	return v, there, ever
-}
-
-func (n *Node) hasUsers() (has bool) {
-	n.groups.View(groups.System, func(m *core.Machine) { has = len(m.Users()) > 0 })
-	return has
 }
 
 // proposal is the newest proposal of something that the cluster lacks.
@@ -136,37 +114,10 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 	switch {
 	case n.groups.ClusterID() == "":
 		return entry.KindClusterInit, groups.System, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
-	case !n.servesFirstVhost():
-		return n.missingVhost()
+	case !servesFirstVhost(n.groups):
+		return missingVhost(n.groups)
 	}
 	return entry.KindUserPut, groups.System, n.firstUser
-}
-
-// missingVhost is missing for the first vhost. A data group may have it already: it did before the system group knew of
-// vhosts.
-func (n *Node) missingVhost() (kind entry.Kind, group uint64, command func() entry.Command) {
-	v, _, ever := n.registeredFirst()
-	if ever {
-		return entry.KindVhostCreate, v.Group, func() entry.Command { return vhosts.Create(v) }
-	}
-	if h, group := n.heldFirst(); group != 0 {
-		return entry.KindVhostFound, groups.System, func() entry.Command {
-			return &entry.VhostFound{ID: h.ID, Name: h.Name, QueueType: h.QueueType, Group: group}
-		}
-	}
-	return entry.KindVhostPut, groups.System, func() entry.Command {
-		return &entry.VhostPut{ID: uuid.NewString(), Name: firstVhost, Groups: uint64(len(n.groups.Data())), First: true}
-	}
-}
-
-// heldFirst finds the first vhost among the data groups' own.
-func (n *Node) heldFirst() (core.HeldVhost, uint64) {
-	for group, list := range n.held() {
-		if i := slices.IndexFunc(list, func(h core.HeldVhost) bool { return h.Name == firstVhost }); i >= 0 {
-			return list[i], group
-		}
-	}
-	return core.HeldVhost{}, 0
 }
 
 // firstUser is the administrator that a cluster starts with, who may do everything in the first vhost.
@@ -255,4 +206,53 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 	}
 	n.served.Store(true)
 	n.log.Warn("this cluster was promoted and serves now")
+}
+
+// servesFirstVhost says whether the first vhost is there, or was: it may have been deleted.
+func servesFirstVhost(set *groups.Set) bool {
+	v, there, ever := registeredFirst(set)
+	late := !set.Registered(v.Group)
+	return ever && (!there || late && hasUsers(set) || holdsVhost(set, v)) // the first user is made after the vhost
+}
+
+// registeredFirst is the first vhost as the system group has it, and whether any vhost was ever registered.
+func registeredFirst(set *groups.Set) (v core.RegisteredVhost, there, ever bool) {
+	set.View(groups.System, func(m *core.Machine) {
+		if ever = m.VhostsVersion() > 0; ever {
+			v, there = m.RegisteredVhost(firstVhost)
+		}
+	})
+	return v, there, ever
+}
+
+func hasUsers(set *groups.Set) (has bool) {
+	set.View(groups.System, func(m *core.Machine) { has = len(m.Users()) > 0 })
+	return has
+}
+
+// missingVhost is missing for the first vhost. A data group may have it already: it did before the system group knew of
+// vhosts.
+func missingVhost(set *groups.Set) (kind entry.Kind, group uint64, command func() entry.Command) {
+	v, _, ever := registeredFirst(set)
+	if ever {
+		return entry.KindVhostCreate, v.Group, func() entry.Command { return vhosts.Create(v) }
+	}
+	if h, group := heldFirst(set); group != 0 {
+		return entry.KindVhostFound, groups.System, func() entry.Command {
+			return &entry.VhostFound{ID: h.ID, Name: h.Name, QueueType: h.QueueType, Group: group}
+		}
+	}
+	return entry.KindVhostPut, groups.System, func() entry.Command {
+		return &entry.VhostPut{ID: uuid.NewString(), Name: firstVhost, Groups: uint64(len(set.Data())), First: true}
+	}
+}
+
+// heldFirst finds the first vhost among the data groups' own.
+func heldFirst(set *groups.Set) (core.HeldVhost, uint64) {
+	for group, list := range heldVhosts(set) {
+		if i := slices.IndexFunc(list, func(h core.HeldVhost) bool { return h.Name == firstVhost }); i >= 0 {
+			return list[i], group
+		}
+	}
+	return core.HeldVhost{}, 0
 }

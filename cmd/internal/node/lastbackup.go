@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -24,8 +27,11 @@ const (
 // reports it to the nodes that it reads from; each node saves it and shares it with the others. It
 // is not in the log, because a backup's token may only read.
 type lastBackup struct {
+	groups  *groups.Set
+	dir     *datadir.Dir
+	log     *slog.Logger
 	until   atomic.Int64  // Unix ms, 0 for no backup
-	changed chan struct{} // wakes shareLastBackup
+	changed chan struct{} // wakes Run
 }
 
 // backupRecord is the content of the file, and the question and answer between nodes.
@@ -47,73 +53,72 @@ func (l *lastBackup) note(until int64) {
 	}
 }
 
-// lastBackupAge returns the age of the last good backup in seconds, or nil if none is known.
-func (n *Node) lastBackupAge() *float64 {
-	until := n.backedUp.until.Load()
+// age returns the age of the last good backup in seconds, or nil if none is known.
+func (l *lastBackup) age() *float64 {
+	until := l.until.Load()
 	if until == 0 {
 		return nil
 	}
 	return new(max(0, time.Since(time.UnixMilli(until)).Seconds()))
 }
 
-// answerAboutBackup exchanges records with another node, and reports whether it asked for that.
-func (n *Node) answerAboutBackup(question []byte) (answer []byte, about bool) {
+// answer exchanges records with another node, and reports whether it asked for that.
+func (l *lastBackup) answer(question []byte) (answer []byte, about bool) {
 	var theirs backupRecord
 	if json.Unmarshal(question, &theirs) != nil || theirs.Want != wantLastBackup {
 		return nil, false
 	}
-	n.backedUp.note(theirs.Until)
-	return n.backupRecord(), true
+	l.note(theirs.Until)
+	return l.record(), true
 }
 
-func (n *Node) backupRecord() []byte {
-	b, _ := json.Marshal(backupRecord{wantLastBackup, n.backedUp.until.Load()}) // it cannot fail
+func (l *lastBackup) record() []byte {
+	b, _ := json.Marshal(backupRecord{wantLastBackup, l.until.Load()}) // it cannot fail
 	return b
 }
 
-// loadLastBackup reads the saved record. A damaged file does not stop the node.
-func (n *Node) loadLastBackup() {
-	n.backedUp.changed = make(chan struct{}, 1)
+// load reads the saved record. A damaged file does not stop the node.
+func (l *lastBackup) load() {
 	var saved backupRecord
-	b, err := durable.Read(n.dir.FS(), n.dir.Path(lastBackupFile), 1<<10)
+	b, err := durable.Read(l.dir.FS(), l.dir.Path(lastBackupFile), 1<<10)
 	if err == nil {
 		err = json.Unmarshal(b, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		n.log.Warn("the time of the last backup cannot be read", "file", lastBackupFile, "error", err)
+		l.log.Warn("the time of the last backup cannot be read", "file", lastBackupFile, "error", err)
 	}
-	n.backedUp.until.Store(saved.Until)
+	l.until.Store(saved.Until)
 }
 
-// shareLastBackup saves the record and exchanges it with the other nodes until ctx ends.
-func (n *Node) shareLastBackup(ctx context.Context) {
-	saved := n.backedUp.until.Load()
+// Run saves the record and exchanges it with the other nodes until ctx ends.
+func (l *lastBackup) Run(ctx context.Context) {
+	saved := l.until.Load()
 	for ctx.Err() == nil {
 		select {
-		case <-n.backedUp.changed:
+		case <-l.changed:
 		case <-time.After(lastBackupShare):
 		case <-ctx.Done():
 		}
-		if until := n.backedUp.until.Load(); until != saved {
-			if err := durable.Replace(n.dir.FS(), n.dir.Path(lastBackupFile), n.backupRecord()); err != nil {
-				n.log.Warn("the time of the last backup cannot be saved", "error", err)
+		if until := l.until.Load(); until != saved {
+			if err := durable.Replace(l.dir.FS(), l.dir.Path(lastBackupFile), l.record()); err != nil {
+				l.log.Warn("the time of the last backup cannot be saved", "error", err)
 			} else {
 				saved = until
 			}
 		}
-		for _, peer := range n.groups.Members() {
-			if peer != n.cfg.NodeID && saved != 0 && ctx.Err() == nil {
-				n.tellLastBackup(ctx, peer)
+		for _, peer := range l.groups.Members() {
+			if peer != l.groups.Self() && saved != 0 && ctx.Err() == nil {
+				l.tell(ctx, peer)
 			}
 		}
 	}
 }
 
-// tellLastBackup sends the record to a node. One that does not answer gets it in the next round.
-func (n *Node) tellLastBackup(ctx context.Context, peer uint64) {
+// tell sends the record to a node. One that does not answer gets it in the next round.
+func (l *lastBackup) tell(ctx context.Context, peer uint64) {
 	ctx, cancel := context.WithTimeout(ctx, lastBackupTimeout)
 	defer cancel()
-	if answer, err := n.raft.Ask(ctx, peer, n.backupRecord()); err == nil {
-		n.answerAboutBackup(answer)
+	if answer, err := l.groups.Node().Ask(ctx, peer, l.record()); err == nil {
+		l.answer(answer)
 	}
 }

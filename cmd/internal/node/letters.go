@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -16,47 +18,55 @@ const (
 	lettersLook = time.Second
 )
 
-// lettersWait wakes readLetters.
-func (n *Node) lettersWait() {
+// letterReader reads the messages of dead letters from the log, which a state machine cannot do.
+// See core.Machine.Unread.
+type letterReader struct {
+	groups *groups.Set
+	log    *slog.Logger
+	woken  chan struct{}
+}
+
+// wake wakes Run.
+func (l *letterReader) wake() {
 	select {
-	case n.letters <- struct{}{}:
+	case l.woken <- struct{}{}:
 	default:
 	}
 }
 
-// readLetters reads the records of dead letters in the groups that this node leads, for a machine cannot: core.Machine.Unread.
-func (n *Node) readLetters(ctx context.Context) {
+// Run reads the records of dead letters in the groups that this node leads, for a machine cannot: core.Machine.Unread.
+func (l *letterReader) Run(ctx context.Context) {
 	look := time.NewTicker(lettersLook)
 	defer look.Stop()
 	work := map[uint64]core.Work{}
 	told := map[uint64]core.Unread{} // the first of those that were read last, by group
 	for {
 		select {
-		case <-n.letters:
+		case <-l.woken:
 		case <-look.C:
 			clear(told)
-			n.logOverruns(work)
+			l.logOverruns(work)
 		case <-ctx.Done():
 			return
 		}
-		for _, g := range n.groups.Locals() {
-			n.readLettersOf(g.ID, told)
+		for _, g := range l.groups.Locals() {
+			l.read(g.ID, told)
 		}
 	}
 }
 
-func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
+func (l *letterReader) read(group uint64, told map[uint64]core.Unread) {
 	var list []core.Unread
-	n.groups.TryView(group, func(m *core.Machine) { list = m.Unread(lettersMax) })
-	if len(list) == 0 || list[0] == told[group] || n.groups.IsStandby() || !n.groups.Leads(group) {
+	l.groups.TryView(group, func(m *core.Machine) { list = m.Unread(lettersMax) })
+	if len(list) == 0 || list[0] == told[group] || l.groups.IsStandby() || !l.groups.Leads(group) {
 		return
 	}
 	told[group] = list[0]
 	var commands []byte
 	for _, x := range list {
-		record, err := n.groups.Content(group, x.Loc, x.Size)
+		record, err := l.groups.Content(group, x.Loc, x.Size)
 		if err != nil {
-			log := n.log
+			log := l.log
 			if x.Trace != "" {
 				log = log.With("trace_id", tracing.ID(x.Trace))
 			}
@@ -67,7 +77,24 @@ func (n *Node) readLettersOf(group uint64, told map[uint64]core.Unread) {
 			break
 		}
 	}
-	if err := n.groups.Propose(group, commands); err != nil {
-		n.log.Debug("proposal refused", "group", group, "error", err)
+	if err := l.groups.Propose(group, commands); err != nil {
+		l.log.Debug("proposal refused", "group", group, "error", err)
+	}
+}
+
+// logOverruns warns of dead letters and delayed messages that have met the work limit since the last
+// call: no client is told of those. seen has the counters of that call, by group.
+func (l *letterReader) logOverruns(seen map[uint64]core.Work) {
+	for _, g := range l.groups.All() {
+		var now core.Work
+		l.groups.View(g, func(m *core.Machine) { now = m.Work() })
+		warn := func(text string, now, before core.Overrun) {
+			if now.Count > before.Count {
+				l.log.Warn(text, "group", g, "count", now.Count-before.Count, "reason", now.Text)
+			}
+		}
+		warn("messages are held back at the work limit", now.Held, seen[g].Held)
+		warn("copies of dead letters were dropped at the work limit", now.Dropped, seen[g].Dropped)
+		seen[g] = now
 	}
 }

@@ -74,8 +74,8 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 
 	source = startNewer(t, from)
 	ready(t, source)
-	eventually(t, "the source's member has told what it reads", func() bool { return source.membersLevel() == newest })
-	if level, by := source.raisable(); level != entry.Level || by != reader {
+	eventually(t, "the source's member has told what it reads", func() bool { return source.levels.membersLevel() == newest })
+	if level, by := source.levels.raisable(); level != entry.Level || by != reader {
 		t.Errorf("it may be raised to %d; held by %q, want %q", level, by, reader)
 	}
 	if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
@@ -127,7 +127,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	stop(t, second)
 	second = startNewer(t, all[1])
 	awaits(t, first, second)
-	before := first.rise()
+	before := first.levels.rise()
 	if left := time.Until(time.UnixMilli(before.From)); left < returnTime-time.Minute || left > returnTime {
 		t.Errorf("it is raised in %v", left)
 	}
@@ -137,10 +137,10 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	stop(t, second)
 	second = startNewer(t, all[1])
 	awaits(t, first, second)
-	if again := first.rise(); again.From <= before.From {
+	if again := first.levels.rise(); again.From <= before.From {
 		t.Errorf("the day that began at %d goes on with %d", before.From, again.From)
 	}
-	if first.due(newest) || second.due(newest) || first.written() != entry.Level {
+	if first.levels.due(newest) || second.levels.due(newest) || first.levels.written() != entry.Level {
 		t.Fatal("the feature level is raised while nodes may go back")
 	}
 
@@ -148,7 +148,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 		t.Fatal(err)
 	}
 	raised(t, newest, first, second)
-	eventually(t, "nothing is left to wait for", func() bool { return first.rise() == core.Rise{} })
+	eventually(t, "nothing is left to wait for", func() bool { return first.levels.rise() == core.Rise{} })
 	eventually(t, "the folder says so", func() bool { return second.dir.Identity().Level == newest })
 	stop(t, second)
 	_, err := Start(t.Context(), options(t, all[1]))

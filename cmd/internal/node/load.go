@@ -6,13 +6,16 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -40,64 +43,72 @@ type toLoad struct {
 	hash    string
 }
 
+// loader loads the definitions that a node is started with.
+type loader struct {
+	cfg     *config.Config
+	dir     *datadir.Dir
+	log     *slog.Logger
+	pending atomic.Pointer[toLoad] // nil if nothing is left to load
+}
+
 // takeDefinitions reads the files that the node is started with, or what an earlier run has left to do. Errors list every fault of
 // the files of a first start.
-func (n *Node) takeDefinitions() error {
-	text, err := n.dir.ReadFile(pendingFile)
+func (l *loader) takeDefinitions() error {
+	text, err := l.dir.ReadFile(pendingFile)
 	if err == nil {
-		n.pending.Store(&toLoad{sources: []definitions.Source{{Text: text}}, first: true})
+		l.pending.Store(&toLoad{sources: []definitions.Source{{Text: text}}, first: true})
 		return nil
 	}
 	if !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("data folder: %w", err)
 	}
-	if n.cfg.LoadDefinitions == "" || n.cfg.Join != "" {
+	if l.cfg.LoadDefinitions == "" || l.cfg.Join != "" {
 		return nil
 	}
-	sources, err := readSources(n.cfg.LoadDefinitions)
-	load := toLoad{sources: sources, first: n.dir.Fresh(), hash: hashOf(sources)}
+	sources, err := readSources(l.cfg.LoadDefinitions)
+	load := toLoad{sources: sources, first: l.dir.Fresh(), hash: hashOf(sources)}
 	switch {
 	case err != nil && load.first:
 		return fmt.Errorf("--load-definitions: %w", err)
 	case err != nil:
-		n.log.Warn("definitions are not looked at", "error", err)
+		l.log.Warn("definitions are not looked at", "error", err)
 	case load.first:
-		return n.validate(&load)
+		return l.validate(&load)
 	default:
-		n.takeChanged(&load)
+		l.takeChanged(&load)
 	}
 	return nil
 }
 
 // validate has definitions loaded at a first start, if they are good.
-func (n *Node) validate(load *toLoad) error {
+func (l *loader) validate(load *toLoad) error {
 	d, err := definitions.Read("", load.sources...)
 	if err == nil {
-		if _, err = definitions.Check(d, n.firstState(), n.cfg.SkipRefused); err != nil {
+		if _, err = definitions.Check(d, l.firstState(), l.cfg.SkipRefused); err != nil {
 			err = fmt.Errorf("%w\n(--skip-refused leaves that out, and loads the rest)", err)
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("--load-definitions: %s:\n%w", n.cfg.LoadDefinitions, err)
+		return fmt.Errorf("--load-definitions: %s:\n%w", l.cfg.LoadDefinitions, err)
 	}
-	n.pending.Store(load)
+	l.pending.Store(load)
 	return nil
 }
 
 // takeChanged has definitions loaded at a later start, if they are not those that were loaded last.
-func (n *Node) takeChanged(load *toLoad) {
-	last, err := n.dir.ReadFile(loadedFile)
+func (l *loader) takeChanged(load *toLoad) {
+	last, err := l.dir.ReadFile(loadedFile)
 	switch {
 	case errors.Is(err, os.ErrNotExist): // of a version that loaded them at the first start alone
-		n.log.Info("definitions are taken for loaded: they are loaded again when they change", "path", n.cfg.LoadDefinitions)
-		err = n.dir.Replace(loadedFile, []byte(load.hash))
+		l.log.Info("definitions are taken for loaded: they are loaded again when they change", "path", l.cfg.LoadDefinitions)
+		err = l.dir.Replace(loadedFile, []byte(load.hash))
 	case err == nil && string(last) == load.hash:
-		n.log.Info("definitions have not changed since they were loaded", "path", n.cfg.LoadDefinitions)
+		l.log.Info("definitions have not changed since they were loaded", "path", l.cfg.LoadDefinitions)
 	case err == nil:
-		n.pending.Store(load)
+		l.pending.Store(load)
 	}
 	if err != nil {
-		n.log.Warn("definitions are not looked at", "error", err)
+		l.log.Warn("definitions are not looked at", "error", err)
 	}
 }
 
@@ -154,16 +165,16 @@ func hashOf(sources []definitions.Source) string {
 }
 
 // firstState is what a cluster has when it has formed.
-func (n *Node) firstState() definitions.State {
+func (l *loader) firstState() definitions.State {
 	state := management.DefinitionRules()
-	state.Users = []string{n.cfg.DefaultUser}
+	state.Users = []string{l.cfg.DefaultUser}
 	state.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == firstVhost }
 	return state
 }
 
 // keepDefinitions copies what a first start is to load into the data folder.
-func (n *Node) keepDefinitions() error {
-	load := n.pending.Load()
+func (l *loader) keepDefinitions() error {
+	load := l.pending.Load()
 	if load == nil || !load.first || load.hash == "" {
 		return nil
 	}
@@ -171,12 +182,35 @@ func (n *Node) keepDefinitions() error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.dir.Replace(pendingFile, d.Text()), n.dir.Replace(loadedFile, []byte(load.hash)))
+	return errors.Join(l.dir.Replace(pendingFile, d.Text()), l.dir.Replace(loadedFile, []byte(load.hash)))
+}
+
+// bringsAdministrator says whether the definitions that the cluster is made with have its first user, or an administrator to take its place.
+func (l *loader) bringsAdministrator() bool {
+	load := l.pending.Load()
+	if load == nil || !load.first {
+		return false
+	}
+	d, err := definitions.Read("", load.sources...)
+	if err != nil {
+		return false // which is told where they are loaded
+	}
+	itself, another := l.administratorIn(d)
+	return itself || another
+}
+
+// administratorIn says whether definitions have the first user, and whether they have an administrator of another name.
+func (l *loader) administratorIn(d *definitions.File) (itself, another bool) {
+	for _, u := range d.Users {
+		itself = itself || u.Name == l.cfg.DefaultUser
+		another = another || u.Tags != nil && slices.Contains(*u.Tags, api.TagAdministrator)
+	}
+	return itself, another
 }
 
 // loadDefinitions carries out what is to be loaded, and tries again until the cluster takes it.
 func (n *Node) loadDefinitions(ctx context.Context) {
-	load := n.pending.Load()
+	load := n.loader.pending.Load()
 	if load == nil {
 		return
 	}
@@ -191,16 +225,16 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 				n.log.Warn("definitions: left out", "what", what)
 			}
 			n.log.Info("definitions are loaded", "path", n.cfg.LoadDefinitions)
-			n.pending.Store(nil)
+			n.loader.pending.Store(nil)
 			return
-		case errors.As(err, new(api.Unavailable)), load.first && n.unraised(): // and then it may lack the feature level alone
+		case errors.As(err, new(api.Unavailable)), load.first && n.levels.unraised(): // and then it may lack the feature level alone
 			n.log.Warn("definitions are not loaded yet", "error", err)
 		case load.first:
 			n.o.Fatal(fmt.Errorf("load definitions: %w", err))
 			return
 		default:
 			n.log.Error("definitions have changed, and are not loaded", "path", n.cfg.LoadDefinitions, "error", err)
-			n.pending.Store(nil)
+			n.loader.pending.Store(nil)
 			return
 		}
 		select {
@@ -229,14 +263,14 @@ func (n *Node) dropFirstUser(ctx context.Context, sources []definitions.Source) 
 	if err != nil {
 		return err
 	}
-	if itself, another := n.administratorIn(d); itself || !another || !n.hasUser(n.cfg.DefaultUser) {
+	if itself, another := n.loader.administratorIn(d); itself || !another || !hasUser(n.groups, n.cfg.DefaultUser) {
 		return nil
 	}
 	return n.accounts.DeleteUser(ctx, loadedBy, n.cfg.DefaultUser)
 }
 
-func (n *Node) hasUser(name string) (has bool) {
-	n.groups.View(groups.System, func(m *core.Machine) {
+func hasUser(set *groups.Set, name string) (has bool) {
+	set.View(groups.System, func(m *core.Machine) {
 		has = slices.ContainsFunc(m.Users(), func(u core.UserInfo) bool { return u.Name == name })
 	})
 	return has

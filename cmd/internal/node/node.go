@@ -84,23 +84,20 @@ type Node struct {
 	store  *store.DB
 	raft   *replication.Node
 	broker *session.Broker
-	roll   *roll
 
 	listeners  []port
 	shares     descriptors.Shares
 	clients    *amqp.Server
 	bridges    *bridge.Supervisor
-	federates  map[string]federated // by vhost
 	clientTLS  *tls.Config
 	accounts   *management.Accounts
-	alarms     *alarms
 	site       *standby.Site
 	downloaded bool // this process has downloaded an initial snapshot
-	backedUp   lastBackup
 	seeded     bool // the groups began with a source's snapshot
 	gate       *gate.Gate
 
 	management *management.Cluster
+	tasks
 
 	adminTLS       *tls.Config // nil: the admin port is plain
 	adminHandler   swappableHandler
@@ -112,11 +109,8 @@ type Node struct {
 	password   string // of the first user
 	noPassword error  // why it is not known
 
-	pending       atomic.Pointer[toLoad]
-	announcements chan toSay
-	letters       chan struct{} // wakes readLetters
-	gapsFound     chan struct{} // wakes fetchStreams
-	unattended    bool          // it has joined, or is to, and nobody will promote it: findPlace
+	loader        *loader
+	unattended    bool // it has joined, or is to, and nobody will promote it: findPlace
 	clusterID     atomic.Pointer[string]
 	formed        atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
 	bootstrapping atomic.Bool // the cluster is new, and its groups have not come to their first feature level
@@ -151,13 +145,9 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 	n := &Node{
 		limits: reached, o: o, cfg: o.Config, log: o.Logger, dir: dir, metrics: telemetry.NewMetrics(o.Logger),
 		met: make(chan struct{}), ready: make(chan struct{}),
-		announcements: make(chan toSay, announcementsMax),
-		letters:       make(chan struct{}, 1),
-		gapsFound:     make(chan struct{}, 1),
-		federates:     map[string]federated{},
-		alarms:        newAlarms(o),
-		shares:        descriptors.Of(listener.FilesMax()),
+		shares: descriptors.Of(listener.FilesMax()),
 	}
+	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
 	return n
 }
 
@@ -165,7 +155,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.listen(); err != nil {
 		return err
 	}
-	if err := n.takeDefinitions(); err != nil {
+	if err := n.loader.takeDefinitions(); err != nil {
 		return err
 	}
 	if err := n.takePassword(); err != nil {
@@ -178,7 +168,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.claim(ctx, seed); err != nil {
 		return err
 	}
-	if err := n.keepDefinitions(); err != nil {
+	if err := n.loader.keepDefinitions(); err != nil {
 		return err
 	}
 	if err := n.openAudit(); err != nil {
@@ -201,7 +191,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openBridges(); err != nil {
 		return err
 	}
-	n.loadLastBackup()
+	n.backedUp.load()
 	n.manage()
 	if err := n.startRaft(n.cfg.Peer); err != nil {
 		return err
@@ -213,21 +203,7 @@ func (n *Node) start(ctx context.Context) error {
 		stop()
 		return errors.Join(err, n.raft.Stop(ctx))
 	}
-	n.spawn(work, panics.Task, n.accounts.Watch)
-	n.spawn(work, panics.Task, n.management.Run)
-	n.spawn(work, panics.Task, n.watchAlarms)
-	n.spawn(work, panics.Task, n.form)
-	n.spawn(work, panics.Task, n.becomeVoter)
-	n.spawn(work, panics.Task, n.tellAddress)
-	n.spawn(work, panics.Task, n.correctPeerAddress)
-	n.spawn(work, panics.Task, n.speak)
-	n.spawn(work, panics.Task, n.reconcile)
-	n.spawn(work, panics.Task, n.raiseLevels)
-	n.spawn(work, panics.Task, n.readLetters)
-	n.spawn(work, panics.Task, n.watchTraces)
-	n.spawn(work, panics.Task, n.fetchStreams)
-	n.spawn(work, panics.Task, n.shareLastBackup)
-	n.spawn(work, panics.Bridge, n.bridges.Run)
+	n.runTasks(work)
 	return nil
 }
 
@@ -253,6 +229,7 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	n.groups = groups.New(n.cfg.NodeID, want.Groups)
 	id := n.dir.Identity().ClusterID
 	n.clusterID.Store(&id)
+	n.newTasks()
 	return nil
 }
 
@@ -266,9 +243,9 @@ func (n *Node) openStore() error {
 		Logger:   n.log,
 		Fatal:    n.o.Fatal,
 		FilesMax: n.shares.Store,
-		Level:    n.level(),
+		Level:    n.levels.reads,
 		Skip:     skip,
-		Wanted:   n.streamGaps,
+		Wanted:   n.streams.wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
 	})
@@ -291,14 +268,10 @@ func (n *Node) openStore() error {
 		submit[r.ID], contents[r.ID], streams[r.ID] = r, r.State, r.State
 	}
 	n.openAccounts()
-	n.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
-		defer panics.Recover(n.log, panics.Peer, nil)
-		return n.management.Attached(ctx, node, sessions)
-	})
 	trace, published := n.trace()
 	n.broker = session.New(session.Options{
 		Trace: trace, Published: published,
-		Level: func(group uint64) (uint64, string) { return n.groups.Level(group), n.levelHeld() },
+		Level: func(group uint64) (uint64, string) { return n.groups.Level(group), n.levels.levelHeld() },
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.gate.Reader(group, stream, streams[group].Read(stream, offset, since))
 		},
@@ -311,6 +284,7 @@ func (n *Node) openStore() error {
 		IsTopic: n.isTopic, Logger: n.log,
 		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
+	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker
 	n.openSite()
 	return nil
 }
@@ -355,10 +329,10 @@ func (n *Node) startRaft(listen string) error {
 		Fatal:  n.o.Fatal,
 		Wall:   n.o.Wall,
 		Answer: func(_ uint64, question []byte) []byte {
-			if answer, about := n.answerAboutStream(question); about {
+			if answer, about := n.streams.answer(question); about {
 				return answer
 			}
-			if answer, about := n.answerAboutBackup(question); about {
+			if answer, about := n.backedUp.answer(question); about {
 				return answer
 			}
 			return n.management.Answer(question)
@@ -427,7 +401,7 @@ func (n *Node) Ready() error {
 	if full, why := n.raft.ReadOnly(); full {
 		return errors.New(why)
 	}
-	if n.pending.Load() != nil {
+	if n.loader.pending.Load() != nil {
 		return errors.New("definitions are being loaded")
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
@@ -21,26 +22,35 @@ const (
 	rollTimeout  = time.Second           // for a node's answer
 )
 
+// occupancy checks with other nodes whether the holder of an exclusive queue or of a client id is
+// still connected.
+type occupancy struct {
+	groups    *groups.Set
+	broker    *session.Broker
+	roll      *roll
+	vhostHome func(vhost string) (session.Home, bool)
+}
+
 // occupant is the anonymous session that has a queue for itself, and its node. None that is attached to this node counts: what becomes
 // of it is ahead, in the log, of what any client of this node declares from now on.
-func (n *Node) occupant(vhost, queue string) (at uint64, s management.SessionRef, ok bool) {
-	home, ok := n.vhostHome(vhost)
+func (o *occupancy) occupant(vhost, queue string) (at uint64, s management.SessionRef, ok bool) {
+	home, ok := o.vhostHome(vhost)
 	if queue == "" || !ok {
 		return 0, s, false
 	}
 	s.Group = home.Group
-	n.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.Occupant(vhost, queue) })
-	return at, s, at != 0 && at != n.cfg.NodeID
+	o.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.Occupant(vhost, queue) })
+	return at, s, at != 0 && at != o.groups.Self()
 }
 
 // occupied answers what waits until a queue is free or known to be taken, nil for one that is free.
-func (n *Node) occupied(vhost, queue string) (wait func(context.Context)) {
-	at, s, ok := n.occupant(vhost, queue)
+func (o *occupancy) occupied(vhost, queue string) (wait func(context.Context)) {
+	at, s, ok := o.occupant(vhost, queue)
 	if !ok {
 		return nil
 	}
 	return func(ctx context.Context) {
-		n.roll.await(ctx, at, s, func() (uint64, management.SessionRef, bool) { return n.occupant(vhost, queue) })
+		o.roll.await(ctx, at, s, func() (uint64, management.SessionRef, bool) { return o.occupant(vhost, queue) })
 	}
 }
 
@@ -49,8 +59,8 @@ const clientIDWait = 4 * time.Second
 
 // attachClient attaches a connection. If its client id is taken, the holder may be on a node that
 // has died, so it waits for the holder's node and tries once more.
-func (n *Node) attachClient(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
-	attach := endpoint.Sessions(n.broker)
+func (o *occupancy) attachClient(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
+	attach := endpoint.Sessions(o.broker)
 	s, err := attach(ctx, a, e)
 	var refusal *session.Error
 	if a.Client == nil || !errors.As(err, &refusal) || refusal.Code != core.CodePreconditionFailed {
@@ -58,24 +68,24 @@ func (n *Node) attachClient(ctx context.Context, a session.Attach, e session.End
 	}
 	wait, cancel := context.WithTimeout(ctx, clientIDWait)
 	defer cancel()
-	n.awaitClientID(wait, a.Vhost, session.ClientDigest(a.ClientID))
+	o.awaitClientID(wait, a.Vhost, session.ClientDigest(a.ClientID))
 	return attach(ctx, a, e)
 }
 
 // awaitClientID waits until a client id is free, or the node of the connection that has it confirms
 // that connection.
-func (n *Node) awaitClientID(ctx context.Context, vhost, digest string) {
+func (o *occupancy) awaitClientID(ctx context.Context, vhost, digest string) {
 	holder := func() (at uint64, s management.SessionRef, ok bool) {
-		home, ok := n.vhostHome(vhost)
+		home, ok := o.vhostHome(vhost)
 		if !ok {
 			return 0, s, false
 		}
 		s.Group = home.Group
-		n.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.SoleClient(vhost, digest) })
-		return at, s, at != 0 && at != n.cfg.NodeID
+		o.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.SoleClient(vhost, digest) })
+		return at, s, at != 0 && at != o.groups.Self()
 	}
 	if at, s, ok := holder(); ok {
-		n.roll.await(ctx, at, s, holder)
+		o.roll.await(ctx, at, s, holder)
 	}
 }
 

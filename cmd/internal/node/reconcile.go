@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -17,8 +18,15 @@ const reconcileInterval = time.Second
 // stepsLimit bounds what one look proposes.
 const stepsLimit = 1000
 
-// reconcile finishes, where this node leads the system group, what was begun with vhosts and not finished.
-func (n *Node) reconcile(ctx context.Context) {
+// reconciler finishes the creation and deletion of vhosts that was interrupted.
+type reconciler struct {
+	groups *groups.Set
+	log    *slog.Logger
+	formed func() bool
+}
+
+// Run finishes, where this node leads the system group, what was begun with vhosts and not finished.
+func (r *reconciler) Run(ctx context.Context) {
 	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()
 	var seen map[string]bool
@@ -28,21 +36,21 @@ func (n *Node) reconcile(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if n.formed.Load() && !n.groups.IsStandby() && !n.groups.Fenced() && n.groups.Leads(groups.System) {
-			seen = n.reconcileOnce(seen)
+		if r.formed() && !r.groups.IsStandby() && !r.groups.Fenced() && r.groups.Leads(groups.System) {
+			seen = r.reconcileOnce(seen)
 		}
 	}
 }
 
 // reconcileOnce proposes what is left to do and was so at the last look too: somebody may be about it just now. It answers
 // what this look has seen. The data groups are read first: what the system group knows is then no older.
-func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
-	if !n.groups.Registered(groups.System) {
+func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool) {
+	if !r.groups.Registered(groups.System) {
 		return nil
 	}
-	held := n.held()
+	held := heldVhosts(r.groups)
 	var known []core.RegisteredVhost
-	n.groups.View(groups.System, func(m *core.Machine) { known = m.RegisteredVhosts() })
+	r.groups.View(groups.System, func(m *core.Machine) { known = m.RegisteredVhosts() })
 	plan := vhosts.Plan(groups.System, known, held)
 	commands := map[uint64][]byte{}
 	seen = make(map[string]bool, len(plan))
@@ -53,27 +61,27 @@ func (n *Node) reconcileOnce(before map[string]bool) (seen map[string]bool) {
 		}
 	}
 	for group, b := range commands {
-		n.log.Info("vhosts are made or deleted where that was begun and not finished", "group", group)
-		if err := n.groups.Propose(group, b); err != nil {
-			n.log.Debug("proposal refused", "group", group, "error", err)
+		r.log.Info("vhosts are made or deleted where that was begun and not finished", "group", group)
+		if err := r.groups.Propose(group, b); err != nil {
+			r.log.Debug("proposal refused", "group", group, "error", err)
 		}
 	}
 	return seen
 }
 
 // held is what those data groups hold whose state this node knows.
-func (n *Node) held() map[uint64][]core.HeldVhost {
+func heldVhosts(set *groups.Set) map[uint64][]core.HeldVhost {
 	all := map[uint64][]core.HeldVhost{}
-	for _, id := range n.groups.Data() {
-		if n.groups.Registered(id) {
-			n.groups.View(id, func(m *core.Machine) { all[id] = m.HeldVhosts() })
+	for _, id := range set.Data() {
+		if set.Registered(id) {
+			set.View(id, func(m *core.Machine) { all[id] = m.HeldVhosts() })
 		}
 	}
 	return all
 }
 
 // holds says whether a registered vhost's group has it, on this node.
-func (n *Node) holds(v core.RegisteredVhost) (has bool) {
-	n.groups.View(v.Group, func(m *core.Machine) { has = vhosts.Holds(m, v) })
+func holdsVhost(set *groups.Set, v core.RegisteredVhost) (has bool) {
+	set.View(v.Group, func(m *core.Machine) { has = vhosts.Holds(m, v) })
 	return has
 }

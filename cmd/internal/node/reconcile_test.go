@@ -55,7 +55,7 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 			ready(t, n)
 			eventually(t, "the groups agree", func() bool {
 				held := false
-				for _, list := range n.held() {
+				for _, list := range heldVhosts(n.groups) {
 					for _, h := range list {
 						held = held || h.ID == id
 					}
@@ -113,8 +113,8 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 	eventually(t, "the older version's first start", func() bool {
 		_ = old.groups.System().Raft().Control(entry.Append(entry.Append(nil, &entry.ClusterInit{ID: uuid.NewString()}), user))
 		_ = local(old, 1).Raft().Control(entry.Append(nil, &entry.VhostCreate{ID: id, Name: "/"}))
-		held, _ := old.heldFirst()
-		return old.hasUsers() && held.ID == id
+		held, _ := heldFirst(old.groups)
+		return hasUsers(old.groups) && held.ID == id
 	})
 	if err := old.raft.Stop(ctx); err != nil {
 		t.Fatal(err)

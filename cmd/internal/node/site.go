@@ -20,10 +20,10 @@ func (n *Node) Site() *standby.Site { return n.site }
 // openSite creates the node's part in replication between clusters.
 func (n *Node) openSite() {
 	n.site = standby.New(standby.Options{
-		Config: n.cfg, Logger: n.log, Dir: n.dir, Groups: n.groups, Broker: n.broker, Level: n.level(), Downloaded: n.downloaded,
+		Config: n.cfg, Logger: n.log, Dir: n.dir, Groups: n.groups, Broker: n.broker, Level: n.levels.reads, Downloaded: n.downloaded,
 		ClusterID: n.ClusterID, Hosts: n.hosts, ClientAddress: n.clientAddress, VhostHome: n.vhostHome,
 		Ready: n.Ready, Served: n.served.Load, Stopping: n.draining.Load, Promoted: n.serveAsPromoted,
-		Levels: n.levels, MembersLevel: n.membersLevel, Readable: n.readable, RoomForSeed: n.roomForSeed,
+		Levels: n.levels.status, MembersLevel: n.levels.membersLevel, Readable: n.levels.readable, RoomForSeed: n.alarms.roomForSeed,
 		BackedUp: n.backedUp.note, Spawn: n.spawn,
 		Audit: func(e audit.Event) { n.audit.Keep(e) },
 		CloseClients: func(reason string) {

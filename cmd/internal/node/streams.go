@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"log/slog"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -35,19 +36,26 @@ type streamQuestion struct {
 
 const wantStream = "stream"
 
-// answerAboutStream answers a streamQuestion; false if it is none.
-func (n *Node) answerAboutStream(text []byte) (answer []byte, about bool) {
+// streamFetcher copies missing messages of streams from other nodes, and serves their requests.
+type streamFetcher struct {
+	groups *groups.Set
+	log    *slog.Logger
+	woken  chan struct{}
+}
+
+// answer answers a streamQuestion; false if it is none.
+func (f *streamFetcher) answer(text []byte) (answer []byte, about bool) {
 	var q streamQuestion
 	if json.Unmarshal(text, &q) != nil || q.Want != wantStream {
 		return nil, false
 	}
-	g, ok := n.groups.Local(q.Group)
+	g, ok := f.groups.Local(q.Group)
 	if !ok {
 		return nil, true
 	}
 	answer, err := g.State.Files().Copy(q.Stream, q.From, q.To, q.Newest, streamPart)
 	if err != nil {
-		n.log.Warn("another node cannot have messages of a stream", "group", q.Group, "error", err)
+		f.log.Warn("another node cannot have messages of a stream", "group", q.Group, "error", err)
 		if len(answer) == 0 {
 			return unreadable, true
 		}
@@ -55,38 +63,38 @@ func (n *Node) answerAboutStream(text []byte) (answer []byte, about bool) {
 	return answer, true
 }
 
-// streamGaps says that a reader waits for messages that this node has not.
-func (n *Node) streamGaps() {
+// wake says that a reader waits for messages that this node has not.
+func (f *streamFetcher) wake() {
 	select {
-	case n.gapsFound <- struct{}{}:
+	case f.woken <- struct{}{}:
 	default:
 	}
 }
 
-// fetchStreams gets from other nodes what this one lacks of streams: it came by a snapshot, which carries none, or has lost a file.
-func (n *Node) fetchStreams(ctx context.Context) {
+// Run gets from other nodes what this one lacks of streams: it came by a snapshot, which carries none, or has lost a file.
+func (f *streamFetcher) Run(ctx context.Context) {
 	again := time.NewTicker(streamAgain)
 	defer again.Stop()
 	for {
 		select {
-		case <-n.gapsFound:
+		case <-f.woken:
 		case <-again.C:
-			for _, r := range n.groups.Locals() {
-				r.State.Files().AskAgain()
+			for _, replica := range f.groups.Locals() {
+				replica.State.Files().AskAgain()
 			}
 		case <-time.After(streamLook):
 		case <-ctx.Done():
 			return
 		}
-		for n.fetchStream(ctx) {
+		for f.fetch(ctx) {
 			continue // what is wanted most may have changed
 		}
 	}
 }
 
-// fetchStream gets one part; false if there is none, or nobody to ask now.
-func (n *Node) fetchStream(ctx context.Context) bool {
-	group, l, some := n.gapsMax()
+// fetch gets one part; false if there is none, or nobody to ask now.
+func (f *streamFetcher) fetch(ctx context.Context) bool {
+	group, l, some := f.nextGap()
 	if !some {
 		return false
 	}
@@ -96,13 +104,13 @@ func (n *Node) fetchStream(ctx context.Context) bool {
 		return false
 	}
 	silent := false
-	for _, peer := range n.groups.Members() {
-		if peer == n.cfg.NodeID {
+	for _, peer := range f.groups.Members() {
+		if peer == f.groups.Self() {
 			continue
 		}
-		answer, err := n.askForStream(ctx, peer, question)
+		answer, err := f.ask(ctx, peer, question)
 		if err != nil {
-			n.log.Debug("a node does not say what it has of a stream", "node", peer, "error", err)
+			f.log.Debug("a node does not say what it has of a stream", "node", peer, "error", err)
 			silent = true
 			continue
 		}
@@ -110,30 +118,30 @@ func (n *Node) fetchStream(ctx context.Context) bool {
 			continue
 		}
 		if err := files.Fill(l.Stream, answer); err != nil {
-			n.log.Warn("messages of a stream cannot be taken from another node", "node", peer, "error", err)
+			f.log.Warn("messages of a stream cannot be taken from another node", "node", peer, "error", err)
 			silent = true
 			continue
 		}
 		return true
 	}
 	if !silent {
-		n.log.Error("messages of a stream are on no node", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)
+		f.log.Error("messages of a stream are on no node", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)
 		files.Lost(l)
 	}
 	return !silent
 }
 
-func (n *Node) askForStream(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
+func (f *streamFetcher) ask(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
 	ctx, stop := context.WithTimeout(ctx, streamTimeout)
 	defer stop()
-	return n.raft.Ask(ctx, peer, question)
+	return f.groups.Node().Ask(ctx, peer, question)
 }
 
-// gapsMax is what is to be fetched next.
-func (n *Node) gapsMax() (group *groups.Replica, l streams.Lack, some bool) {
-	for _, r := range n.groups.Locals() {
-		if list := r.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
-			group, l, some = r, list[0], true // they are in order
+// nextGap is what is to be fetched next.
+func (f *streamFetcher) nextGap() (group *groups.Replica, l streams.Lack, some bool) {
+	for _, replica := range f.groups.Locals() {
+		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
+			group, l, some = replica, list[0], true // they are in order
 		}
 	}
 	return group, l, some

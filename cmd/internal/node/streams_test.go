@@ -297,11 +297,11 @@ func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
 	n := startWith(t, o)
 	ready(t, n)
 	fillStream(t, dial(t, n), "s", 0, 100)
-	if err := n.roomForSeed(); err != nil {
+	if err := n.alarms.roomForSeed(); err != nil {
 		t.Error(err)
 	}
 	g.now.Store(&alarm.Reading{DiskFree: 100, DiskTotal: 1 << 40})
-	if err := n.roomForSeed(); err == nil || !strings.Contains(err.Error(), "make room") {
+	if err := n.alarms.roomForSeed(); err == nil || !strings.Contains(err.Error(), "make room") {
 		t.Errorf("with 100 bytes free: %v", err)
 	}
 }

@@ -81,6 +81,16 @@ func (n *Node) servesInPart(since *time.Time) bool {
 	if since.IsZero() {
 		*since = time.Now()
 	}
-	prepared := n.pending.Load() == nil && n.groups.Level(groups.System) > 0
+	prepared := n.loader.pending.Load() == nil && n.groups.Level(groups.System) > 0
 	return n.unhealthy() != nil || prepared && time.Since(*since) > lateGroupWait
+}
+
+// excluded returns the cause and the remedy if this node's data directory keeps it out of its cluster.
+func (n *Node) excluded() error {
+	for _, f := range n.raft.Faults() {
+		if f.Node == n.cfg.NodeID {
+			return f
+		}
+	}
+	return nil
 }

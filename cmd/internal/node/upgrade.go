@@ -22,12 +22,12 @@ var _ admin.Upgrades = (*Node)(nil)
 
 // Upgrade is how far the cluster's nodes are on their way to a newer version.
 func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
-	members, standbys := n.readers()
+	members, standbys := n.levels.readers()
 	running := n.management.Nodes(ctx) // in the members' order
 	for i := range min(len(members), len(running)) {
 		members[i].Version = running[i].Version()
 	}
-	u := api.Upgrade{Level: n.groups.Level(groups.System), Next: n.level(), Readers: slices.Concat(members, standbys), HeldBy: []string{}}
+	u := api.Upgrade{Level: n.groups.Level(groups.System), Next: n.levels.reads, Readers: slices.Concat(members, standbys), HeldBy: []string{}}
 	for _, r := range members {
 		u.Next = max(u.Next, r.Level)
 	}
@@ -36,7 +36,7 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 			u.HeldBy = append(u.HeldBy, r.Name)
 		}
 	}
-	if rise := n.rise(); len(u.HeldBy) == 0 && u.Level < u.Next && rise.Level == u.Next {
+	if rise := n.levels.rise(); len(u.HeldBy) == 0 && u.Level < u.Next && rise.Level == u.Next {
 		u.At = &rise.From
 	}
 	return u

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"context"
+
+	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// tasks are the parts of a node that own some state and work in the background.
+type tasks struct {
+	alarms     *alarms
+	announcer  *announcer
+	backedUp   *lastBackup
+	letters    *letterReader
+	levels     *leveler
+	reconciler *reconciler
+	streams    *streamFetcher
+}
+
+// newTasks creates the tasks once the groups are known. The broker is filled in later.
+func (n *Node) newTasks() {
+	set, log := n.groups, n.log
+	n.tasks = tasks{
+		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, limits: n.cfg.Alarms()},
+		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
+		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
+		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
+		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
+		streams:    &streamFetcher{groups: set, log: log, woken: make(chan struct{}, 1)},
+		levels: &leveler{
+			groups: set, log: log, dir: n.dir, reads: n.o.program().Level, clusterID: n.ClusterID,
+			met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
+		},
+	}
+	if n.alarms.gauges == nil {
+		n.alarms.gauges = alarm.System(n.cfg.Data)
+	}
+}
+
+// runTasks starts all background work, which ends with ctx.
+func (n *Node) runTasks(ctx context.Context) {
+	for _, run := range []func(context.Context){
+		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
+		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
+	} {
+		n.spawn(ctx, panics.Task, run)
+	}
+	n.spawn(ctx, panics.Bridge, n.bridges.Run)
+}
