@@ -17,7 +17,9 @@ import (
 var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.Waited", ".Pending.Annotations.Waited", ".Died", ".Reason", ".From", ".Keyed", ".ToKey",
 	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest", ".Trace", ".Origin", ".Reads", ".Offset", ".NotBefore", ".Paused",
 	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
-	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending"}
+	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
+	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
+	".Registers.Name", ".Registers.Revision", ".Registers.Value"}
 
 // taskFields are the fields of a backlog row that TestTasksLookAsTheirFormatSays covers.
 var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun"}

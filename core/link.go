@@ -73,6 +73,9 @@ type Link struct {
 	Confirms    entry.GateState
 	ConfirmsFor string
 	ConfirmsWhy string
+	// Guard is the group's guard of automatic failover, and SourceGuard the one that a standby has
+	// replayed.
+	Guard, SourceGuard entry.Guard
 
 	// Gate and SourceGate are copies of Fence and SourceFence that Machine.Link fills in.
 	//
@@ -99,6 +102,7 @@ type linkRow struct {
 	Confirms         entry.GateState
 	ConfirmsFor      string
 	ConfirmsWhy      string
+	failoverRow
 }
 
 type link struct {
@@ -125,6 +129,7 @@ func (l *linkRow) code(c *rowCoder) {
 	c.u8((*uint8)(&l.Confirms))
 	c.str(&l.ConfirmsFor)
 	c.str(&l.ConfirmsWhy)
+	l.failoverRow.code(c)
 }
 
 func (f *Fence) code(c *rowCoder) {
@@ -155,8 +160,8 @@ func (m *Machine) Link() Link {
 		Position: l.Position, Stamp: l.Stamp, Print: l.Print, Diverged: l.Diverged,
 		Rewound: l.Rewound, SourceFence: l.SourceFence, Switch: l.Switch, SwitchState: l.SwitchState,
 		Since: l.Since, Fence: l.Fence, Confirms: l.Confirms, ConfirmsFor: l.ConfirmsFor,
-		ConfirmsWhy: l.ConfirmsWhy,
-		Gate:        l.Fence, SourceGate: l.SourceFence,
+		ConfirmsWhy: l.ConfirmsWhy, Guard: l.Guard, SourceGuard: l.SourceGuard,
+		Gate: l.Fence, SourceGate: l.SourceFence,
 	}
 }
 
@@ -177,7 +182,7 @@ func (m *Machine) passes(k entry.Kind) bool {
 	switch {
 	case m.replaying && m.fence == &m.muted: // the source's promotion
 		return k == entry.KindLinkPromote
-	case k >= entry.KindLinkAttach && k <= entry.KindLinkGate, k == entry.KindClusterInit, k == entry.KindNodeAddress:
+	case k >= entry.KindLinkAttach && k <= entry.KindLinkRegister, k == entry.KindClusterInit, k == entry.KindNodeAddress:
 		return true
 	case m.fence == &m.muted:
 		return false
@@ -280,6 +285,10 @@ func (m *Machine) applyLink(cmd entry.Command) bool {
 		m.applyLinkPromote(x)
 	case *entry.LinkGate:
 		m.applyLinkGate(x)
+	case *entry.LinkGuard:
+		m.applyLinkGuard(x)
+	case *entry.LinkRegister:
+		m.applyLinkRegister(x)
 	default:
 		return false
 	}
@@ -320,7 +329,7 @@ func (m *Machine) applyLinkSwitch(cluster, id string, state SwitchState, kind en
 
 func (m *Machine) applyLinkGate(x *entry.LinkGate) {
 	l := &m.link
-	if !m.ours(x.Cluster) || l.Role == RoleStandby {
+	if !m.ours(x.Cluster) || l.Role == RoleStandby || l.Guard.On() {
 		return
 	}
 	l.Confirms, l.ConfirmsFor, l.ConfirmsWhy = x.State, x.Standby, x.Text

@@ -42,8 +42,12 @@ type Confirm struct {
 // defaultMaxLag is how far a standby may be behind where a policy does not say.
 const defaultMaxLag = 5000
 
-// Confirms lists the vhosts whose confirms wait for a standby in some way.
+// Confirms lists the vhosts whose confirms wait for a standby in some way. Under automatic failover
+// it returns GuardedConfirms.
 func (m *Machine) Confirms() []Confirm {
+	if m.link.Guard.On() {
+		return m.GuardedConfirms()
+	}
 	var list []Confirm
 	for _, v := range m.vhosts {
 		if c := v.confirm(); c.Mode != ConfirmAsync && !v.Deleted {
@@ -163,6 +167,9 @@ func checkConfirm(t message.Table) error {
 
 // regate follows a change of a policy: one that says what confirms wait for is met by the standby that catches up next.
 func (m *Machine) regate(p *policy, cmd entry.Kind) {
+	if p != nil && p.ApplyTo == "vhost" && m.regateGuarded(cmd) {
+		return
+	}
 	if _, ok := p.table().Get(policyConfirm); !ok || p.ApplyTo != "vhost" || m.replaying {
 		return
 	}

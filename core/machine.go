@@ -309,6 +309,7 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyClusterInit(x)
 	case *entry.VhostCreate:
 		m.applyVhostCreate(x)
+		m.regateGuarded(x.Kind())
 	case *entry.VhostDelete:
 		m.applyVhostDelete(x)
 	case *entry.VhostLimit:

@@ -74,7 +74,7 @@ func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 	}
 	own.Position, own.Stamp, own.SourceFence, own.Rewound = l.Position, l.Stamp, l.SourceFence, l.Rewound
 	//lint:ignore SA1019 The deprecated copy changes with SourceFence.
-	own.SourceGate = l.SourceFence
+	own.SourceGate, own.SourceGuard = l.SourceFence, l.SourceGuard
 	if l != own {
 		s.t.Fatalf("entry %d of the source has made of the standby's own facts %+v, which were %+v", x.Position.Index, l, own)
 	}

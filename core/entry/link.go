@@ -22,6 +22,8 @@ const (
 	KindLinkFenceCancel
 	KindLinkFenced
 	KindLinkGate
+	KindLinkGuard    // needs LevelGuards
+	KindLinkRegister // needs LevelGuards
 	kindLinkEnd
 )
 
@@ -176,6 +178,8 @@ var linkMakers = [kindLinkEnd - KindLinkAttach]func() Command{
 	func() Command { return new(LinkFenceCancel) },
 	func() Command { return new(LinkFenced) },
 	func() Command { return new(LinkGate) },
+	func() Command { return new(LinkGuard) },
+	func() Command { return new(LinkRegister) },
 }
 
 // replayVersion begins an entry that wraps a source's: the second form of an entry.

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -161,8 +162,14 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 			return err
 		}
 	}
-	g.setApplied(next)
+	if g.setApplied(next); g.fx.Linked && slices.ContainsFunc(g.fx.List, setsGuard) {
+		g.emit() // the gate must know of the guard before OnKept reports a later entry
+	}
 	return nil
+}
+
+func setsGuard(e core.Effect) bool {
+	return e.Kind == core.EffectLink && e.Command == entry.KindLinkGuard
 }
 
 // ApplyConf records a membership (opaque here) and its index; the checkpoint that carries both is on disk when it
@@ -193,6 +200,15 @@ func (g *Group) Round() {
 	if g.partial {
 		return
 	}
+	g.emit()
+	g.settle()
+	if g.m.Changed() >= changedMax {
+		g.Checkpoint(nil)
+	}
+}
+
+// emit passes the gathered effects to OnEffects.
+func (g *Group) emit() {
 	if err := g.kept.set.Flush(); err != nil {
 		g.db.fail(err)
 	}
@@ -201,10 +217,6 @@ func (g *Group) Round() {
 			g.o.OnEffects(g.id, &g.fx)
 		}
 		g.resetEffects()
-	}
-	g.settle()
-	if g.m.Changed() >= changedMax {
-		g.Checkpoint(nil)
 	}
 }
 

@@ -59,7 +59,7 @@ func (g *group) dispatch(fx *core.Effects) {
 		}
 		if e.Session != current {
 			current, vhost = e.Session, g.vhostOf(e.Session, g.vhosts, (*core.Machine).SessionVhost)
-			mode = g.modes[vhost]
+			mode = g.mode(vhost)
 		}
 		switch {
 		case e.Kind == core.EffectAttached || e.Kind == core.EffectDetached:
@@ -170,7 +170,7 @@ func (b *backlog) merge(e *core.Effect, at position) bool {
 // releaseEffects passes on the held effects that are covered or whose vhost no longer waits.
 func (g *group) releaseEffects(covered position) {
 	for id, b := range g.held {
-		all := g.modes[b.vhost] == core.ConfirmAsync
+		all := g.mode(b.vhost) == core.ConfirmAsync
 		n := 0
 		for ; n < len(b.items) && (all || b.items[n].at.within(covered)); n++ {
 			e := &b.items[n].effect

@@ -81,6 +81,7 @@ func (g *group) lag(now time.Time) time.Duration {
 func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why string) {
 	l := &g.link
 	switch {
+	case l.Guard.On(): // only a guard changes the gate
 	case len(g.confirms) == 0:
 		return entry.GateOff, "", "no policy asks for it"
 	case l.Confirms == entry.GateOff:

@@ -16,6 +16,8 @@
 // called regularly, has the group's leader propose each change: the first standby that has caught up
 // after the policy was set holds the gate; one that is absent for longer than the policy allows
 // degrades it, until it has caught up again. Without a standby that ever caught up nothing waits.
+// Under automatic failover the group's guard (entry.Guard) takes the place of these proposals, and
+// a vhost without a policy is in mode sync.
 //
 // Guarantees: the effects of a channel keep their order, and reach only the connection that they
 // were made for. Everything of a vhost is released when that vhost stops waiting. A held delivery

@@ -180,6 +180,16 @@ func (x *Gate) forgetSilent() {
 	}
 }
 
+// Position returns the last entry of a group that a standby is known to have, or 0.
+func (x *Gate) Position(name string, id uint64) uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if s := x.standbys[name]; s != nil {
+		return s.covered[id]
+	}
+	return 0
+}
+
 // Wants says whether anything waits for standbys in a group: positions should be told at once then. The system group's
 // count wherever one's do.
 func (x *Gate) Wants(id uint64) bool {
@@ -229,7 +239,7 @@ func (g *group) refresh() {
 	g.g.View(func(m *core.Machine) { g.link, g.confirms = m.Link(), m.Confirms() })
 	g.set(g.gate.o.Now())
 	g.release()
-	g.on.Store(len(g.confirms) > 0)
+	g.on.Store(len(g.confirms) > 0 || g.link.Guard.Holds())
 	now := g.link
 	changed := now.Confirms != was.Confirms || now.ConfirmsFor != was.ConfirmsFor
 	if changed {
@@ -255,12 +265,26 @@ func (g *group) set(now time.Time) (changed bool) {
 		if c.Mode == core.ConfirmSync || behind[c.Vhost] {
 			modes[c.Vhost] = c.Mode
 			modes[unknownVhost] = max(modes[unknownVhost], c.Mode)
+		} else if g.link.Guard.Holds() {
+			modes[c.Vhost] = core.ConfirmAsync
 		}
+	}
+	if g.link.Guard.Holds() {
+		modes[unknownVhost] = core.ConfirmSync
 	}
 	changed = !maps.Equal(modes, g.modes)
 	g.modes, g.behind = modes, behind
 	g.strict.Store(modes[unknownVhost] == core.ConfirmSync)
 	return changed
+}
+
+// mode returns how a vhost waits at present. Under an odd guard, a vhost that is not listed waits
+// as in mode sync: it may have been deleted by an entry that the standby lacks. g.mu is held.
+func (g *group) mode(vhost string) core.ConfirmMode {
+	if mode, listed := g.modes[vhost]; listed || !g.link.Guard.Holds() {
+		return mode
+	}
+	return core.ConfirmSync
 }
 
 // holds says whether a standby holds the gate of a vhost.
@@ -305,7 +329,7 @@ func (g *group) release() {
 	} else {
 		g.samples = slices.Delete(g.samples, 0, n)
 	}
-	g.streams.release(covered, g.modes) // first: a client that has a confirm can read the message
+	g.streams.release(covered, g.mode) // first: a client that has a confirm can read the message
 	g.releaseEffects(covered)
 	if g.released != nil {
 		close(g.released)
@@ -341,7 +365,7 @@ func (x *Gate) Await(ctx context.Context, id uint64, vhost string) error {
 func (g *group) nextRelease(vhost string, at position) <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.modes[vhost] != core.ConfirmSync || at.within(g.covered()) {
+	if g.mode(vhost) != core.ConfirmSync || at.within(g.covered()) {
 		return nil
 	}
 	if g.released == nil {

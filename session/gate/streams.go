@@ -59,7 +59,7 @@ func (x *Gate) Kept(id, index uint64, kept []core.Kept) {
 			continue
 		}
 		last = k.Stream
-		if vhost := g.vhostOf(k.Stream, g.owners, (*core.Machine).StreamVhost); g.modes[vhost] == core.ConfirmSync {
+		if vhost := g.vhostOf(k.Stream, g.owners, (*core.Machine).StreamVhost); g.mode(vhost) == core.ConfirmSync {
 			g.streams.add(k.Stream, vhost, mark{k.Offset, at})
 		}
 	}
@@ -85,12 +85,12 @@ func (s *horizons) add(stream uint64, vhost string, m mark) {
 }
 
 // release removes the marks that are covered or whose vhost no longer waits, and wakes their readers.
-func (s *horizons) release(covered position, modes map[string]core.ConfirmMode) {
+func (s *horizons) release(covered position, mode func(vhost string) core.ConfirmMode) {
 	var wakes []func()
 	s.mu.Lock()
 	for stream, h := range s.streams {
 		n := slices.IndexFunc(h.marks, func(m mark) bool { return !m.at.within(covered) })
-		if n < 0 || modes[h.vhost] != core.ConfirmSync {
+		if n < 0 || mode(h.vhost) != core.ConfirmSync {
 			delete(s.streams, stream)
 			s.count.Add(-1)
 		} else if h.marks = h.marks[n:]; n == 0 {

@@ -1,0 +1,63 @@
+package entry
+
+// Guard determines whether a group's confirms wait for the standby under automatic failover. The
+// zero Guard is that of a group in which failover was never enabled.
+type Guard struct {
+	// Number only rises. While it is odd, confirms wait.
+	Number uint64
+	// Standby is the UUID of the cluster that confirms wait for. It is set if Number is odd.
+	Standby string
+	// Off ends automatic failover: the vhosts' policies alone decide again. Number is even.
+	Off bool
+}
+
+// Holds reports whether confirms wait for the standby.
+func (g Guard) Holds() bool { return g.Number%2 == 1 }
+
+// On reports whether the guard, and not the group's leader, decides when confirms stop waiting.
+func (g Guard) On() bool { return g.Number > 0 && !g.Off }
+
+// Over reports whether g replaces o. A group ignores any other guard, so late proposals are harmless.
+func (g Guard) Over(o Guard) bool {
+	return g.Number > o.Number || g.Number == o.Number && g.Off && !o.Off
+}
+
+type (
+	// LinkGuard sets a group's guard if it is over the present one. Reader is the name under which
+	// the guard's standby reads the log. A standby that replays the command keeps the guard as its
+	// primary's.
+	LinkGuard struct {
+		Cluster string
+		Guard   Guard
+		Reader  string
+	}
+	// LinkRegister is a compare-and-swap of a named value that belongs to one cluster and is not
+	// replicated to its standby. It takes effect only if Revision is one above the register's; a
+	// register that was never written has revision 0. The state machine does not interpret Value.
+	LinkRegister struct {
+		Cluster, Name string
+		Revision      uint64
+		Value         []byte
+	}
+)
+
+// Kind implements Command.
+func (*LinkGuard) Kind() Kind { return KindLinkGuard }
+
+// Kind implements Command.
+func (*LinkRegister) Kind() Kind { return KindLinkRegister }
+
+func (x *LinkGuard) code(c *coder) {
+	c.str(&x.Cluster)
+	c.u64(&x.Guard.Number)
+	c.str(&x.Guard.Standby)
+	c.boolean(&x.Guard.Off)
+	c.str(&x.Reader)
+}
+
+func (x *LinkRegister) code(c *coder) {
+	c.str(&x.Cluster)
+	c.str(&x.Name)
+	c.u64(&x.Revision)
+	c.bytes(&x.Value)
+}

@@ -1,0 +1,138 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// Bounds of a group's registers. A command that exceeds them does nothing.
+const (
+	registersMax     = 8
+	registerBytesMax = 64 << 10
+)
+
+// failoverRow is the optional end of the link's row. A group that has never seen automatic
+// failover stores none of it.
+type failoverRow struct {
+	Guard       entry.Guard
+	SourceGuard entry.Guard
+	Registers   []register // in the order of their first write
+}
+
+type register struct {
+	Name     string
+	Revision uint64
+	Value    string
+}
+
+func (f *failoverRow) code(c *rowCoder) {
+	written := slices.ContainsFunc(f.Registers, func(r register) bool { return r != register{} })
+	if !c.tail(f.Guard != entry.Guard{} || f.SourceGuard != entry.Guard{} || written) {
+		return
+	}
+	for _, g := range []*entry.Guard{&f.Guard, &f.SourceGuard} {
+		c.u64(&g.Number)
+		c.str(&g.Standby)
+		c.boolean(&g.Off)
+	}
+	n := uint64(len(f.Registers))
+	if c.count(&n); !c.encoding && n > 0 {
+		f.Registers = make([]register, n)
+	}
+	for i := range f.Registers {
+		r := &f.Registers[i]
+		c.str(&r.Name)
+		c.u64(&r.Revision)
+		c.str(&r.Value)
+	}
+}
+
+// Register returns the value and the revision of a register (entry.LinkRegister), or "" and 0.
+func (m *Machine) Register(name string) (value string, revision uint64) {
+	if i := m.link.registerIndex(name); i >= 0 {
+		return m.link.Registers[i].Value, m.link.Registers[i].Revision
+	}
+	return "", 0
+}
+
+func (f *failoverRow) registerIndex(name string) int {
+	return slices.IndexFunc(f.Registers, func(r register) bool { return r.Name == name })
+}
+
+func (m *Machine) applyLinkRegister(x *entry.LinkRegister) {
+	l := &m.link
+	_, revision := m.Register(x.Name)
+	if m.header.Level < entry.LevelGuards || !m.ours(x.Cluster) || x.Revision != revision+1 || len(x.Name)+len(x.Value) > registerBytesMax {
+		return
+	}
+	next := register{x.Name, x.Revision, string(x.Value)}
+	if i := l.registerIndex(x.Name); i >= 0 {
+		l.Registers[i] = next
+	} else if len(l.Registers) < registersMax {
+		l.Registers = append(l.Registers, next)
+	}
+	m.touch(l)
+}
+
+// applyLinkGuard sets the gate by a guard. A guard that ends failover leaves the gate as it is, for
+// the group's leader to change.
+func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
+	l := &m.link
+	switch {
+	case m.header.Level < entry.LevelGuards || !m.mayFence(x.Cluster):
+	case m.replaying && x.Guard.Over(l.SourceGuard):
+		l.SourceGuard = x.Guard
+		m.touch(l)
+	case !m.replaying && x.Guard.Over(l.Guard):
+		if l.Guard = x.Guard; x.Guard.Holds() {
+			l.Confirms, l.ConfirmsFor, l.ConfirmsWhy = entry.GateUp, x.Reader, "automatic failover protects this standby"
+		} else if !x.Guard.Off {
+			l.Confirms, l.ConfirmsWhy = entry.GateDegraded, "the standby may not take over until it has caught up"
+		}
+		m.linked(x.Kind(), l.ConfirmsWhy)
+	}
+}
+
+// GuardedConfirms returns every vhost's confirm mode under automatic failover. Without a policy it
+// is sync. A policy of async is the operator's consent to loss, and acts as bounded. A Degrade of 0
+// stands for failover's default.
+func (m *Machine) GuardedConfirms() (list []Confirm) {
+	for _, v := range m.vhosts {
+		if !v.Deleted {
+			list = append(list, v.guardedConfirm())
+		}
+	}
+	return list
+}
+
+func (v *vhost) guardedConfirm() Confirm {
+	c := v.confirm()
+	if c.Mode != ConfirmAsync {
+		return c
+	}
+	if c.Mode = ConfirmSync; v.policyHas(policyConfirm) {
+		c.Mode = ConfirmBounded
+	}
+	if !v.policyHas(policyOnLoss) {
+		c.Degrade = 0
+	}
+	return c
+}
+
+func (v *vhost) policyHas(key string) bool {
+	own, operator := v.ownPolicies()
+	_, inOwn := own.table().Get(key)
+	_, inOperator := operator.table().Get(key)
+	return inOwn || inOperator
+}
+
+// regateGuarded has the gate read the vhosts' modes again if failover is on, and reports whether it
+// is. The gate itself stays as the guard has set it.
+func (m *Machine) regateGuarded(cmd entry.Kind) bool {
+	on := !m.replaying && m.link.Guard.On()
+	if on {
+		m.linked(cmd, "")
+	}
+	return on
+}
