@@ -1,0 +1,78 @@
+package witness
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"net/http"
+
+	"github.com/minio/minio-go/v7/pkg/signer"
+)
+
+const s3Credentials = "ACCESS_KEY:SECRET_KEY"
+
+// s3 is an object in a bucket. Its version is the ETag. Only minio-go's signer is used: its client
+// retries, follows redirects to other regions, and reads answers of any size.
+type s3 struct {
+	*client
+	path, region string
+}
+
+func openS3(c *client, key, region string) (Store, error) {
+	_, _, err := c.pair(s3Credentials)
+	return &s3{c, "/" + key, cmp.Or(region, "us-east-1")}, err
+}
+
+func (s *s3) call(ctx context.Context, method string, header http.Header, body []byte) (answer, error) {
+	access, secret, err := s.pair(s3Credentials)
+	if err != nil {
+		return answer{}, err
+	}
+	r, sum := s.request(ctx, method, s.path, nil, body), sha256.Sum256(body)
+	r.Header = header
+	r.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sum[:]))
+	return s.do(signer.SignV4(*r, access, secret, "", s.region))
+}
+
+func missing(a answer) bool {
+	return a.status == http.StatusNotFound && bytes.Contains(a.body, []byte("<Code>NoSuchKey</Code>"))
+}
+
+func (s *s3) Get(ctx context.Context) ([]byte, Version, error) {
+	a, err := s.call(ctx, http.MethodGet, http.Header{"Cache-Control": {"no-cache"}}, nil)
+	switch {
+	case err != nil || missing(a):
+		return nil, "", err
+	case a.status != http.StatusOK:
+		return nil, "", a.refusal()
+	case a.header.Get("ETag") == "":
+		return nil, "", errMalformed
+	}
+	return a.body, Version(a.header.Get("ETag")), nil
+}
+
+func (s *s3) Swap(ctx context.Context, version Version, value []byte) error {
+	sum := md5.Sum(value) // a bucket with Object Lock requires it
+	header := http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}, "Content-Type": {"application/json"}}
+	if version == "" {
+		header.Set("If-None-Match", "*")
+	} else {
+		header.Set("If-Match", string(version))
+	}
+	a, err := s.call(ctx, http.MethodPut, header, value)
+	switch {
+	case err != nil:
+		return err
+	case a.status == http.StatusPreconditionFailed, a.status == http.StatusConflict, missing(a):
+		return ErrConflict
+	case a.status != http.StatusOK:
+		return a.refusal()
+	case a.header.Get("ETag") == "":
+		return errMalformed
+	}
+	return nil
+}
