@@ -40,6 +40,10 @@ type Options struct {
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
 	Alert func() *wire.Alert
+	// Failover returns the note of automatic failover for the next beat to an address, and Heard
+	// takes the note of an answer. Both may be nil.
+	Failover func(address string) []byte
+	Heard    func(address string, note []byte)
 }
 
 // Link is a standby node's side: it follows the source in every group that it is to read for, and tells the source how
@@ -84,6 +88,9 @@ type SourceNode struct {
 func New(o Options) *Link {
 	if o.Level == nil {
 		o.Level = func() uint64 { return 0 }
+	}
+	if o.Failover == nil {
+		o.Failover, o.Heard = func(string) []byte { return nil }, func(string, []byte) {}
 	}
 	if o.Alert == nil {
 		o.Alert = func() *wire.Alert { return nil }
@@ -162,8 +169,11 @@ func (l *Link) beat(outer context.Context, i int, positions []wire.Position) err
 	var a wire.BeatAnswer
 	err := l.shared.client.call(ctx, l.o.Addresses[i], wire.PathBeat, wire.Beat{
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(), Positions: positions, Prove: l.toProve(i, positions),
-		Alert: l.o.Alert(),
+		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]),
 	}, &a)
+	if err == nil && a.Failover != nil {
+		l.o.Heard(l.o.Addresses[i], a.Failover)
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := &l.sources[i]

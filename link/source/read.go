@@ -156,6 +156,11 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	id, now := s.o.Identity(), s.now().UnixMilli()
 	var proven map[uint64]uint64
+	// A note can make this cluster fence itself, so it needs the same token as a fence.
+	paired := s.o.Failover != nil && q.Failover != nil && q.Cluster == id.Cluster && s.mayFence(r)
+	if paired {
+		s.o.Failover.Beat(q.Standby, q.Failover)
+	}
 	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
 		notes.BackedUp(q.Restorable)
 	}
@@ -168,6 +173,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	a := wire.BeatAnswer{Cluster: id.Cluster, Generation: id.Generation, Node: s.o.Node, Role: id.Role, Fenced: id.Fenced, Hold: s.o.Notes.Held(q.Reader),
 		Backups: true, Former: id.Former, Now: now}
+	if paired {
+		a.Failover = s.o.Failover.Answer()
+	}
 	if s.o.Alert != nil {
 		a.Alert = s.o.Alert()
 	}

@@ -50,8 +50,17 @@ type Notes interface {
 	Hurried(group uint64) bool
 }
 
+// Failover exchanges the notes of automatic failover with standbys that may fence.
+type Failover interface {
+	// Beat takes the note of a beat of the standby with the given UUID.
+	Beat(standby string, note []byte)
+	// Answer returns the note for the answer to a beat.
+	Answer() []byte
+}
+
 // Options configure a Server.
 type Options struct {
+	Failover Failover // may be nil
 	Node     uint64
 	Logs     map[uint64]Log
 	Identity func() Identity
@@ -131,7 +140,7 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		token := bearer(r)
 		switch {
-		case token != "" && s.o.Fence.has(token):
+		case s.mayFence(r):
 			next(w, r)
 		case !s.o.Read.any() && !s.o.Fence.any() && !s.o.Open:
 			http.NotFound(w, r)
@@ -141,6 +150,11 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 			s.refuse(w, r, http.StatusUnauthorized, "the link token is missing or wrong")
 		}
 	}
+}
+
+func (s *Server) mayFence(r *http.Request) bool {
+	token := bearer(r)
+	return token != "" && s.o.Fence.has(token)
 }
 
 func bearer(r *http.Request) string {

@@ -70,6 +70,8 @@ type Beat struct {
 	Restorable int64 `json:"restorable,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
+	// Failover is the note of automatic failover, which this package does not interpret.
+	Failover []byte `json:"failover,omitempty"`
 }
 
 // BeatAnswer is how far the source node is.
@@ -89,6 +91,8 @@ type BeatAnswer struct {
 	Now int64 `json:"now,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
+	// Failover is the note of automatic failover, which this package does not interpret.
+	Failover []byte `json:"failover,omitempty"`
 }
 
 // Hold is what a source node's log keeps for a standby: replication.Hold, as the standby hears of it.
