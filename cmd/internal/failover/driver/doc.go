@@ -1,0 +1,14 @@
+// Package driver runs the rules of package failover on a node: it reads the Raft groups and the
+// witness, exchanges notes with the other site and with the node's leader, and carries out each
+// action.
+//
+// Guarantees: until failover is enabled, a Driver contacts no witness, proposes nothing and refuses
+// no client. Only the leader of the system group reads or writes the record, apart from Enable. A
+// write is sent only after a read has returned the record that it replaces. No method waits for a
+// Raft group that is stuck, except until its context ends.
+//
+// Not guaranteed: that the lease ends on time on a host that was suspended, whose monotonic clock
+// stands still. Vhosts in mode sync do not depend on the lease.
+//
+// Concurrency: a Driver is safe from any goroutine. Call Run once.
+package driver

@@ -1,0 +1,299 @@
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/witness"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+const (
+	stepInterval  = 50 * time.Millisecond
+	shareInterval = 250 * time.Millisecond
+	readInterval  = 500 * time.Millisecond
+	idleInterval  = 250 * time.Millisecond // while failover is off
+	// clockStart keeps the zero Time, which means never, far in the past.
+	clockStart = 24 * time.Hour
+	// stateRegister is the system group's register that holds failover.State.
+	stateRegister = "failover"
+)
+
+// Options connect a Driver to its node.
+type Options struct {
+	Groups *groups.Set
+	// Witness is where the record is. Its URL is "" if the node has no witness setting.
+	Witness   witness.Options
+	ClusterID func() string
+	Hosts     func() []string // the client addresses of this cluster
+	// Reader returns the name under which a standby cluster reads the log, and Position the last
+	// entry of a group that such a reader has.
+	Reader   func(cluster string) string
+	Position func(reader string, group uint64) uint64
+	// LevelHeld returns what keeps the cluster at its present feature level.
+	LevelHeld    func() string
+	CloseClients func(reason string)
+	Audit        func(event, text string)
+	Logger       *slog.Logger
+}
+
+// Driver is a node's part in automatic failover.
+type Driver struct {
+	o       Options
+	witness *witness.Witness // nil without the setting
+	began   time.Time
+	process uint64 // tells this process's stamps from those of an earlier one
+
+	commands sync.Mutex // held during an operator's command
+
+	mu         sync.Mutex
+	site       failover.Site
+	node       failover.Node
+	proof      proof
+	witnessErr string
+	echoes     map[string]stamp         // the last acknowledged answer, by the primary node's address
+	members    map[uint64]failover.Time // when each follower that has a witness last called this node
+	race       race
+	policies   policies
+	history    history
+
+	sample sample // only observe uses it
+}
+
+// proof is the newest evidence of quorums.
+type proof struct {
+	term        uint64
+	led, proven failover.Time
+}
+
+// policies summarises the vhosts' policies.
+type policies struct {
+	onLoss time.Duration
+	lossy  []string
+}
+
+// sample is how far each group had applied at a time.
+type sample struct {
+	applied []uint64
+	at      failover.Time
+}
+
+// New returns a Driver. It contacts nobody yet. Errors: the witness settings are wrong.
+func New(o Options) (*Driver, error) {
+	d := &Driver{o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{}}
+	if o.Witness.URL == "" {
+		return d, nil
+	}
+	var err error
+	d.witness, err = witness.Open(o.Witness)
+	return d, err
+}
+
+func (d *Driver) now() failover.Time { return clockStart + time.Since(d.began) }
+
+// snapshot returns copies of the site and of the node's memory.
+func (d *Driver) snapshot() (failover.Site, failover.Node) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.site, d.node
+}
+
+// Run works until ctx ends. The Raft groups must have started.
+func (d *Driver) Run(ctx context.Context) {
+	d.refresh()
+	var tasks sync.WaitGroup
+	for _, t := range []struct {
+		step     func(context.Context, *failover.Site)
+		interval time.Duration
+		always   bool // also while failover is off
+	}{
+		{d.observe, stepInterval, true},
+		{d.joinRace, shareInterval, true},
+		{d.act, stepInterval, false},
+		{d.poll, readInterval, false},
+		{d.prove, shareInterval, false},
+		{d.share, shareInterval, false},
+		{d.readPolicies, time.Second, false},
+	} {
+		tasks.Go(func() {
+			panics.Restart(ctx, d.o.Logger, panics.Link, func(ctx context.Context) { d.repeat(ctx, t.step, t.interval, t.always) })
+		})
+	}
+	if tasks.Wait(); d.witness != nil {
+		d.witness.Close()
+	}
+}
+
+func (d *Driver) repeat(ctx context.Context, step func(context.Context, *failover.Site), interval time.Duration, always bool) {
+	for ctx.Err() == nil {
+		site, _ := d.snapshot()
+		if always || site.On() {
+			step(ctx, &site)
+		}
+		if site.On() {
+			sleep(ctx, interval)
+		} else {
+			sleep(ctx, idleInterval)
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
+	}
+}
+
+// refresh reads the site from the Raft groups, and returns it.
+func (d *Driver) refresh() failover.Site {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	set, s := d.o.Groups, d.site
+	system, status := set.Link(groups.System), set.Status(groups.System)
+	s.Cluster, s.Source, s.Stopped = d.o.ClusterID(), system.Source, system.Fence.Fenced
+	s.Standby = system.Role == core.RoleStandby || system.Role == core.RolePrimary && status.Standby
+	s.Generation, s.Guards, s.Fenced, s.Diverged = system.Generation.Number, nil, true, false
+	for _, id := range set.All() {
+		l := set.Link(id)
+		if s.Standby {
+			l.Guard, s.Generation = l.SourceGuard, system.SourceGeneration.Number
+		}
+		s.Guards = append(s.Guards, l.Guard)
+		s.Fenced, s.Diverged = s.Fenced && l.Fence.By.Number > 0, s.Diverged || l.Diverged != 0
+	}
+	d.readState(&s.State)
+	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {
+		s.Term = status.Term
+	}
+	if s.Term == d.proof.term {
+		s.Led = d.proof.led
+	}
+	now := d.now()
+	s.Proven, s.Wall, s.Complete = d.proof.proven, set.Now(groups.System).UnixMilli(), len(status.Learners) == 0
+	for _, id := range status.Voters {
+		s.Complete = s.Complete && (id == set.Self() || now-d.members[id] < s.State.Settings.Timeout())
+	}
+	if s.OnLoss = d.policies.onLoss; s.OnLoss == 0 {
+		s.OnLoss = s.State.Settings.DefaultOnLoss()
+	}
+	d.site = s
+	d.node.Observe(&s, now)
+	return s
+}
+
+// readState updates a State from its register. While the group is stuck, the State stays as it is.
+func (d *Driver) readState(st *failover.State) {
+	d.o.Groups.TryView(groups.System, func(m *core.Machine) {
+		if value, revision := m.Register(stateRegister); revision != st.Revision {
+			*st = failover.State{Revision: revision}
+			if json.Unmarshal([]byte(value), st) != nil {
+				d.o.Logger.Error("the stored state of automatic failover is corrupt: run `understudy link failover enable` again")
+			}
+		}
+	})
+}
+
+func (d *Driver) observe(_ context.Context, was *failover.Site) {
+	if was.On() {
+		lag, hosts := d.measureLag(was), strings.Join(d.o.Hosts(), ",")
+		d.mu.Lock()
+		d.site.Lag, d.site.Hosts = lag, hosts
+		d.mu.Unlock()
+	}
+	d.refresh()
+	d.report()
+}
+
+// measureLag returns for how long the standby has lacked an entry that this node had applied.
+func (d *Driver) measureLag(s *failover.Site) time.Duration {
+	_, n := d.snapshot()
+	if s.Standby || d.sample.at == 0 || d.has(d.o.Reader(n.Peer.Cluster), d.sample.applied) {
+		d.sample = sample{d.applied(), d.now()}
+	}
+	return d.now() - d.sample.at
+}
+
+// applied returns the last applied entry of each group.
+func (d *Driver) applied() (indexes []uint64) {
+	for _, id := range d.o.Groups.All() {
+		var index uint64
+		if r, ok := d.o.Groups.Local(id); ok {
+			index, _ = r.State.Applied()
+		}
+		indexes = append(indexes, index)
+	}
+	return indexes
+}
+
+func (d *Driver) has(reader string, applied []uint64) bool {
+	for i, id := range d.o.Groups.All() {
+		if d.o.Position(reader, id) < applied[i] {
+			return false
+		}
+	}
+	return true
+}
+
+// readPolicies finds the shortest link-on-loss time, and the vhosts that may lose confirms.
+func (d *Driver) readPolicies(_ context.Context, s *failover.Site) {
+	var p policies
+	for _, id := range d.o.Groups.Data() {
+		var confirms []core.Confirm
+		if !d.o.Groups.TryView(id, func(m *core.Machine) { confirms = m.GuardedConfirms() }) {
+			return
+		}
+		for _, c := range confirms {
+			onLoss := time.Duration(c.Degrade) * time.Millisecond
+			if onLoss == 0 {
+				onLoss = s.State.Settings.DefaultOnLoss()
+			}
+			if onLoss > 0 && (p.onLoss == 0 || onLoss < p.onLoss) {
+				p.onLoss = onLoss
+			}
+			if c.Mode != core.ConfirmSync {
+				p.lossy = append(p.lossy, c.Vhost)
+			}
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.policies = p
+}
+
+// prove asks for the confirmation of a quorum: of every group on a primary, and of the system group
+// on a standby, whose other groups show as lag.
+func (d *Driver) prove(ctx context.Context, s *failover.Site) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	set, asked, ids := d.o.Groups, d.now(), d.o.Groups.All()
+	if s.Standby {
+		ids = ids[:1]
+	}
+	for _, id := range ids {
+		g, err := set.Raft(id)
+		if err != nil {
+			return
+		}
+		index, err := g.Committed(ctx)
+		if err != nil || s.Standby && g.Await(ctx, func() bool { return g.Status().Applied >= index }) != nil {
+			return
+		}
+	}
+	status := set.Status(groups.System)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.proof.proven = asked; status.Leader == set.Self() && status.Term == s.Term {
+		d.proof.term, d.proof.led = s.Term, asked
+	}
+}

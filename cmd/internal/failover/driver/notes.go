@@ -1,0 +1,187 @@
+package driver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+)
+
+// envelope is what a beat or its answer carries.
+type envelope struct {
+	failover.Note
+	// Stamp dates an answer. A beat returns it as the acknowledgement that extends the lease.
+	Stamp stamp `json:"stamp"`
+	Race  race  `json:"race"`
+}
+
+type stamp struct {
+	Process uint64        `json:"process,omitempty"`
+	At      failover.Time `json:"at,omitempty"`
+}
+
+// takesPart reports whether this node exchanges notes with the other site. d.mu is held.
+func (d *Driver) takesPart() bool { return d.site.Guards != nil && (d.witness != nil || d.site.On()) }
+
+// encode returns a note, or nil if this node takes no part. d.mu is held.
+func (d *Driver) encode(s stamp) []byte {
+	if !d.takesPart() {
+		return nil
+	}
+	b, _ := json.Marshal(envelope{d.node.Note(&d.site, d.now()), s, d.race})
+	return b
+}
+
+// decode reads a note of the other site. d.mu is held.
+func (d *Driver) decode(note []byte) (e envelope, ok bool) {
+	return e, d.takesPart() && json.Unmarshal(note, &e) == nil && (e.Record == failover.Record{} || e.Record.Valid())
+}
+
+// Note returns this standby node's note for a beat to an address, or nil.
+func (d *Driver) Note(address string) []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.site.Standby {
+		return nil
+	}
+	return d.encode(d.echoes[address])
+}
+
+// Heard takes the note in the answer of the primary's node at an address.
+func (d *Driver) Heard(address string, note []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e, ok := d.decode(note)
+	if !ok || !d.site.Standby {
+		return
+	}
+	if d.node.HearPrimary(&d.site, e.Note, d.now()) {
+		d.echoes[address] = e.Stamp
+	}
+	if e.Race.Name != "" && e.Race.Name != d.race.Name && d.site.Term != 0 {
+		d.race = race{Name: e.Race.Name}
+	}
+}
+
+// Beat implements source.Failover.
+func (d *Driver) Beat(standby string, note []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e, ok := d.decode(note)
+	if !ok || e.Cluster != standby || d.site.Standby {
+		return
+	}
+	now := d.now()
+	if d.node.HearStandby(&d.site, e.Note, now) && e.Stamp.Process == d.process {
+		d.node.Extend(min(e.Stamp.At, now))
+	}
+	if e.Race.Done && e.Race.Name == d.race.Name {
+		d.race = e.Race
+	}
+}
+
+// Answer implements source.Failover.
+func (d *Driver) Answer() []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.encode(stamp{d.process, d.now()})
+}
+
+// digestPrefix begins the question of a follower. The other questions between nodes begin otherwise.
+const digestPrefix = "\x00failover"
+
+// digest is what a follower and the leader of the system group tell each other. Times are ages.
+type digest struct {
+	HasWitness bool            `json:"has_witness"`
+	Known      failover.Record `json:"known"`
+	Peer       failover.Note   `json:"peer"`
+	PeerAge    time.Duration   `json:"peer_age"`
+	HeardAge   time.Duration   `json:"heard_age"`
+
+	// The remaining fields count only in the leader's answer.
+
+	LeaseAge   time.Duration  `json:"lease_age"`
+	ContactAge time.Duration  `json:"contact_age"`
+	Fault      failover.Fault `json:"fault"`
+	Error      string         `json:"error,omitempty"`
+}
+
+// digest returns this node's digest. d.mu is held.
+func (d *Driver) digest() []byte {
+	n, now := &d.node, d.now()
+	age := func(t failover.Time) time.Duration {
+		if t == 0 {
+			return -1
+		}
+		return now - t
+	}
+	b, _ := json.Marshal(digest{
+		HasWitness: d.witness != nil, Known: n.Known, Peer: n.Peer, PeerAge: age(n.PeerAt), HeardAge: age(n.Heard),
+		LeaseAge: age(n.Lease), ContactAge: age(n.Contact), Fault: n.Fault, Error: d.witnessError(now),
+	})
+	return b
+}
+
+// before returns the time at an age of a digest, which is never for a negative one.
+func before(at failover.Time, age time.Duration) failover.Time {
+	if age < 0 {
+		return 0
+	}
+	return max(at-age, 0)
+}
+
+// merge takes what another node of this cluster knew at a time. d.mu is held.
+func (d *Driver) merge(g *digest, at failover.Time) {
+	s, n := &d.site, &d.node
+	n.Learn(s, g.Known, d.now())
+	if heard := before(at, g.PeerAge); !s.Standby && heard > n.PeerAt {
+		n.HearStandby(s, g.Peer, heard)
+	}
+	if g.Peer.Cluster == n.Peer.Cluster {
+		n.Heard = max(n.Heard, before(at, g.HeardAge))
+	}
+}
+
+// share exchanges digests with the leader. Ages count from the time of the question, so a shared
+// lease never ends later than the leader's.
+func (d *Driver) share(ctx context.Context, s *failover.Site) {
+	leader := d.o.Groups.Status(groups.System).Leader
+	if leader == 0 || leader == d.o.Groups.Self() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/2)
+	defer cancel()
+	d.mu.Lock()
+	question, asked := append([]byte(digestPrefix), d.digest()...), d.now()
+	d.mu.Unlock()
+	var g digest
+	if answer, err := d.o.Groups.Node().Ask(ctx, leader, question); err != nil || json.Unmarshal(answer, &g) != nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.merge(&g, asked)
+	d.node.Extend(before(asked, g.LeaseAge))
+	d.node.Contact, d.node.Fault, d.witnessErr = max(d.node.Contact, before(asked, g.ContactAge)), g.Fault, g.Error
+}
+
+// AnswerPeer answers the digest of another node, and reports whether the question was one.
+func (d *Driver) AnswerPeer(from uint64, question []byte) (answer []byte, ours bool) {
+	question, ours = bytes.CutPrefix(question, []byte(digestPrefix))
+	var g digest
+	if !ours || json.Unmarshal(question, &g) != nil {
+		return nil, ours
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.site.Guards == nil {
+		return nil, true
+	}
+	if d.merge(&g, d.now()); g.HasWitness {
+		d.members[from] = d.now()
+	}
+	return d.digest(), true
+}

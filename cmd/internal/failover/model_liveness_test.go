@@ -1,0 +1,87 @@
+package failover
+
+import "time"
+
+// The parties that can be lost.
+const (
+	lostPrimary = iota
+	lostStandby
+	lostWitness
+)
+
+// stuck returns which party's loss would stop the service permanently in w, or "".
+func (m *model) stuck(w world) string {
+	p := 0
+	if w.clusters[2].exists {
+		p = 1
+	}
+	if !w.clusters[p+1].standby || w.restored {
+		return ""
+	}
+	for i := range w.clusters { // the past does not matter here
+		w.clusters[i].states = w.clusters[i].states.tail()
+	}
+	if w.records = w.records.tail(); m.revived[w] {
+		return ""
+	}
+	m.revived[w] = true
+	standby, primary, r := m.site(&w, p+1), m.site(&w, p), m.records.last(w.records)
+	won := standby.owns(r)
+	untouched := standby.State.Settings.Revision == 1 && primary.State.Settings.Revision == 1
+	protected := r.Protected() && r.Active == primary.Cluster && standby.State.Waiver < r.Guard && untouched
+	switch {
+	case (won || protected) && !m.recovers(w, p, lostPrimary):
+		return "nobody serves without the primary"
+	case !won && !m.recovers(w, p, lostStandby):
+		return "nobody serves without the standby"
+	case !m.recovers(w, p, lostWitness):
+		return "nobody serves without the witness"
+	}
+	return ""
+}
+
+// recovers restarts the two remaining parties, lets them talk, and reports whether a site serves.
+func (m *model) recovers(w world, p, lost int) bool {
+	var nodes [2]Node
+	for now := modelNow; now < modelNow+20*time.Second; now += time.Second / 2 {
+		sites := [2]Site{m.site(&w, p), m.site(&w, p+1)}
+		for i := range sites {
+			s, n := &sites[i], &nodes[i]
+			s.Led, s.Proven = now, now
+			if n.Observe(s, now); lost != lostWitness {
+				n.Read(s, m.records.last(w.records), n.Known, now, now)
+			}
+		}
+		if lost == lostWitness {
+			m.exchange(&sites, &nodes, now)
+			for g, h := range w.clusters[p].guards {
+				w.clusters[p+1].replayed[g] = uint8(h.len() - 1)
+			}
+		}
+		confirms := lost == lostWitness || !sites[0].Guards[0].Holds() && !sites[0].Guards[1].Holds()
+		if lost != lostPrimary && !sites[0].Stopped && confirms && nodes[0].Serves(&sites[0], now) {
+			return true
+		}
+		for i := range sites {
+			if a := m.decide(&sites[i], &nodes[i], now); i != lost && (a.Kind != Write || lost != lostWitness) {
+				w = m.apply(m.apply(w, p+i, a, 0), p+i, a, 1)
+			}
+		}
+		if !w.clusters[p+1].standby {
+			return true
+		}
+	}
+	return false
+}
+
+// exchange is one beat, its answer, and the acknowledgement of the answer.
+func (m *model) exchange(sites *[2]Site, nodes *[2]Node, now Time) {
+	beat, answer := nodes[1].Note(&sites[1], now), nodes[0].Note(&sites[0], now)
+	if m.privateBeats {
+		beat.Record, answer.Record = Record{}, Record{}
+	}
+	guarded := nodes[0].HearStandby(&sites[0], beat, now)
+	if nodes[1].HearPrimary(&sites[1], answer, now) && guarded {
+		nodes[0].Extend(now)
+	}
+}

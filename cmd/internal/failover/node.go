@@ -1,0 +1,225 @@
+package failover
+
+import "time"
+
+// Fault is the reason why the witness cannot be used.
+type Fault uint8
+
+// The faults.
+const (
+	NoFault     Fault = iota
+	Unreachable       // no answer, a refusal, or an answer that is not a record
+	Rewound           // the record is missing, or older than one seen before
+	Foreign           // the record belongs to another pair
+)
+
+// Note is what a node tells the other site in each beat.
+type Note struct {
+	Cluster  string   `json:"cluster"`
+	Leads    bool     `json:"leads,omitempty"`
+	Record   Record   `json:"record"`
+	Settings Settings `json:"settings"`
+	// Sound reports that the site has a quorum in every group.
+	Sound bool `json:"sound,omitempty"`
+
+	// The remaining fields count only if Leads is set.
+
+	Witness  bool `json:"witness,omitempty"`  // the witness answers
+	Stranded bool `json:"stranded,omitempty"` // the witness has not answered for waiveAfter
+	Complete bool `json:"complete,omitempty"` // see Site
+	// Replayed is the guard that the standby has in every group, or 0.
+	Replayed uint64 `json:"replayed,omitempty"`
+	Bid      uint64 `json:"bid,omitempty"`
+	Waiver   uint64 `json:"waiver,omitempty"`
+}
+
+// Node is what one node remembers. It is lost in a restart, and the zero Node is always safe. Its
+// methods do no I/O and read no clock.
+type Node struct {
+	Known   Record // the newest record, from any source
+	Changed Time   // when Known was learned
+	Contact Time   // when the newest usable answer of the witness was requested
+	Fault   Fault  // of the newest answer
+
+	Term  uint64
+	Leads Time // since when this node leads the system group
+
+	Peer     Note     // the newest note of the other site's leader
+	PeerAt   Time     // when Peer arrived
+	Heard    Time     // when any node of the other site was last heard
+	Offered  Settings // the newest settings that the primary has sent
+	Lease    Time     // when the primary's lease began
+	Granted  Time     // when this standby node last extended the primary's lease
+	Steady   Time     // since when the standby has been fit to be protected
+	Held     bool     // the system group's guard was odd at the last observation
+	Exposed  Time     // when the last exposure began
+	Exposure int      // the number of recent exposures
+}
+
+// Observe updates the timers that depend on the site. Call it before Decide.
+func (n *Node) Observe(s *Site, now Time) {
+	n.Learn(s, s.State.Seen, now)
+	if s.Term != n.Term {
+		n.Term, n.Leads = s.Term, 0
+		if s.Term != 0 {
+			n.Leads = now
+		}
+	}
+	if s.Standby {
+		return
+	}
+	if !within(n.Exposed, exposureMemory, now) {
+		n.Exposure = 0
+	}
+	guard := s.Guards[0]
+	if n.Held && !guard.Holds() && !guard.Off {
+		n.Exposed = now
+		n.Exposure++
+	}
+	n.Held = guard.Holds()
+	if n.unfit(s, now) != "" {
+		n.Steady = 0
+	} else if n.Steady == 0 {
+		n.Steady = now
+	}
+}
+
+// unfit returns why the primary does not begin to protect its standby, or "".
+func (n *Node) unfit(s *Site, now Time) string {
+	set := s.State.Settings
+	switch {
+	case !within(n.PeerAt, set.lease(), now):
+		return "no standby is reachable"
+	case !n.Peer.Witness:
+		return "the standby cannot reach the witness"
+	case !n.Peer.Complete:
+		return "a node of the standby is down or not a voter yet"
+	case n.Peer.Settings.Revision != set.Revision || s.Lag > set.fresh():
+		return "the standby is catching up"
+	}
+	return ""
+}
+
+// settle returns how long the standby must be fit before it is protected.
+func (n *Node) settle() time.Duration {
+	if n.Exposure == 0 {
+		return settleFirst
+	}
+	return min(settleAgain<<min(n.Exposure-1, 8), settleLongest)
+}
+
+// Learn takes a record from any source. One that is older, or of another pair, is ignored.
+func (n *Node) Learn(s *Site, r Record, now Time) {
+	if r.Pair != s.State.Settings.Pair {
+		return
+	}
+	if r.Seq > n.Known.Seq || r.Pair != n.Known.Pair {
+		n.Known, n.Changed = r, now
+	}
+}
+
+// Read takes the witness's answer to a read that began at asked, when floor was the known record.
+// A missing record is the zero Record.
+func (n *Node) Read(s *Site, r, floor Record, asked, now Time) {
+	switch {
+	case r.Seq > 0 && r.Pair != s.State.Settings.Pair:
+		n.Fault = Foreign
+	case r.Seq == 0, r.Seq < floor.Seq, r.Seq == floor.Seq && r != floor:
+		n.Fault = Rewound
+	default:
+		n.Fault, n.Contact = NoFault, max(n.Contact, asked)
+		n.Learn(s, r, now)
+	}
+}
+
+// Wrote takes the witness's acknowledgement of a write that began at asked. The write extends the
+// primary's lease, because the standby waits for After from the time at which it sees a change.
+func (n *Node) Wrote(s *Site, r Record, asked, now Time) {
+	n.Read(s, r, Record{}, asked, now)
+	if !s.Standby {
+		n.Extend(asked)
+	}
+}
+
+// Extend begins the primary's lease anew at a time, unless it began later.
+func (n *Node) Extend(from Time) { n.Lease = max(n.Lease, from) }
+
+// reaches reports whether the witness answers.
+func (n *Node) reaches(s *Site, now Time) bool {
+	return n.Fault == NoFault && within(n.Contact, s.State.Settings.Timeout(), now)
+}
+
+func (n *Node) stranded(now Time) bool {
+	return n.Leads != 0 && now-max(n.Contact, n.Leads) >= waiveAfter
+}
+
+// Note returns this node's note for the other site.
+func (n *Node) Note(s *Site, now Time) Note {
+	note := Note{Cluster: s.Cluster, Record: n.Known, Settings: s.State.Settings, Sound: s.sound(now)}
+	if n.Leads != 0 {
+		note.Leads, note.Witness, note.Stranded = true, n.reaches(s, now), n.stranded(now)
+		note.Complete = s.Complete && !s.Diverged
+		note.Replayed, note.Bid, note.Waiver = s.common().Number, s.State.Bid, s.State.Waiver
+	}
+	return note
+}
+
+// HearStandby takes a standby's note on a primary node. It reports whether the sender is the
+// standby of the guard: the acknowledgements of any other do not extend the lease.
+func (n *Node) HearStandby(s *Site, note Note, at Time) (guarded bool) {
+	n.Learn(s, note.Record, at)
+	top := s.top()
+	guarded = note.Cluster == top.Standby
+	if top.Holds() && !guarded {
+		return false
+	}
+	if note.Cluster != n.Peer.Cluster {
+		if !guarded && n.Steady != 0 { // of several standbys, stay with one that is fit
+			return false
+		}
+		n.Peer, n.PeerAt, n.Steady = Note{Cluster: note.Cluster}, 0, 0
+	}
+	n.hear(note, at)
+	return guarded
+}
+
+// HearPrimary takes the primary's note on a standby node, and reports whether to acknowledge it.
+// Only a confirmed leader acknowledges, so its successor knows when the last lease ends.
+func (n *Node) HearPrimary(s *Site, note Note, now Time) (grant bool) {
+	if note.Cluster != s.Source {
+		return false
+	}
+	if note.Settings.Revision > n.Offered.Revision {
+		n.Offered = note.Settings
+	}
+	n.Learn(s, note.Record, now)
+	n.hear(note, now)
+	grant = note.Sound && n.Leads != 0 && within(s.Led, s.State.Settings.fresh(), now) &&
+		!s.owns(n.Known) && !s.owns(s.State.Seen)
+	if grant {
+		n.Granted = now
+	}
+	return grant
+}
+
+func (n *Node) hear(note Note, at Time) {
+	n.Heard = max(n.Heard, at)
+	if note.Leads && at >= n.PeerAt {
+		n.Peer, n.PeerAt = note, at
+	}
+}
+
+// Serves reports whether failover allows this node to serve clients: no standby can take over, or
+// the lease is still running.
+func (n *Node) Serves(s *Site, now Time) bool {
+	guard, r := s.Guards[0], n.Known
+	switch {
+	case s.Standby, r.Generation > s.Generation:
+		return false
+	case !guard.Holds(), s.State.Waived >= guard.Number:
+		return true
+	case s.owns(r) && !r.Protected() && r.Guard > guard.Number:
+		return true
+	}
+	return within(n.Lease, s.State.Settings.lease(), now)
+}

@@ -1,0 +1,162 @@
+package failover
+
+import (
+	"time"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// Time is a reading of one node's monotonic clock. Zero means never. Readings of different nodes
+// are never compared.
+type Time = time.Duration
+
+// Record is the value that the witness stores.
+type Record struct {
+	Pair string `json:"pair"`
+	// Seq rises by one with every write. Some stores keep their version if the bytes are the same.
+	Seq        uint64 `json:"seq"`
+	Generation uint64 `json:"generation"`
+	Active     string `json:"active"`            // UUID of the cluster that may serve
+	Standby    string `json:"standby,omitempty"` // UUID of the cluster that may take over
+	// Guard only rises within a generation. While it is odd, Standby may take over.
+	Guard uint64 `json:"guard"`
+	Hosts string `json:"hosts,omitempty"` // the active cluster's client addresses, with commas
+}
+
+// Protected reports whether the record allows a failover.
+func (r Record) Protected() bool { return r.Guard%2 == 1 }
+
+// Valid reports whether r could have been written by these rules.
+func (r Record) Valid() bool {
+	const huge = 1 << 62 // so that no counter overflows
+	return r.Pair != "" && r.Active != "" && r.Seq > 0 && max(r.Seq, r.Guard, r.Generation) < huge && r.Protected() == (r.Standby != "")
+}
+
+// renews reports whether r is o, written again.
+func (r Record) renews(o Record) bool {
+	o.Seq = r.Seq
+	return r == o
+}
+
+// Settings are the operator's choices. The primary owns them, and the standby keeps a copy.
+type Settings struct {
+	Revision uint64 `json:"revision"`
+	Pair     string `json:"pair,omitempty"`
+	Enabled  bool   `json:"enabled,omitempty"`
+	// After is how long the primary must be unreachable before the standby takes over.
+	After       time.Duration `json:"after_ns,omitempty"`
+	Paused      bool          `json:"paused,omitempty"`
+	PausedUntil int64         `json:"paused_until,omitempty"` // Unix ms; 0 is until resumed
+}
+
+const (
+	// DefaultAfter is the default of Settings.After, and its minimum.
+	DefaultAfter = 3 * time.Second
+	// quorumGrace, plus After, is how long a group may lack a quorum before its site counts as lost.
+	quorumGrace = 4 * time.Second
+	// waiveAfter is how long both sites must be without the witness before the standby waives.
+	waiveAfter = 30 * time.Second
+
+	// The standby must keep up for settleFirst before it is protected. After an exposure it must do
+	// so for settleAgain, doubled for each further one until none has occurred for exposureMemory.
+	settleFirst    = time.Second
+	settleAgain    = 10 * time.Second
+	settleLongest  = 5 * time.Minute
+	exposureMemory = 10 * time.Minute
+)
+
+// Timeout returns After, or its default.
+func (s Settings) Timeout() time.Duration { return max(s.After, DefaultAfter) }
+
+// fresh is the age up to which news of the other site counts as current.
+func (s Settings) fresh() time.Duration { return s.Timeout() / 3 }
+
+// lease is how long the primary serves after the standby or the witness last acknowledged it.
+func (s Settings) lease() time.Duration { return 2 * s.fresh() }
+
+// DefaultOnLoss is the link-on-loss time of a vhost without a policy.
+func (s Settings) DefaultOnLoss() time.Duration { return s.Timeout() + time.Second }
+
+// State is a cluster's durable part in failover. It is a register of the system group and changes
+// only by compare-and-swap, so a deposed leader cannot overwrite a newer one.
+type State struct {
+	Revision uint64   `json:"-"`
+	Settings Settings `json:"settings"`
+	// Seen is the newest record known to the cluster, apart from renewals.
+	Seen Record `json:"seen"`
+	// Bid is the Seq of the record that this standby may be replacing, or 0.
+	Bid uint64 `json:"bid,omitempty"`
+	// Won records that the bid has succeeded.
+	Won bool `json:"won,omitempty"`
+	// Waiver is the guard up to which this standby has promised never to bid.
+	Waiver uint64 `json:"waiver,omitempty"`
+	// Waived is the guard up to which this primary has its standby's promise.
+	Waived uint64 `json:"waived,omitempty"`
+}
+
+// Site is a cluster as one of its nodes has applied it. Any part of it may be out of date.
+type Site struct {
+	Cluster    string
+	Standby    bool   // the system group replays Source
+	Source     string // UUID of the present or former primary
+	Generation uint64 // of a standby, its primary's
+	// Guards has one guard for each group, the system group's first. A standby has those that it
+	// has replayed.
+	Guards []entry.Guard
+	State  State
+	Hosts  string
+
+	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
+	Fenced   bool // every group is fenced permanently
+	Diverged bool // the state of a standby's group differs from its primary's
+	Complete bool // every member is a voter and is reachable
+
+	Term   uint64 // of the system group while this node leads it, else 0
+	Led    Time   // when a quorum last confirmed that this node leads in Term
+	Proven Time   // when every group last had a quorum
+
+	Lag    time.Duration // how far the standby of Node.Peer is behind this primary
+	OnLoss time.Duration // the shortest link-on-loss time
+	Wall   int64         // Unix ms; it only ends a pause
+}
+
+// top returns the highest guard of any group.
+func (s *Site) top() (top entry.Guard) {
+	for _, g := range s.Guards {
+		if g.Over(top) {
+			top = g
+		}
+	}
+	return top
+}
+
+// common returns the guard that all groups have, or the zero Guard if they differ.
+func (s *Site) common() entry.Guard {
+	for _, g := range s.Guards[1:] {
+		if g != s.Guards[0] {
+			return entry.Guard{}
+		}
+	}
+	return s.Guards[0]
+}
+
+// On reports whether failover is enabled, or is not completely disabled yet.
+func (s *Site) On() bool {
+	for _, g := range s.Guards {
+		if g.On() {
+			return true
+		}
+	}
+	return s.State.Settings.Enabled
+}
+
+// owns reports whether a record names this cluster as the active one.
+func (s *Site) owns(r Record) bool { return r.Seq > 0 && r.Active == s.Cluster }
+
+// sound reports whether every group has had a quorum recently enough for the site to count as up.
+func (s *Site) sound(now Time) bool {
+	return within(s.Proven, quorumGrace+s.State.Settings.Timeout(), now)
+}
+
+// within reports whether t has occurred, and less than d ago.
+func within(t Time, d time.Duration, now Time) bool { return t != 0 && now-t < d }

@@ -1,0 +1,65 @@
+package failover
+
+import "fmt"
+
+// Unprotected returns why the standby would not take over if the primary were lost now, or "".
+func Unprotected(s *Site, n *Node, now Time) string {
+	r, set, top := n.Known, s.State.Settings, s.top()
+	switch {
+	case s.Standby && s.owns(r):
+		return "this standby is taking over"
+	case s.Standby && obstacle(s, r) != "", !set.Enabled, set.Paused:
+		return obstacle(s, r)
+	case s.Standby && !n.reaches(s, now):
+		return "this standby cannot use the witness"
+	case s.Standby:
+		return ""
+	case s.Stopped, r.Generation > s.Generation:
+		return "this site is fenced"
+	case top.Holds() && s.State.Waived < top.Number && s.owns(r) && r.Guard == top.Number:
+		return n.threatened(set, now)
+	case n.unfit(s, now) != "":
+		return n.unfit(s, now)
+	case !n.reaches(s, now):
+		return "the primary cannot use the witness"
+	case !s.owns(r):
+		return "the witness names cluster " + r.Active + " as the active site"
+	case n.Exposure > 0 && now-n.Steady < n.settle():
+		return fmt.Sprintf("the standby has to keep up for %v first", n.settle())
+	}
+	return "the standby is catching up"
+}
+
+// threatened returns why a standby that the record protects could not take over, or "".
+func (n *Node) threatened(set Settings, now Time) string {
+	switch {
+	case !within(n.Heard, set.Timeout(), now):
+		return "the standby is unreachable"
+	case !n.Peer.Witness:
+		return "the standby cannot reach the witness"
+	}
+	return ""
+}
+
+// Disarmed reports whether a primary knows that no standby will take over.
+func (s *Site) Disarmed() bool {
+	top := s.top()
+	return !top.Holds() || s.State.Waived >= top.Number
+}
+
+// Restart returns the record that enables failover in place of found, which is the zero Record if
+// the witness has none. Like any exposure, the write is safe whatever the groups' guards are.
+func Restart(s *Site, n *Node, found Record, pair string) Record {
+	guard := s.top().Number
+	if s.owns(found) {
+		guard = max(guard, found.Guard)
+	}
+	return Record{
+		Pair: pair, Seq: max(found.Seq, n.Known.Seq, s.State.Seen.Seq) + 1, Generation: s.Generation,
+		Active: s.Cluster, Guard: (guard + 1) &^ 1, Hosts: s.Hosts,
+	}
+}
+
+// Force records a waiver that the standby has not given. If the standby takes over nonetheless,
+// both sites confirm.
+func (s *Site) Force(st *State) { st.Waived = s.top().Number }
