@@ -109,6 +109,9 @@ func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) b
 			at.in, at.tag = h.number(), 0
 			*limit--
 		}
+		if len(h.Runs) == 0 { // it has made only deliveries that need no acknowledgement
+			continue
+		}
 		for tag := h.flight.Next(at.tag + 1); tag != 0; tag = h.flight.Next(tag + 1) {
 			if *limit <= 0 {
 				return false

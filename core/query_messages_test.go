@@ -152,3 +152,13 @@ func TestAQueueSaysWhetherADeadLetterIsNext(t *testing.T) {
 		}
 	}
 }
+
+func TestDeliveriesWithoutAcknowledgementAreNotListed(t *testing.T) {
+	for _, take := range []entry.Command{&entry.Get{Ref: ref, Queue: "q", NoAck: true}, &entry.Consume{Ref: ref, Queue: "q", Tag: "t", NoAck: true}} {
+		d := started(t)
+		d.Batch(1, publish("x"), take)
+		if got := deliveries(t, d.Machine, core.Held{}, 7); len(got) != 0 {
+			t.Errorf("after %T: %+v", take, got)
+		}
+	}
+}
