@@ -95,14 +95,14 @@ func (l *loader) entries(path string, root *yaml.Node) {
 		case key.ShortTag() == "!!merge" && value.Kind == yaml.MappingNode:
 		case f == nil:
 			l.faults = append(l.faults, fmt.Errorf("no such setting: %s, in %s (%s)", key.Value, origin, l.suggest(key.Value)))
-		case lines[key.Value] != 0:
-			l.fail(f, origin, "is also set in line %d: remove one of the two", lines[key.Value])
+		case lines[normalized(key.Value)] != 0:
+			l.fail(f, origin, "is also set in line %d: remove one of the two", lines[normalized(key.Value)])
 		case !isNull(value):
 			l.putNode(f, value, origin)
 		case !measured(f) && f.DefValue != "", f.Name == passKey: // YAML reads #secret as a comment
 			l.faults.add(f.Name, "has no value in %s: a string that is empty or begins with # belongs in quotes", origin)
 		}
-		lines[key.Value] = key.Line
+		lines[normalized(key.Value)] = key.Line
 	}
 }
 

@@ -175,7 +175,7 @@ func TestASyntaxErrorNamesItsLineAndCause(t *testing.T) {
 		}
 	}
 	for file, want := range map[string]string{
-		"groups: 2\ngroups: 3\n": "is also set in line 1", "log-levle: info\n": "did you mean log-level?", "- groups: 2\n": "line 1 ",
+		"node-id: 2\nNODE_ID: 3\n": "is also set in line 1", "log-levle: info\n": "did you mean log-level?", "- groups: 2\n": "line 1 ",
 		"default-password: x\n": "did you mean default-pass?", "groups: ${GROUPS}\n": "${GROUPS} is used literally",
 		"#" + strings.Repeat("x", fileBytesMax): "has more than " + strconv.Itoa(fileBytesMax),
 	} {

@@ -107,9 +107,9 @@ type loader struct {
 }
 
 // lookup returns the setting of a key such as node-id or NODE_ID, or nil.
-func (l *loader) lookup(key string) *pflag.Flag {
-	return l.known.Lookup(strings.ReplaceAll(strings.ToLower(key), "_", "-"))
-}
+func (l *loader) lookup(key string) *pflag.Flag { return l.known.Lookup(normalized(key)) }
+
+func normalized(key string) string { return strings.ReplaceAll(strings.ToLower(key), "_", "-") }
 
 func (l *loader) fail(f *pflag.Flag, origin, format string, args ...any) {
 	l.faults = append(l.faults, fault{f.Name, fmt.Sprintf(format, args...), origin})

@@ -23,6 +23,9 @@ var (
 // "now", Unix seconds or milliseconds, or the output of date(1). A time without a zone is in the zone
 // of now. The error quotes the text and says what to write instead.
 func Time(text string, now time.Time) (time.Time, error) {
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return t, nil
+	}
 	clean := strings.Join(strings.Fields(text), " ")
 	if t, ok := relative(clean, now); ok {
 		return t, nil
