@@ -16,10 +16,10 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// entry is a file of an archive or a layer; a folder if it has neither path nor text.
+// entry is a file of an archive or a layer; a directory if it has neither path nor text.
 type entry struct {
 	name  string
-	path  string // where its bytes are, or
+	path  string // file with the content, unless text is set
 	text  string
 	mode  int64
 	owner int

@@ -43,7 +43,7 @@ func (r *release) git(ctx context.Context, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// build has `go install` make the program of the module at its version, as everybody can.
+// build runs `go install` on the module at its version, as any user would.
 func (r *release) build(ctx context.Context, systems, archs []string) ([]build, error) {
 	if err := r.publish(ctx); err != nil {
 		return nil, fmt.Errorf("pack the module: %w", err)
@@ -84,7 +84,7 @@ func (r *release) installed(system, arch string) string {
 	return filepath.Join(r.work, "go", "bin", system+"_"+arch, program)
 }
 
-// publish writes the module at its version as a proxy has it.
+// publish writes the module at its version in the layout of a Go module proxy.
 func (r *release) publish(ctx context.Context) error {
 	dir := filepath.Join(r.proxy, filepath.FromSlash(modulePath), "@v")
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -122,13 +122,13 @@ func (r *release) check(ctx context.Context, b build) error {
 	}
 	for _, m := range info.Deps {
 		if !strings.Contains("\n"+string(sums), "\n"+m.Path+" "+m.Version+" "+m.Sum+"\n") {
-			return fmt.Errorf("%s %s is not what go.sum says", m.Path, m.Version)
+			return fmt.Errorf("the checksum of %s %s differs from go.sum: check GOPROXY and the module cache", m.Path, m.Version)
 		}
 	}
 	return nil
 }
 
-// removeAll removes a folder with modules in it, which Go leaves without write permission.
+// removeAll removes a directory that holds a module cache, which Go makes read-only.
 func removeAll(dir string) error {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {

@@ -1,11 +1,12 @@
-// Command deploy writes what a release consists of: archives, Debian and RPM packages and images for each processor, what they are
-// made of (SBOM), and the checksums of all. `make release VERSION=0.2.0` runs it.
-// macOS gets archives and SBOMs only.
+// Command deploy builds a release: archives, Debian and RPM packages, container images and SBOMs for
+// each architecture, and their checksums. macOS gets only archives and SBOMs.
+// `make release VERSION=0.2.0` runs it.
 //
-// Guarantees: the program in all of them is the one that `go install` makes of the commit at that version, and its modules are those
-// of go.sum. The same commit, version and Go release give the same bytes.
+// Guarantees: every artifact holds the binary that `go install` builds from the commit at that
+// version, with the modules in go.sum. The same commit, version and Go release give the same bytes.
 //
-// Not guaranteed: that the tree's uncommitted changes are in it. The program has none; what packages have beside it is as it lies in the tree.
+// Not guaranteed: that the release matches the working tree. The binary has no uncommitted changes,
+// but the packages' other files come from the working tree.
 //
-// Concurrency: one release at a time writes a folder.
+// Concurrency: only one run at a time may write to an output directory.
 package main

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// help writes what shells and man(1) know of the program to r.work: completions, which ask the program itself, and a page of the tables
-// that docs/reference.md has from the code.
+// help writes the shell completions and the man page to r.work. The page is generated from the
+// tables in docs/reference.md.
 func (r *release) help() error {
 	root := &cobra.Command{Use: program}
 	return errors.Join(
@@ -34,7 +34,7 @@ func (r *release) page(path string) error {
 	}
 	commands, settings := rows(string(reference), "commands"), rows(string(reference), "settings")
 	if commands == nil || settings == nil {
-		return fmt.Errorf("docs/reference.md has %d commands and %d settings", len(commands), len(settings))
+		return fmt.Errorf("docs/reference.md has %d commands and %d settings: run make reference", len(commands), len(settings))
 	}
 	f, err := os.Create(path)
 	if err != nil {
@@ -49,10 +49,10 @@ func (r *release) page(path string) error {
 	}), packed.Close(), f.Close())
 }
 
-// roff writes text of the manual as man(1) reads it.
+// roff converts text of the manual for man(1).
 var roff = strings.NewReplacer(`\|`, "|", `\`, `\e`, "-", `\-`, "`", "", "[settings](#settings)", "see SETTINGS")
 
-// rows are the cells of the tables in a part of the manual that is made from the code, without their heads.
+// rows returns the table cells of a generated part of the manual, without the header rows.
 func rows(text, part string) (all [][]string) {
 	_, text, _ = strings.Cut(text, "<!-- "+part+" -->")
 	text, _, _ = strings.Cut(text, "<!-- end of "+part+" -->")

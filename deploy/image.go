@@ -58,7 +58,7 @@ func (r *release) image(b build) error {
 func (r *release) config(image v1.Image, b build) *v1.ConfigFile {
 	c, err := image.ConfigFile()
 	if err != nil {
-		panic(err) // it lies in memory
+		panic(err) // the image is in memory
 	}
 	c = c.DeepCopy()
 	c.OS, c.Architecture, c.Created = "linux", b.arch, v1.Time{Time: r.at}
@@ -78,11 +78,11 @@ func (r *release) config(image v1.Image, b build) *v1.ConfigFile {
 	return c
 }
 
-// authorities are those that browsers trust, by which verbs check who answers under https.
+// authorities returns the CAs that browsers trust, which the image uses to verify HTTPS servers.
 func authorities() string {
 	var all strings.Builder
 	for root := range bundle.Roots() {
-		_ = pem.Encode(&all, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // a Builder takes everything
+		_ = pem.Encode(&all, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // a Builder never fails
 	}
 	return all.String()
 }

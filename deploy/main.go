@@ -20,15 +20,15 @@ const (
 	program     = "understudy"
 )
 
-// release is what all parts of a release have in common.
+// release holds the parameters that all artifacts share.
 type release struct {
 	source  string    // the repository
-	commit  string    // of it
+	commit  string    // the released commit
 	version string    // without a v
 	at      time.Time // of the commit: the time of every file
-	work    string    // for what is thrown away
+	work    string    // temporary directory
 	dist    string
-	proxy   string // has the module as Go's proxies have it
+	proxy   string // directory in the layout of a Go module proxy
 }
 
 // build is the binary for one operating system and architecture.
@@ -39,13 +39,13 @@ type build struct {
 
 func main() {
 	var r release
-	flag.StringVar(&r.version, "version", "", "version of the release, as in 0.2.0")
-	flag.StringVar(&r.source, "source", "..", "the repository")
-	flag.StringVar(&r.commit, "commit", "HEAD", "what of it is released")
-	flag.StringVar(&r.dist, "dist", "../dist", "folder to write, which is emptied first")
-	flag.StringVar(&r.proxy, "proxy", "", "folder to leave the module in, for GOPROXY=file://FOLDER")
+	flag.StringVar(&r.version, "version", "", "version of the release, such as 0.2.0")
+	flag.StringVar(&r.source, "source", "..", "path of the repository")
+	flag.StringVar(&r.commit, "commit", "HEAD", "commit to release")
+	flag.StringVar(&r.dist, "dist", "../dist", "output directory, which is emptied first")
+	flag.StringVar(&r.proxy, "proxy", "", "directory to keep the module in, for GOPROXY=file://DIR")
 	systems := flag.String("os", "linux,darwin", "operating systems")
-	archs := flag.String("arch", "amd64,arm64", "processors")
+	archs := flag.String("arch", "amd64,arm64", "CPU architectures")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -58,7 +58,7 @@ func main() {
 func (r *release) write(ctx context.Context, systems, archs []string) (err error) {
 	r.version = strings.TrimPrefix(r.version, "v")
 	if v := "v" + r.version; semver.Canonical(v) != v {
-		return fmt.Errorf("-version %q is none: it has three numbers, as in 0.2.0 or 0.2.0-rc.1", r.version)
+		return fmt.Errorf("-version %q is not a version such as 0.2.0 or 0.2.0-rc.1", r.version)
 	}
 	if err := r.find(ctx); err != nil {
 		return err
@@ -94,7 +94,7 @@ func (r *release) write(ctx context.Context, systems, archs []string) (err error
 	return r.sums()
 }
 
-// file is the path in dist of a part of one build.
+// file returns the path in dist of one artifact of a build.
 func (r *release) file(b build, ending string) string {
 	return filepath.Join(r.dist, program+"_"+r.version+"_"+b.os+"_"+b.arch+ending)
 }

@@ -25,7 +25,7 @@ func backupCommand() *cobra.Command {
 	return group("backup", "Take, list and verify backups", backupRunCommand(), backupListCommand(), backupVerifyCommand())
 }
 
-// interruptible is a context that a signal ends.
+// interruptible returns a context that a signal cancels.
 func interruptible(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 }
@@ -135,7 +135,7 @@ func backupAge(seconds *float64) string {
 	return fmt.Sprintf("%v ago", time.Duration(*seconds)*time.Second)
 }
 
-// fromFlag is where backups are read. It answers those that are there.
+// fromFlag declares --from, and returns a function that opens that place and lists its backups.
 func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
 	from := cmd.Flags().String("from", "", "directory with the backups, or s3://BUCKET/PATH")
 	open := placeFlags(cmd)
@@ -243,7 +243,7 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 	return nil
 }
 
-// rehearse restores a backup to a folder that goes again.
+// rehearse restores a backup to a temporary directory.
 func rehearse(ctx context.Context, b *backup.Backup) error {
 	dir, err := os.MkdirTemp("", "understudy-verify-")
 	if err != nil {

@@ -28,12 +28,12 @@ import (
 const (
 	demoTimeout = 110 * time.Second
 	demoQueue   = "demo"
-	demoBefore  = 2000 // messages confirmed before the source is killed
+	demoBefore  = 2000 // messages confirmed before the primary is killed
 	demoAfter   = 1000 // and after the promotion
-	// demoBacklog is how far the consumer lies behind the publisher, so that it never takes what the standby may not have yet:
-	// a message that is published again because it was lost is new to the broker.
+	// demoBacklog keeps the consumer behind the publisher, so that it never receives an unreplicated
+	// message. The client publishes such a message again, and the standby would take it as new.
 	demoBacklog = 1000
-	demoWork    = time.Millisecond // what the consumer does with a message
+	demoWork    = time.Millisecond // the consumer's time per message
 )
 
 func demoCommand() *cobra.Command {
@@ -83,7 +83,7 @@ the OpenTelemetry spans that the nodes exported; --otlp-endpoint also sends them
 	return cmd
 }
 
-// demo is a source, a standby and a client.
+// demo is a primary, a standby and a client.
 type demo struct {
 	dir       string
 	addresses []string // four for each node
@@ -98,7 +98,7 @@ type demo struct {
 	all                  map[string]bool
 }
 
-// demoNode is a process of this program's.
+// demoNode is a node that runs as a child process.
 type demoNode struct {
 	amqp, admin, peer, link string
 	cmd                     *exec.Cmd
@@ -148,7 +148,7 @@ func (d *demo) run(ctx context.Context) error {
 	return d.account(ctx, s)
 }
 
-// account waits for the last deliveries and says what became of the messages.
+// account waits for the last deliveries and prints the counts of messages.
 func (d *demo) account(ctx context.Context, s *resume.Session) error {
 	rest, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -261,7 +261,7 @@ func (d *demo) consume(ctx context.Context, s *resume.Session) {
 	}
 }
 
-// start starts the nodes and waits until they are ready and the standby follows.
+// start starts the nodes and waits until they are ready and the standby replicates.
 func (d *demo) start(ctx context.Context) error {
 	token := filepath.Join(d.dir, "token")
 	if err := os.WriteFile(token, []byte("the demo's link token\n"), 0o600); err != nil {
@@ -314,12 +314,12 @@ func (d *demo) launch(ctx context.Context, token, members, links string) error {
 	})
 }
 
-// sourceReady says whether every node of the source serves clients.
+// sourceReady reports whether every node of the primary serves clients.
 func (d *demo) sourceReady(ctx context.Context) bool {
 	return !slices.ContainsFunc(d.source, func(n *demoNode) bool { return get(ctx, n.admin, "/health/ready", nil) != nil })
 }
 
-// start runs the node with its data in a folder.
+// start runs the node with the given data directory.
 func (n *demoNode) start(data string, args ...string) error {
 	program, err := os.Executable()
 	if err != nil {
@@ -358,7 +358,7 @@ func get(ctx context.Context, address, path string, v any) error {
 	return json.NewDecoder(answer.Body).Decode(v)
 }
 
-// promote has the standby promoted and answers what its report says may be missing.
+// promote promotes the standby and returns its recovery point.
 func (d *demo) promote(ctx context.Context) (string, error) {
 	c := &client{url: "http://" + d.other[0].admin, user: "guest:guest", out: io.Discard, timeout: demoTimeout}
 	b, err := c.do(http.MethodPost, "/api/link/promote", nil)
@@ -392,7 +392,7 @@ func (d *demo) await(ctx context.Context, what string, is func() bool) error {
 	return nil
 }
 
-// stop ends what runs. Who returns from it may remove the folders.
+// stop kills the nodes and waits for them, so that their directories can be removed.
 func (d *demo) stop() {
 	for _, n := range append(append([]*demoNode{}, d.source...), d.other...) {
 		if n.ended != nil {

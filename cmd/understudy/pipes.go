@@ -46,7 +46,7 @@ func copyToMemory(path string) (string, error) {
 		return "", err
 	}
 	if len(text) > pipeBytesMax {
-		return "", fmt.Errorf("it has more than %d bytes", pipeBytesMax)
+		return "", fmt.Errorf("the pipe has more than %d bytes: use a regular file", pipeBytesMax)
 	}
 	return memoryFile(text)
 }
