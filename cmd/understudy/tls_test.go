@@ -18,7 +18,7 @@ func TestVerbsAskAnAdminPortThatSpeaksHTTPS(t *testing.T) {
 	}{
 		{[]string{"status", "--admin-url", secure, "--admin-ca", files.CA}, 0, "voter"},
 		{[]string{"health", "ready", "--admin-url", secure, "--admin-ca", files.CA}, 0, "ok"},
-		{[]string{"status", "--admin-url", secure}, exitFailure, "--admin-ca names a file"},
+		{[]string{"status", "--admin-url", secure}, exitFailure, "with --admin-ca"},
 		{[]string{"status", "--admin-url", secure, "--admin-ca", "/no/such/file"}, exitUsage, "--admin-ca: "},
 		{[]string{"status", "--admin-url", s.admin}, exitUsage, "requires HTTPS"},
 	} {

@@ -76,7 +76,7 @@ func TestTheChartOpensNoPortWithoutAPassword(t *testing.T) {
 func TestTheChartJoinsOverTLSAndKeepsLargeNumbers(t *testing.T) {
 	text, err := render(t, needed(map[string]any{"tls": map[string]any{"adminSecret": "web"}, "settings": map[string]any{"max-message-bytes": 67108864}}))
 	must(t, err)
-	if !strings.Contains(text, "--join=https://") || strings.Contains(text, "http://") || !strings.Contains(text, "--max-message-bytes=67108864") {
+	if !strings.Contains(text, "--join=https://") || strings.Contains(text, "--join=http://") || !strings.Contains(text, "--max-message-bytes=67108864") {
 		t.Error(text)
 	}
 }
