@@ -126,7 +126,7 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen) {
 		s.channels = slices.Insert(s.channels, at, h)
 	}
 	if h.LastTag >= lastTagMax {
-		m.refuse(h, entry.KindChannelOpen, CodeResourceError, "channel has no delivery tags left: begin a new session")
+		m.refuse(h, entry.KindChannelOpen, CodeResourceError, "the channel has no delivery tags left: start a new session")
 		return
 	}
 	h.Dead, h.Parked = false, false

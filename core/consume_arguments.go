@@ -18,7 +18,7 @@ func (q *queue) checkStreamArguments(arguments []byte) (Code, string) {
 		if !strings.HasPrefix(f.Key, "x-stream-") {
 			continue
 		}
-		wrong := "only consumers of a stream take it"
+		wrong := "it applies only to consumers of a stream"
 		if q.stream != nil {
 			wrong = checkStreamArgument(f.Key, f.Value)
 		}
@@ -46,7 +46,7 @@ func checkStreamArgument(key string, value any) string {
 			return "it must be a boolean"
 		}
 	default:
-		return "a consumer can have x-stream-offset, x-stream-filter and x-stream-match-unfiltered"
+		return "the supported arguments are x-stream-offset, x-stream-filter and x-stream-match-unfiltered"
 	}
 	return ""
 }

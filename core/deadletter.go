@@ -60,13 +60,13 @@ func (q *queue) address(x *delayedRow) {
 	x.Exchange, x.Keyed, x.ToKey = q.set.deadExchange, q.set.hasDeadKey, q.set.deadKey
 }
 
-// missingPart is what a dead letter has to wait for.
+// missingPart is the reason why a dead letter must wait.
 type missingPart uint8
 
 const (
 	nothing missingPart = iota
-	aReader             // somebody has to say what its record says
-	aWay                // there is none, and its queue lets go of it only once there is
+	aReader             // the leader must first read the message from the log
+	aWay                // it has no destination, and its queue dead-letters at least once
 	aBudget             // routing it is over budget
 )
 

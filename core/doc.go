@@ -36,7 +36,7 @@
 //	limits       fixed limits, and counts of how often they were reached
 //	link         replication to a standby: replay, fences, promotion
 //	log          reference counts of message contents in the log
-//	machine      Machine, Apply and the dispatch of commands
+//	machine      the state machine itself, Apply and the dispatch of commands
 //	node         registrations, addresses and alarms of nodes
 //	policy       policies
 //	publish      the path of a published message

@@ -64,7 +64,7 @@ func (m *Machine) Level() uint64 { return m.header.Level }
 // loadHeader refuses what a newer version has made of the state.
 func (m *Machine) loadHeader(c *rowCoder) {
 	if m.header.code(c); c.err == nil && m.header.Level > m.reads {
-		c.fail(fmt.Sprintf("the state is of feature level %d, this version reads %d: start a newer one", m.header.Level, m.reads))
+		c.fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one", m.header.Level, m.reads))
 	}
 	m.header.stored = true
 }

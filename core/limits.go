@@ -65,5 +65,5 @@ func (m *Machine) checkCopies(n int) (Code, string) {
 	if n <= m.bounds.copies {
 		return CodeOK, ""
 	}
-	return CodePreconditionFailed, fmt.Sprintf("invalid message: %d routing keys in headers 'CC' and 'BCC', at most %d are taken", n, m.bounds.copies)
+	return CodePreconditionFailed, fmt.Sprintf("invalid message: %d routing keys in headers 'CC' and 'BCC' exceed the limit of %d", n, m.bounds.copies)
 }

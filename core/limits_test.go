@@ -35,7 +35,7 @@ func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
 		{"consumers", []entry.Command{&entry.Consume{Ref: ref, Queue: "0", Tag: "a"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "b"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "c"}},
 			CodeNotAllowed, "reached maximum (2) of consumers per channel"},
 		{"copies", []entry.Command{copies(1, 1), copies(2, 1)},
-			CodePreconditionFailed, "invalid message: 3 routing keys in headers 'CC' and 'BCC', at most 2 are taken"},
+			CodePreconditionFailed, "invalid message: 3 routing keys in headers 'CC' and 'BCC' exceed the limit of 2"},
 	} {
 		m := New(1)
 		m.bounds = bounds{queues: 2, exchanges: 11, bindings: 2, consumers: 2, copies: 2, clears: 2,

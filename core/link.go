@@ -4,72 +4,73 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A group's part in the standby link is one row of local facts: outside the fingerprint, and not carried by the link. The
-// source's position moves in the same step as what was replayed, which makes replaying exactly once.
+// A group's replication state is one local row: it is outside the fingerprint and is not replicated
+// to a standby. The position advances atomically with the replayed entry, so each entry of the
+// primary applies exactly once. In names, "source" is the primary.
 
-// Role is what a group is to the standby link.
+// Role is a group's role in replication between clusters.
 type Role uint8
 
-// The roles. A group that was promoted is an ordinary one for good; only its generation tells.
+// The roles. A promoted group behaves as a primary from then on, with a higher generation.
 const (
 	RolePrimary Role = iota
 	RoleStandby
 	RolePromoted
 )
 
-// String is the role as the API names it.
+// String returns the role's name in the HTTP API.
 func (r Role) String() string {
 	return [...]string{"primary", "standby", "promoted"}[min(r, RolePromoted)]
 }
 
-// Fence says how far a group is stopped by a switchover to another cluster: it drains, or is fenced. A source has a
-// Fence of its own; a standby keeps the same for its source, since the entries behind a fence must be refused there
-// as well.
+// Fence says whether a group is draining or fenced because another cluster takes over. A standby
+// also tracks its primary's Fence, because it must ignore the same entries.
 type Fence struct {
-	Switch   string // UUID of the switch that drains or has fenced
+	Switch   string // UUID of the switchover that drains or has fenced the group
 	Drain    int64  // stamp (Unix ms) until which nothing is delivered, 0 for none
-	Fenced   bool   // nothing counts but registrations and the cancel
-	FencedAt uint64 // index of the fence in the source's log
-	Hosts    string // where clients are to go, separated by commas
-	// By is who was promoted in this cluster's place: the fence stays for good. Zero for a fence of a switchover.
+	Fenced   bool   // only node registrations and replication commands apply
+	FencedAt uint64 // index of the fence in the primary's log
+	Hosts    string // addresses that clients should use instead, separated by commas
+	// By is the cluster that replaced this one in a failover; such a fence is permanent. It is zero
+	// for a switchover.
 	By entry.Generation
-	// Cancelled is the switch that was taken back last: what of it comes late does nothing.
+	// Cancelled is the last cancelled switchover. Its late commands are ignored.
 	Cancelled string
 }
 
-// Holds says whether nothing may be delivered, and nothing is to be published.
+// Holds reports whether deliveries and publishes are suspended.
 func (f *Fence) Holds() bool { return f.Fenced || f.Drain != 0 }
 
-// SwitchState is how far a standby is with a switchover.
+// SwitchState is a standby's progress in a switchover.
 type SwitchState uint8
 
-// The states of a switch.
+// The states of a switchover.
 const (
 	SwitchNone      SwitchState = iota
 	SwitchAccepted              // the standby promotes itself once it has every fence
-	SwitchCancelled             // it never will for this switch
+	SwitchCancelled             // the standby never promotes itself for this switchover
 )
 
-// Link is a group's part in the standby link.
+// Link is a group's replication state.
 type Link struct {
 	Role       Role
-	Generation entry.Generation // the cluster's own; of a cluster never promoted the zero one
-	// Of a standby, and as they were at its promotion.
+	Generation entry.Generation // this cluster's; zero if it was never promoted
+	// A standby's view of its primary. A promotion freezes these fields.
 	Source           string // cluster UUID
 	SourceGeneration entry.Generation
-	Position         entry.Position // what was replayed last; a promoted group's cut
-	Stamp            int64          // of the cut (Unix ms)
-	Print            uint64         // of a promoted group: the fingerprint of its state at the cut
-	Diverged         uint64         // index in the source's log after which the states differ; 0 for none. Nothing is replayed any more
-	Rewound          bool           // the state is the source's at its own cut: what is replayed next is the source's promotion
+	Position         entry.Position // the last replayed entry
+	Stamp            int64          // of that entry at the promotion, Unix ms
+	Print            uint64         // the fingerprint at the promotion
+	Diverged         uint64         // primary's index at which the states differed and replay stopped, or 0
+	Rewound          bool           // the group was rewound, and replays the primary's promotion next
 	SourceFence      Fence
 	Switch           string
 	SwitchState      SwitchState
-	// Since is the index in the group's own log at which it was promoted: what lies before is another cluster's.
+	// Since is the index of the promotion in the group's own log. Earlier entries are replays.
 	Since uint64
 
-	Fence Fence // of this cluster's own
-	// Confirms says whether, and for which standby (its cluster UUID), confirms wait.
+	Fence Fence // this cluster's own fence
+	// Confirms says whether confirms wait for a standby, and ConfirmsFor is its cluster UUID.
 	Confirms    entry.GateState
 	ConfirmsFor string
 	ConfirmsWhy string
@@ -146,13 +147,13 @@ func (c *rowCoder) generation(g *entry.Generation) { c.u64(&g.Number); c.str(&g.
 
 func (c *rowCoder) position(p *entry.Position) { c.u64(&p.Index); c.u64(&p.Term); c.u64(&p.Hash) }
 
-// LocalRow says whether a row that Checkpoint reported is a local fact: a snapshot that seeds another cluster leaves it
-// out.
+// LocalRow reports whether a checkpointed row is local to this cluster. Another cluster's initial
+// snapshot leaves such rows out.
 func LocalRow(key []byte) bool {
 	return len(key) > 0 && (table(key[0]) == tableLocal || table(key[0]) == tableLink)
 }
 
-// Link is the group's part in the standby link.
+// Link returns the group's replication state.
 func (m *Machine) Link() Link {
 	l := &m.link.linkRow
 	return Link{
@@ -165,22 +166,22 @@ func (m *Machine) Link() Link {
 	}
 }
 
-// EmptyFingerprint is the fingerprint of a machine to which nothing was applied.
+// EmptyFingerprint returns the fingerprint of a new Machine.
 func EmptyFingerprint() uint64 { return New(0).Fingerprint() }
 
-// Standing is what replication needs of Link: whether the group is a standby, the index in its source's log up to which it
-// has replayed, and Since.
+// Standing returns whether the group is a standby, the last replayed index of the primary's log,
+// and Link.Since.
 func (m *Machine) Standing() (standby bool, position, since uint64) {
 	return m.link.Role == RoleStandby, m.link.Position.Index, m.link.Since
 }
 
-// mutedFence stops a standby's own entries: only local facts count.
+// mutedFence returns the fence for a standby's own entries, which may change only local rows.
 func mutedFence() Fence { return Fence{Fenced: true} }
 
-// passes says whether a command counts behind a fence.
+// passes reports whether a kind of command applies while the group is fenced.
 func (m *Machine) passes(k entry.Kind) bool {
 	switch {
-	case m.replaying && m.fence == &m.muted: // the source's promotion
+	case m.replaying && m.fence == &m.muted: // the primary's promotion, replayed after a rewind
 		return k == entry.KindLinkPromote
 	case k >= entry.KindLinkAttach && k <= entry.KindLinkRegister, k == entry.KindClusterInit, k == entry.KindNodeAddress:
 		return true
@@ -190,7 +191,8 @@ func (m *Machine) passes(k entry.Kind) bool {
 	return k == entry.KindNodeUp || k == entry.KindNodeDown || k == entry.KindLeaderUp
 }
 
-// applyFenced is applyNext behind a fence: what does not pass does nothing. A client that attaches is told.
+// applyFenced is applyNext for a fenced group. It refuses attaches, and ignores other commands that
+// do not pass.
 func (m *Machine) applyFenced(b []byte) (rest []byte, err error) {
 	m.begin()
 	cmd, rest, err := m.decode(b)
@@ -207,9 +209,9 @@ func (m *Machine) applyFenced(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// Reason is what clients of a fenced group are told.
+// Reason returns the error text for the clients of a fenced group.
 func (f *Fence) Reason() string {
-	text := "this cluster has handed over to another one"
+	text := "this cluster has switched over to another one"
 	if f.By.Number > 0 {
 		text = "another cluster was promoted in this one's place"
 	}
@@ -219,8 +221,8 @@ func (f *Fence) Reason() string {
 	return text
 }
 
-// applyReplay applies a source's entry, if it is the next one, and moves the position. Its effects go nowhere: the
-// clients that they are for are the source's. What fx gets are steps of traced messages.
+// applyReplay applies an entry of the primary, if it is the next one, and advances the position.
+// Its effects are for the primary's clients and are discarded. fx receives only trace steps.
 func (m *Machine) applyReplay(index uint64, data []byte, fx *Effects) error {
 	x, err := entry.ReadReplay(data)
 	if err != nil {
@@ -237,7 +239,7 @@ func (m *Machine) applyReplay(index uint64, data []byte, fx *Effects) error {
 			return m.failed(index, err)
 		}
 		m.replaying, m.fence = true, &m.link.SourceFence
-		if m.link.Rewound { // the source was a standby when it applied this
+		if m.link.Rewound { // the primary was still a standby when it applied this entry
 			m.fence, r.Stamp = &m.muted, 0
 		}
 		m.nowhere.Node, m.nowhere.List = ^uint64(0), m.nowhere.List[:0]
@@ -255,16 +257,16 @@ func (m *Machine) applyReplay(index uint64, data []byte, fx *Effects) error {
 	return nil
 }
 
-// continues says whether a replay is the one after the position: of the group's source, next by index, and with the
-// rolling hash that this very entry leads to.
+// continues reports whether a replay is the next entry: it is from the group's primary, has the
+// next index, and its rolling hash follows from the position and its bytes.
 func (m *Machine) continues(x *entry.Replay) bool {
 	l := &m.link
 	return l.Role == RoleStandby && l.Diverged == 0 && x.Source == l.Source && x.Generation == l.SourceGeneration &&
 		x.Group == m.group && l.Position.Next(x.Position.Term, x.Inner) == x.Position
 }
 
-// applyLink applies a command of the standby link; false if it is none. Of a source's commands those that set or lift
-// its fence count, for SourceFence.
+// applyLink applies a replication command, and returns false for any other. Replayed commands
+// change only the standby's copies of its primary's state, such as SourceFence.
 func (m *Machine) applyLink(cmd entry.Command) bool {
 	switch x := cmd.(type) {
 	case *entry.LinkDrain:
@@ -295,12 +297,13 @@ func (m *Machine) applyLink(cmd entry.Command) bool {
 	return true
 }
 
-// ours says whether a command of this cluster's own link names it. Data groups do not know the cluster's UUID.
+// ours reports whether a command is not a replay and names this cluster. Data groups do not know
+// the cluster's UUID, and accept any.
 func (m *Machine) ours(cluster string) bool {
 	return !m.replaying && (m.local.ClusterID == "" || m.local.ClusterID == cluster)
 }
 
-// linked notes that the group's part in the link has changed.
+// linked records a change of the replication state, and emits an EffectLink.
 func (m *Machine) linked(cmd entry.Kind, text string) {
 	m.touch(&m.link)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectLink, Command: cmd, Text: text})
@@ -317,7 +320,7 @@ func (m *Machine) applyLinkAttach(x *entry.LinkAttach) {
 	m.linked(x.Kind(), "")
 }
 
-// applyLinkSwitch records how far a standby is with a switch. A cancelled one stays cancelled.
+// applyLinkSwitch records a standby's progress in a switchover. A cancellation is final.
 func (m *Machine) applyLinkSwitch(cluster, id string, state SwitchState, kind entry.Kind) {
 	l := &m.link
 	if !m.ours(cluster) || l.Role != RoleStandby || id == "" || l.Switch == id && l.SwitchState >= state {
@@ -336,7 +339,7 @@ func (m *Machine) applyLinkGate(x *entry.LinkGate) {
 	m.linked(x.Kind(), x.Text)
 }
 
-// mayFence says whether a command that names cluster may set or lift the fence at hand.
+// mayFence reports whether a command that names cluster may set or lift the current fence.
 func (m *Machine) mayFence(cluster string) bool {
 	if m.replaying {
 		return cluster == m.link.Source
@@ -366,7 +369,7 @@ func (m *Machine) applyLinkFence(x *entry.LinkFence) {
 	m.linked(x.Kind(), f.Reason())
 }
 
-// sourceIndex is the index of the entry at hand in the log of the cluster that made it.
+// sourceIndex returns the current entry's index in the log of the cluster that wrote it.
 func (m *Machine) sourceIndex() uint64 {
 	if m.replaying {
 		return m.link.Position.Index
@@ -374,8 +377,8 @@ func (m *Machine) sourceIndex() uint64 {
 	return m.index
 }
 
-// takenBack says whether a switch was cancelled before: drains, fences and the cancel come over several nodes, and may overtake
-// one another.
+// takenBack reports whether a switchover was cancelled. Its drain, fence and cancel commands come
+// from several nodes, in any order.
 func (f *Fence) takenBack(id string) bool { return id != "" && f.Cancelled == id }
 
 func (m *Machine) applyLinkFenceCancel(x *entry.LinkFenceCancel) {
@@ -388,7 +391,7 @@ func (m *Machine) applyLinkFenceCancel(x *entry.LinkFenceCancel) {
 		m.touch(&m.link)
 		return
 	}
-	if f.Fenced { // the clients were closed, and could not say so
+	if f.Fenced { // the connections were closed, but the fence blocked their detaches
 		m.passOverGroup(passFenceCancelled, 0)
 	}
 	m.liftFence(f)
@@ -404,7 +407,7 @@ func (m *Machine) applyLinkFenced(x *entry.LinkFenced) {
 	m.linked(x.Kind(), f.Reason())
 }
 
-// ownGeneration is the generation of the cluster that made the entry at hand.
+// ownGeneration returns the generation of the cluster that wrote the current entry.
 func (m *Machine) ownGeneration() entry.Generation {
 	if m.replaying {
 		return m.link.SourceGeneration
@@ -412,14 +415,14 @@ func (m *Machine) ownGeneration() entry.Generation {
 	return m.link.Generation
 }
 
-// liftFence lets deliveries go on.
+// liftFence resumes deliveries.
 func (m *Machine) liftFence(f *Fence) {
 	*f = Fence{Cancelled: f.Cancelled}
 	m.touch(&m.link)
 	m.passOverGroup(passWake, 0)
 }
 
-// drained ends a drain whose time is up.
+// drained ends a drain that has timed out.
 func (m *Machine) drained() {
 	if f := m.fence; f.Drain != 0 && !f.Fenced && f.Drain <= m.header.Stamp {
 		m.liftFence(f)

@@ -155,8 +155,8 @@ func checkConfirm(t message.Table) error {
 		good      func(any) bool
 	}{
 		{policyConfirm, "async, bounded or sync", func(v any) bool { _, ok := confirmMode(v); return ok }},
-		{policyMaxLag, "a time such as 5s", func(v any) bool { _, ok := duration(v); return ok }},
-		{policyOnLoss, "block, or degrade with a time such as degrade(10s)", func(v any) bool { _, ok := onLoss(v); return ok }},
+		{policyMaxLag, "a duration such as 5s", func(v any) bool { _, ok := duration(v); return ok }},
+		{policyOnLoss, "block, or degrade with a duration such as degrade(10s)", func(v any) bool { _, ok := onLoss(v); return ok }},
 	} {
 		if value, ok := t.Get(c.key); ok && !c.good(value) {
 			return fmt.Errorf("invalid '%s': %v is not %s", c.key, value, c.want)

@@ -115,8 +115,8 @@ func TestAFencedClusterSaysWhy(t *testing.T) {
 		fence core.Fence
 		want  string
 	}{
-		{core.Fence{Fenced: true}, "this cluster has handed over to another one"},
-		{core.Fence{Fenced: true, Hosts: "a:5672"}, "this cluster has handed over to another one: connect to a:5672"},
+		{core.Fence{Fenced: true}, "this cluster has switched over to another one"},
+		{core.Fence{Fenced: true, Hosts: "a:5672"}, "this cluster has switched over to another one: connect to a:5672"},
 		{core.Fence{Fenced: true, By: entry.Generation{Number: 1, Cluster: "c"}}, "another cluster was promoted in this one's place"},
 	} {
 		if got := c.fence.Reason(); got != c.want {

@@ -130,17 +130,18 @@ func New(group uint64) *Machine {
 	return m
 }
 
-// Group is the id of the raft group.
+// Group returns the id of the Raft group.
 func (m *Machine) Group() uint64 { return m.group }
 
-// ClusterID is the cluster's UUID, "" before ClusterInit.
+// ClusterID returns the cluster's UUID, or "" before ClusterInit.
 func (m *Machine) ClusterID() string { return m.local.ClusterID }
 
-// Stamp is the newest stamp applied, in Unix milliseconds.
+// Stamp returns the timestamp of the newest applied entry, in Unix milliseconds.
 func (m *Machine) Stamp() int64 { return m.header.Stamp }
 
-// Incarnation is a node's registration: its newest incarnation, the nonce that it was made for and the sequence number of
-// the last batch applied. The nonce is 0 for a node that was marked down, all are 0 for one never seen.
+// Incarnation returns a node's registration: its newest incarnation, the nonce of its process and
+// the sequence number of its last applied batch. The nonce is 0 if the node is marked down. All
+// three are 0 for an unknown node.
 func (m *Machine) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	n := m.node(node)
 	switch {
@@ -152,13 +153,14 @@ func (m *Machine) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	return n.Incarnation, n.Nonce, n.Seq
 }
 
-// Apply applies one entry in the format of core/entry and appends to fx what the outside must do. Empty data (raft's own
-// entries) changes nothing. index only makes Locs; the state does not depend on it. Records in effects are views into
-// data, which must stay as it is.
+// Apply applies one entry in the format of core/entry, and appends its effects to fx. Empty data,
+// as in Raft's own entries, changes nothing. index only goes into Locs; the replicated state does
+// not depend on it. Records in effects point into data, which the caller must not change.
 //
-// Errors: entry.ErrUnknown and entry.ErrMalformed, wrapped. The group must stop then: the state is half-way.
+// Errors wrap entry.ErrUnknown or entry.ErrMalformed. The entry may then be half applied, and the
+// group must stop.
 func (m *Machine) Apply(index uint64, data []byte, fx *Effects) error {
-	if len(m.kept) > 0 { // whatever the entry is: who keeps it would write it again
+	if len(m.kept) > 0 { // even for an empty entry, or the store would write them again
 		m.forgetKept()
 	}
 	if len(data) == 0 {
@@ -173,7 +175,7 @@ func (m *Machine) Apply(index uint64, data []byte, fx *Effects) error {
 	}
 	m.fence = &m.link.Fence
 	if m.link.Role == RoleStandby {
-		m.fence, r.Stamp = &m.muted, 0 // its time is the source's
+		m.fence, r.Stamp = &m.muted, 0 // a standby takes its time from the primary
 	}
 	return m.run(index, data, r, fx)
 }
@@ -206,7 +208,8 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 	return nil
 }
 
-// applyBatch applies a batch exactly once and in the node's order: a repeated, overtaken or out-dated one does nothing.
+// applyBatch applies a batch exactly once, in its node's order. It ignores a batch that is a
+// duplicate, out of order, or from an earlier registration.
 func (m *Machine) applyBatch(b entry.Batch) error {
 	m.batch, m.commandAt = b, 0
 	if b.Incarnation != 0 {
@@ -242,15 +245,15 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 	return nil
 }
 
-// begin is where a command begins, or something else after which queues are served: nothing has come with it yet.
+// begin resets the per-command state. Timers and tasks call it too.
 func (m *Machine) begin() {
 	m.commands++
 	m.steps += stepsCommand
 	m.cascade, m.multiple = 0, false
 }
 
-// applyNext applies the first command of b and answers what follows it. The commands that come once per message are
-// decoded into structs that the machine keeps.
+// applyNext applies the first command of b and returns the rest. Per-message commands are decoded
+// into reused structs.
 func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	m.begin()
 	switch entry.Kind(b[0]) {
@@ -283,7 +286,8 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// locOf is where the last size bytes of the command at hand lie; rest is what follows the command.
+// locOf returns the location in the log of the current command's last size bytes. rest is the part
+// of the batch after the command.
 func (m *Machine) locOf(rest []byte, size int) message.Loc {
 	if m.resumed != nil {
 		return m.resumed.Loc

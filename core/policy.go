@@ -197,7 +197,7 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 	case level >= entry.LevelGuards && len(text(tableOf(x.Definition), keyUser)) > policyPatternMax:
 		return nil, fmt.Errorf("definition of policy '%s': '%s' is longer than the limit of %d bytes", x.Name, keyUser, policyPatternMax)
 	case !slices.Contains(policyTargets, x.ApplyTo):
-		return nil, fmt.Errorf("policy '%s' applies to '%s', which is none of %v", x.Name, x.ApplyTo, policyTargets)
+		return nil, fmt.Errorf("policy '%s' cannot apply to '%s': use one of %v", x.Name, x.ApplyTo, policyTargets)
 	}
 	p := &policy{policyRow: policyRow{Vhost: vhost, Operator: x.Operator, Name: x.Name, Pattern: x.Pattern, ApplyTo: x.ApplyTo,
 		Priority: x.Priority, Definition: clone(x.Definition)}}

@@ -412,7 +412,7 @@ func (v *vhost) linkPolicies() error {
 		v.change = v.changeOf(cmd)
 	}
 	if v.Changing != (v.change != nil) || !v.Changing && v.rollout != (rollout{}) {
-		return fmt.Errorf("%w: the change of a policy that is under way in vhost '%s' is missing", ErrRow, v.Name)
+		return fmt.Errorf("%w: vhost '%s' has an unfinished policy change, but its command is missing", ErrRow, v.Name)
 	}
 	for _, q := range v.queues {
 		q.chosen = v.chosenBefore(q.subject(), q.chosenRow, v.passedQueue(q.ID))

@@ -6,11 +6,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// partBytesMax bounds the pieces of a big message that a channel holds while it comes in.
+// partBytesMax limits the fragments of a large message that a channel holds until its publish.
 const partBytesMax = 128 << 20
 
-// applyPublish routes a message: it enters all the queues that it routes to, in one step. loc is where the
-// record lies.
+// applyPublish routes a message and enqueues it in all its queues, atomically. loc is the location
+// of its record in the log.
 func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	h := m.channelOf(&x.Ref)
 	if h == nil || !m.admit(h, x) {
@@ -24,7 +24,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	meta := m.messageMetaOf()
 	var held []string
 	var wait int64
-	if len(x.Queue) == 0 { // else it was not routed, and its delay is over
+	if len(x.Queue) == 0 { // a publish straight to a queue is neither routed nor delayed
 		held, wait = m.heldBack(v)
 	}
 	if h.Tx {
@@ -89,11 +89,12 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	}
 }
 
-// backlogUnit is how many bytes count as a message where messages are big.
+// backlogUnit is the number of body bytes that backlog counts as one message.
 const backlogUnit = 4 << 10
 
-// backlog is how many messages wait ahead of the one at hand in the first queue that it went to, if that has consumers and is not paused.
-// It is not delivered yet itself: were it counted, each big message would be a backlog.
+// backlog returns the number of messages ahead of the current one in its first queue, or 0 if that
+// queue has no consumers or is paused. The current message is left out, or every large message
+// would count as a backlog.
 func (m *Machine) backlog(v *vhost) uint32 {
 	if len(m.routes) == 0 {
 		return 0
@@ -105,7 +106,7 @@ func (m *Machine) backlog(v *vhost) uint32 {
 	return 0
 }
 
-// countPublish counts the publish at hand, which is routed.
+// countPublish updates the statistics for the current publish, after routing.
 func (m *Machine) countPublish(h *channel) {
 	h.publishes = true
 	c := h.session.counters()
@@ -123,7 +124,8 @@ func (m *Machine) countPublish(h *channel) {
 	}
 }
 
-// admit reads and routes a publish; false if it goes no further, which its client has been told.
+// admit deduplicates, parses and routes a publish. It returns false if the publish was a duplicate
+// or was refused, and has been answered.
 func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 	if m.marked = x.Marked() && h.session.named(); m.marked && m.identify(h, x) {
 		return false
@@ -151,7 +153,7 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 	return true
 }
 
-// route finds the queues that the record at hand goes to, or answers its refusal.
+// route sets m.routes to the queues of the current record, or returns a refusal.
 func (m *Machine) route(v *vhost) (Code, string) {
 	if code, text := v.checkPublish(m.record.Exchange); code != CodeOK {
 		return code, text
@@ -169,7 +171,7 @@ func (m *Machine) route(v *vhost) (Code, string) {
 	return CodeOK, ""
 }
 
-// enqueueAll enters a new message into all its queues.
+// enqueueAll adds a new message to every queue in m.routes.
 func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *messageMeta, with *sideData) {
 	if !with.nothing() {
 		m.putSideData(v, &r, len(m.routes), *with)
@@ -180,7 +182,8 @@ func (m *Machine) enqueueAll(v *vhost, r ready.Ref, x *messageMeta, with *sideDa
 	}
 }
 
-// refuses answers the first of the message's queues that refuses it: then none gets it. It answers nil if all take it.
+// refuses returns the first queue in m.routes that is full and rejects the message, or nil. If one
+// queue rejects a message, no queue gets it.
 func (m *Machine) refuses(v *vhost, body uint64) *queue {
 	if v.rejecting == 0 {
 		return nil
@@ -193,7 +196,7 @@ func (m *Machine) refuses(v *vhost, body uint64) *queue {
 	return nil
 }
 
-// turnAway drops a message that a queue of its own has refused, or dead-letters it for those that say so.
+// turnAway drops a rejected message. Full queues with overflow reject-publish-dlx dead-letter it.
 func (m *Machine) turnAway(v *vhost, r ready.Ref, x *messageMeta, with sideData) {
 	routes := m.routes
 	m.routes = m.routes[:0]
@@ -213,7 +216,7 @@ func (m *Machine) turnAway(v *vhost, r ready.Ref, x *messageMeta, with sideData)
 	}
 }
 
-// checkPublish answers the refusal of a publish to an exchange that is missing or internal.
+// checkPublish refuses a publish to a missing or internal exchange.
 func (v *vhost) checkPublish(name []byte) (Code, string) {
 	if len(name) == 0 {
 		return CodeOK, ""
@@ -231,16 +234,16 @@ func (v *vhost) checkPublish(name []byte) (Code, string) {
 	return CodeOK, ""
 }
 
-// recordHeaders is the header table of the publish at hand, for the router.
+// recordHeaders returns the headers of the current publish, for the router.
 func (m *Machine) recordHeaders() message.Table {
 	t, err := message.PropertiesHeaders(m.record.Properties)
 	if err != nil {
-		return nil // the endpoint that took them in has checked them
+		return nil // cannot happen: the endpoint has validated them
 	}
 	return t
 }
 
-// unroutable drops a message that no queue gets, or returns it where its publisher wants that.
+// unroutable drops a message without a queue, or returns it to its publisher if it is mandatory.
 func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts []message.Part) (cause Trouble) {
 	if !x.Mandatory || m.toReplies() {
 		h.session.counters().Dropped++
@@ -252,7 +255,7 @@ func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts [
 	return cause
 }
 
-// giveReturn hands a mandatory message back to its publisher.
+// giveReturn returns a mandatory message to its publisher.
 func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
 	h.session.counters().Returned++
 	if e := m.emit(h.session, EffectReturned, h.Number); e != nil {
@@ -262,7 +265,7 @@ func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
 	}
 }
 
-// enqueue adds a ready message that is new to the queue, or comes back to it.
+// enqueue adds a new or requeued message to the ready messages of a queue.
 func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	q.ready.push(&m.queuePool, r)
 	q.vhost.ready++
@@ -276,14 +279,15 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	m.wait(q)
 }
 
-// applyFragment keeps a piece of a big message until its Publish comes. loc is where the piece lies.
+// applyFragment keeps a fragment of a large message until its Publish arrives. loc is the location
+// of the fragment in the log.
 func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
 		return
 	}
 	if h.PartBytes += uint64(len(x.Piece)); h.PartBytes > partBytesMax {
-		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "message is larger than the largest that can be kept")
+		m.refuse(h, entry.KindFragment, CodePreconditionFailed, "the message exceeds the limit of 128 MiB: publish a smaller one")
 		return
 	}
 	p := message.Part{Loc: loc, Size: uint32(len(x.Piece))}
@@ -292,7 +296,7 @@ func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
 	m.touch(h)
 }
 
-// takeParts answers what the channel holds of a big message, which is the caller's from now on.
+// takeParts removes a channel's fragments. The caller takes over their references to the log.
 func (m *Machine) takeParts(h *channel) []message.Part {
 	parts := h.Parts
 	h.Parts, h.PartBytes = nil, 0
@@ -300,7 +304,7 @@ func (m *Machine) takeParts(h *channel) []message.Part {
 	return parts
 }
 
-// dropParts forgets a big message that will not be completed.
+// dropParts releases the fragments of a message that will not be completed.
 func (m *Machine) dropParts(h *channel) {
 	if len(h.Parts) > 0 {
 		m.live.removeParts(m.takeParts(h))

@@ -24,9 +24,9 @@ func (m *Machine) applyMove(x *entry.Move) {
 	switch {
 	case code != CodeOK:
 	case from == to:
-		code, text = CodePreconditionFailed, "messages of "+from.vhost.named("queue", from.Name)+" are there already"
+		code, text = CodePreconditionFailed, "cannot move messages from "+from.vhost.named("queue", from.Name)+" to itself: choose another destination"
 	case from.stream != nil || to.stream != nil:
-		code, text = CodeNotImplemented, fmt.Sprintf("messages cannot be moved from %s to '%s': a stream keeps its own", from.vhost.named("queue", from.Name), to.Name)
+		code, text = CodeNotImplemented, fmt.Sprintf("messages cannot be moved from %s to '%s': streams do not support moves", from.vhost.named("queue", from.Name), to.Name)
 	}
 	if code != CodeOK {
 		m.refuse(h, entry.KindMove, code, text)

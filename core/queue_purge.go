@@ -173,7 +173,7 @@ func (m *Machine) linkPurges(v *vhost) error {
 			q.ready.lane(int(x.Lane)).Behind(x.Last)
 		}
 		if x.list.Loaded(x.First); x.list.First() != x.First {
-			return fmt.Errorf("%w: remains of queue %d in vhost '%s' have a first message %d, their chunks another", ErrRow, x.Queue, v.Name, x.First)
+			return fmt.Errorf("%w: the pending purge of queue %d in vhost '%s' should start with message %d, but its stored messages do not", ErrRow, x.Queue, v.Name, x.First)
 		}
 	}
 	if len(v.pendingPurges) > 0 || v.Deleted {

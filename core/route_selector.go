@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// selectorOf is the selector that a binding from an exchange has in its arguments, nil for none.
+// selectorOf returns the selector in the arguments of a binding from exchange x, or nil.
 func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector, error) {
 	value, ok := args.Get(selector.Argument)
 	if !ok || v.header.Level < 2 {
@@ -19,12 +19,13 @@ func (v *vhost) selectorOf(x *exchange, args message.Table) (*selector.Selector,
 	case !isText:
 		return nil, fmt.Errorf("invalid type '%s' for arg '%s'", typeName(value), selector.Argument)
 	case !x.Type.Selects():
-		return nil, fmt.Errorf("arg '%s' is not for bindings of an exchange that chooses one of them, as type '%s' does", selector.Argument, x.Type)
+		return nil, fmt.Errorf("arg '%s' is not supported by exchanges of type '%s', which route to only one binding: remove it, or use another type", selector.Argument, x.Type)
 	}
 	return selector.Parse(text)
 }
 
-// configureBinding tells the router of a binding's selector. What is none was there before the feature level that knows selectors, and selects nothing.
+// configureBinding passes a binding's selector to the router. An invalid selector predates level 2.
+// It is ignored and filters nothing.
 func (v *vhost) configureBinding(b *binding) {
 	if !bytes.Contains(b.Arguments, []byte(selector.Argument)) {
 		return

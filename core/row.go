@@ -100,7 +100,7 @@ func (c *rowCoder) u64(v *uint64) {
 	}
 	x, n := binary.Uvarint(c.buf)
 	if n <= 0 {
-		c.fail("number")
+		c.fail("invalid number")
 		*v = 0
 		return
 	}
@@ -179,7 +179,7 @@ func (c *rowCoder) view() []byte {
 	var n uint64
 	c.u64(&n)
 	if n > uint64(len(c.buf)) {
-		c.fail("length")
+		c.fail("invalid length")
 		return nil
 	}
 	b := c.buf[:n]
@@ -190,7 +190,7 @@ func (c *rowCoder) view() []byte {
 // count codes how many elements follow; each takes at least one octet.
 func (c *rowCoder) count(n *uint64) {
 	if c.u64(n); !c.encoding && *n > uint64(len(c.buf)) {
-		c.fail("count")
+		c.fail("invalid count")
 		*n = 0
 	}
 }
@@ -221,7 +221,7 @@ func (c *rowCoder) parts(v *[]message.Part) {
 	c.u64(&n)
 	if !c.encoding {
 		if n > uint64(len(c.buf)) { // each takes at least two octets
-			c.fail("count of parts")
+			c.fail("invalid count of message fragments")
 			return
 		}
 		*v = make([]message.Part, n)

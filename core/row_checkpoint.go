@@ -264,15 +264,15 @@ func visitParts(parts []message.Part, visit func(message.Loc, uint32)) {
 }
 
 func (c *rowCoder) readyChunk() (chunkOwner, []ready.Ref) {
-	return chunkOf(c, ready.ChunkRefs, "count of messages", (*rowCoder).ref)
+	return chunkOf(c, ready.ChunkRefs, "invalid count of messages", (*rowCoder).ref)
 }
 
 func (c *rowCoder) noteChunk() (chunkOwner, []ready.Note) {
-	return chunkOf(c, ready.ChunkNotes, "count of notes", (*rowCoder).note)
+	return chunkOf(c, ready.ChunkNotes, "invalid count of expiry times", (*rowCoder).note)
 }
 
 func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {
-	return chunkOf(c, ledger.ChunkRecords, "count of deliveries", (*rowCoder).flight)
+	return chunkOf(c, ledger.ChunkRecords, "invalid count of deliveries", (*rowCoder).flight)
 }
 
 // chunkOf decodes a chunk's owner and its things, at most so many: the count is checked before memory is taken.

@@ -18,7 +18,7 @@ func (m *Machine) Load(key, value []byte) error {
 	c := &rowCoder{buf: value}
 	m.loadRow(table(key[0]), c)
 	if c.err == nil && len(c.buf) > 0 {
-		c.fail("bytes behind the last field")
+		c.fail("extra bytes after the last field")
 	}
 	if c.err != nil {
 		return fmt.Errorf("row %x of group %d: %w", key, m.group, c.err)
@@ -56,7 +56,7 @@ func (m *Machine) loadRow(t table, c *rowCoder) {
 		w := &window{meta: meta{stored: true}}
 		w.code(c)
 		if len(w.Digests)%digestBytes != 0 || len(w.Digests) > chunkIDs*digestBytes {
-			c.fail("length of a window")
+			c.fail("a deduplication window has an invalid length")
 			return
 		}
 		if w.session = m.ownerOf(c, w.Session); w.session != nil {
@@ -107,7 +107,7 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 	default:
 		isSideData := slices.ContainsFunc(m.sides, func(s flagged) bool { return s.load(m, t, c) })
 		if !isSideData && !m.access.load(t, c) && !m.vhostRegistry.load(t, c) {
-			c.fail(fmt.Sprintf("table %d is not known to this version", t))
+			c.fail(fmt.Sprintf("table %d is unknown to this version: upgrade this node", t))
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 func (m *Machine) ownerOf(c *rowCoder, id uint64) *session {
 	s := m.session[id]
 	if s == nil && c.err == nil {
-		c.fail("session is missing")
+		c.fail("the row's session is missing")
 	}
 	return s
 }
@@ -125,7 +125,7 @@ func (m *Machine) loadPublisher(c *rowCoder) {
 	p := &publisher{meta: meta{stored: true}}
 	p.code(c)
 	if len(p.Bits) != sequenceBits/8 && c.err == nil {
-		c.fail("window of a publisher has another size")
+		c.fail("a publisher's window has the wrong size")
 	}
 	if s := m.ownerOf(c, p.Session); s != nil {
 		s.publishers = append(s.publishers, p)
@@ -140,7 +140,7 @@ func (m *Machine) vhostOf(c *rowCoder, number uint32) *vhost {
 	}
 	at, ok := searchVhost(m.vhosts, number)
 	if !ok {
-		c.fail("vhost is missing")
+		c.fail("the row's vhost is missing")
 		return nil
 	}
 	return m.vhosts[at]
@@ -170,7 +170,7 @@ func (m *Machine) loadChannel(c *rowCoder) {
 	}
 	s := m.session[row.Session]
 	if s == nil {
-		c.fail("session of a channel is missing")
+		c.fail("the channel's session is missing")
 		return
 	}
 	h := newChannel(s, row)
@@ -193,7 +193,7 @@ func (m *Machine) loadConsumer(c *rowCoder) {
 	h := m.channelBy(s.Session, s.Channel)
 	q := v.queue[s.Queue]
 	if h == nil || q == nil {
-		c.fail("queue or channel of a consumer is missing")
+		c.fail("the consumer's queue or channel is missing")
 		return
 	}
 	m.linkConsumer(s, q, h)
@@ -221,7 +221,7 @@ func (m *Machine) loadBinding(c *rowCoder) {
 		b.exchange = v.exchange[b.Destination]
 	}
 	if err != nil || b.source == nil || b.queue == nil && b.exchange == nil {
-		c.fail("an end of a binding is missing")
+		c.fail("the binding's source or destination is missing")
 		return
 	}
 	b.identity = bindingIdentity(&b.bindingRow, args)
@@ -241,20 +241,20 @@ func (m *Machine) loadReady(c *rowCoder) {
 	lane := owner[2] >> 32
 	for i := range refs {
 		if priorityOf(&refs[i]) != int(lane) {
-			c.fail("message in a lane of another priority")
+			c.fail("a message is stored under the wrong priority")
 			return
 		}
 	}
 	q, aside := v.queue[uint32(owner[1])], v.pendingPurgeIn(uint32(owner[1]), uint32(lane), uint32(owner[2]))
 	switch {
 	case q == nil && aside == nil || len(refs) == 0:
-		c.fail("queue of a chunk is missing, or the chunk is empty")
+		c.fail("a chunk of messages is empty, or its queue is missing")
 		return
 	case aside != nil:
 		aside.list.Load(&m.queuePool, uint32(owner[2]), refs)
 		return
 	case lane > uint64(len(q.ready.more)):
-		c.fail("lane of a chunk is beyond its queue's priorities")
+		c.fail("a chunk of messages has a priority above its queue's maximum")
 		return
 	}
 	q.ready.lane(int(lane)).Load(&m.queuePool, uint32(owner[2]), refs)
@@ -268,7 +268,7 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 		return
 	}
 	if q := v.queue[row.Queue]; row.Queue != 0 && (q == nil && row.Died == 0 || q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))) {
-		c.fail("queue of a delayed message is missing, or has not its priority")
+		c.fail("a delayed message's queue is missing, or does not support its priority")
 		return
 	}
 	v.addDelayed(row).stored = true
@@ -297,7 +297,7 @@ func (m *Machine) loadNotes(c *rowCoder) {
 	}
 	q := v.queue[uint32(owner[1])]
 	if q == nil || len(notes) == 0 {
-		c.fail("queue of notes is missing, or there are none")
+		c.fail("a chunk of expiry times is empty, or its queue is missing")
 		return
 	}
 	q.notes.Load(uint32(owner[2]), notes)
@@ -310,12 +310,12 @@ func (m *Machine) loadFlight(c *rowCoder) {
 	}
 	h := m.channelBy(owner[0], uint16(owner[1]))
 	if h == nil || len(records) == 0 {
-		c.fail("channel of a chunk is missing, or the chunk is empty")
+		c.fail("a chunk of deliveries is empty, or its channel is missing")
 		return
 	}
 	for i := range records {
 		if q := h.session.vhost.queue[records[i].Queue]; q != nil && !q.ready.has(priorityOf(&records[i].Ref)) {
-			c.fail("delivery of a priority that its queue has not")
+			c.fail("a delivery has a priority above its queue's maximum")
 			return
 		}
 	}
@@ -387,7 +387,7 @@ func (h *channel) countHoldings() {
 // linkQueue makes what a queue derives: its ring in order of turns, its size, its place with its owner.
 func (m *Machine) linkQueue(q *queue) error {
 	if !q.ready.loaded(q.First, q.Firsts) {
-		return fmt.Errorf("%w: %s has a first message %d, its chunks another", ErrRow, q.vhost.named("queue", q.Name), q.First)
+		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not", ErrRow, q.vhost.named("queue", q.Name), q.First)
 	}
 	q.vhost.ready += uint64(q.ready.len())
 	q.vhost.unacked += uint64(q.Unacked)
@@ -408,7 +408,7 @@ func (m *Machine) linkQueue(q *queue) error {
 	if q.Maker != 0 {
 		s := m.session[q.Maker]
 		if s == nil {
-			return fmt.Errorf("%w: the session that had %s named is missing", ErrRow, q.vhost.named("queue", q.Name))
+			return fmt.Errorf("%w: the session that declared the server-named %s is missing", ErrRow, q.vhost.named("queue", q.Name))
 		}
 		s.generated = append(s.generated, q)
 	}

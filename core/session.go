@@ -47,14 +47,15 @@ func (s *sessionRow) code(c *rowCoder) {
 	s.codeClient(c)
 }
 
-// emit appends an effect for the node that holds the session; nil if nobody asked for that node's effects.
+// emit appends an effect for a session and returns it. It returns nil if this node does not collect
+// the effects of the session's node.
 func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
 	if m.fx.Node != 0 && m.fx.Node != s.Node {
 		return nil
 	}
 	s.lastEffect = len(m.fx.List)
 	m.fx.List = append(m.fx.List, Effect{})
-	e := &m.fx.List[s.lastEffect] // filled in place: a literal would be made aside and copied
+	e := &m.fx.List[s.lastEffect] // filled in place, to avoid a copy
 	e.Kind, e.Channel, e.Session, e.Epoch, e.Node = kind, channel, s.ID, s.Epoch, s.Node
 	return e
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// applyAttach opens an anonymous session, which ends with its attachment, or finds or makes the one of a key.
+// applyAttach opens a session for a connection. Without a key the session is anonymous and ends
+// with the connection. With a key it resumes the named session, or creates it.
 func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	if m.batch.Incarnation == 0 {
 		return // only a registered node can hold a session
@@ -44,7 +45,8 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	}
 }
 
-// validateAttach answers the refusal of an attach; s is the session that has its key, nil for none.
+// validateAttach returns the refusal of an attach, or CodeOK. s is the session with its key, or
+// nil.
 func (m *Machine) validateAttach(v *vhost, s *session, x *entry.Attach) (Code, string) {
 	switch {
 	case len(x.Key) > keyBytesMax || len(x.Process) > keyBytesMax || len(x.Address) > keyBytesMax:
@@ -56,7 +58,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.Attach) (Code, s
 	case s != nil:
 		return CodeOK, ""
 	case x.Key != "" && x.Expect == entry.ExpectResume:
-		return CodeNotFound, "session not found: it has expired, or never was"
+		return CodeNotFound, "session not found: it has expired or never existed"
 	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[x.User] >= x.SessionsMax:
 		return CodeNotAllowed, fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached", v.Name, x.User, x.SessionsMax)
 	}
@@ -73,7 +75,8 @@ func (m *Machine) refuseAttach(x *entry.Attach, code Code, text string) {
 	}
 }
 
-// newSession makes a session, in the place of old, which may be nil. Processes that old refused are refused on.
+// newSession creates a session. It replaces old, which may be nil, and inherits the processes that
+// old refuses.
 func (m *Machine) newSession(v *vhost, old *session, x *entry.Attach) *session {
 	m.header.Sessions++
 	m.touch(&m.header)
@@ -115,8 +118,8 @@ func (m *Machine) addSession(s *session) {
 
 func (s *session) inFlight() int { return s.flying }
 
-// sessionOf answers the session that a command speaks for; nil if it is unknown, or the command was sent under an
-// attachment that is over.
+// sessionOf returns a command's session. It returns nil if the session is unknown, or if the
+// command is from an earlier connection.
 func (m *Machine) sessionOf(r *entry.Ref) *session {
 	s := m.lastUsed
 	if s == nil || s.ID != r.Session {
@@ -142,7 +145,8 @@ func (m *Machine) endsWithAttachment(s *session) bool {
 	return !s.named() || s.Expiry == 0 && s.Contended <= m.header.Stamp
 }
 
-// detach is the one place where what outlives a connection parts from what does not.
+// detach handles the loss of a session's connection. A named session keeps its deliveries and
+// consumers until it expires. Any other session ends.
 func (m *Machine) detach(s *session, how ending) {
 	if m.endsWithAttachment(s) {
 		m.endSession(s, how)
@@ -185,7 +189,7 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 	m.endSession(s, closed)
 }
 
-// end ends a session: its channels close, and its exclusive queues go.
+// end closes a session's channels, deletes its exclusive queues and removes the session.
 func (m *Machine) end(s *session, how ending) {
 	m.steps += stepsObject
 	m.closeChannels(s, how)

@@ -226,7 +226,7 @@ func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 	return true
 }
 
-const tooOldText = "sequence is too far behind the publisher's highest to tell whether the message was sent before"
+const tooOldText = "the sequence number is too far behind the publisher's highest to detect a duplicate: publish with a new number"
 
 // rememberAtHand records the publish at hand, which has been enqueued.
 func (m *Machine) rememberAtHand(s *session) {

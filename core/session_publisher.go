@@ -105,11 +105,11 @@ func (m *Machine) checkPublisher(s *session, t *token) (Code, string) {
 	case len(t.Digest) > 0 || s.publisher(t.Publisher) != nil:
 		return CodeOK, ""
 	case len(t.Publisher) > entry.PublisherBytesMax:
-		return CodePreconditionFailed, fmt.Sprintf("publisher's name has %d bytes, at most %d are taken", len(t.Publisher), entry.PublisherBytesMax)
+		return CodePreconditionFailed, fmt.Sprintf("the publisher's name has %d bytes, and the limit is %d: use a shorter name", len(t.Publisher), entry.PublisherBytesMax)
 	case len(s.publishers) >= publishersMax:
-		return CodePreconditionFailed, fmt.Sprintf("session has %d publishers already, no more are taken", publishersMax)
+		return CodePreconditionFailed, fmt.Sprintf("the session has reached the limit of %d publishers: reuse a publisher's name", publishersMax)
 	case m.dedup.publishers >= m.bounds.numbering:
-		return CodePreconditionFailed, fmt.Sprintf("broker remembers %d publishers already, no more are taken", m.bounds.numbering)
+		return CodePreconditionFailed, fmt.Sprintf("the Raft group has reached the limit of %d publishers: reuse names, or close unused sessions", m.bounds.numbering)
 	}
 	return CodeOK, ""
 }

@@ -8,7 +8,7 @@ import (
 
 const (
 	takenText     = "session taken over"
-	contendedText = "session contended: connections with the same session id take it from one another;" +
+	contendedText = "session contended: connections with the same session id keep taking it over;" +
 		" give each process an x-session-id of its own, or set x-session-incarnation to a random value at each start of the process"
 )
 

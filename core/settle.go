@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// applySettle gives deliveries their fate.
+// applySettle acknowledges, requeues or rejects deliveries.
 func (m *Machine) applySettle(x *entry.Settle) {
 	h, what := m.meant(x)
 	if h == nil {
@@ -24,7 +24,8 @@ func (m *Machine) applySettle(x *entry.Settle) {
 	m.settleInSlices(h, &what, 0, nil)
 }
 
-// meant answers what a command settles, and on which channel. One unknown tag refuses the whole command and settles nothing.
+// meant returns a command's channel and range of tags. One unknown tag refuses the whole command:
+// the channel is then nil, and nothing is settled.
 func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	h := m.channelOf(&x.Ref)
 	what := settlement{settled: settled{Outcome: uint8(x.Outcome.Fate()), First: x.First, Last: x.Last}}
@@ -40,7 +41,8 @@ func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	return h, what
 }
 
-// reach finds what a settlement means; false, and the tag in Last, if one is not there.
+// reach sets the range of a settlement. If a tag is unknown, it returns false with that tag in
+// Last.
 func (h *channel) reach(x *settlement, multiple bool) bool {
 	if multiple {
 		x.First = 0
@@ -57,8 +59,8 @@ func (h *channel) reach(x *settlement, multiple bool) bool {
 	return h.unsettled(x.Last)
 }
 
-// reachNamed is reach for a named session: what is settled is no error, and a multiple settlement means what was sent on
-// one attachment.
+// reachNamed is reach for a named session. A tag that is already settled is no error, and a
+// multiple settlement covers only the deliveries that were sent on one connection.
 func (h *channel) reachNamed(x *settlement, multiple bool) bool {
 	if !multiple {
 		x.Last = max(x.First, x.Last)
@@ -79,7 +81,8 @@ func (h *channel) reachNamed(x *settlement, multiple bool) bool {
 	return x.Last <= h.LastTag
 }
 
-// settleRange settles what the client may settle of a range of tags; of those with the flag gathered, if it is given.
+// settleRange settles a range of tags. gathered is flagGathered to settle only reserved deliveries,
+// and 0 to settle only the others.
 func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 	outcome := entry.Outcome(x.Outcome)
 	m.multiple = x.First == 0
@@ -89,7 +92,7 @@ func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 				m.settleTag(h, tag, outcome, gathered)
 			}
 		}
-		// Newest first: each then goes in front of the one before it.
+		// Newest first, so that each is inserted at the head of its queue.
 		for tag := h.flight.Before(x.Last); tag >= max(x.First, 1); tag = h.flight.Before(tag - 1) {
 			if x.covers(h, tag, gathered) {
 				m.settleTag(h, tag, outcome, gathered)
@@ -108,7 +111,7 @@ func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 	}
 }
 
-// covers says whether a settlement means a delivery in its range.
+// covers reports whether a settlement applies to a delivery in its range.
 func (x *settlement) covers(h *channel, tag uint64, gathered uint32) bool {
 	r := h.flight.Get(tag)
 	return r.Flags&(flagNoAck|flagGathered) == gathered && (x.Epoch == 0 || h.sentUnder(tag) == x.Epoch)
@@ -117,13 +120,13 @@ func (x *settlement) covers(h *channel, tag uint64, gathered uint32) bool {
 func (m *Machine) refuseSettle(h *channel, said entry.Outcome, text string) {
 	at := len(m.fx.List)
 	m.refuse(h, entry.KindSettle, CodePreconditionFailed, text)
-	if at < len(m.fx.List) && m.fx.List[at].Kind == EffectRefused { // not where the client is another node's
+	if at < len(m.fx.List) && m.fx.List[at].Kind == EffectRefused { // only the client's node has the effect
 		m.fx.List[at].Outcome = said
 	}
 }
 
-// unsettled says whether a tag awaits a settlement by the client; no-ack deliveries do not, nor those that a transaction
-// has one for.
+// unsettled reports whether the client may still settle a tag. That excludes no-ack deliveries and
+// those that a transaction has reserved.
 func (h *channel) unsettled(tag uint64) bool {
 	r := h.flight.Get(tag)
 	return r != nil && r.Flags&(flagNoAck|flagGathered) == 0
@@ -143,7 +146,7 @@ func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathe
 	}
 }
 
-// discard ends a delivery that the client has rejected for good.
+// discard ends a delivery that was rejected without requeue, and dead-letters its message.
 func (m *Machine) discard(h *channel, tag uint64) {
 	r, q := m.takeFlight(h, tag)
 	m.settled(StepRejected, h, tag, &r.Ref, r.Queue)
@@ -154,7 +157,7 @@ func (m *Machine) discard(h *channel, tag uint64) {
 	m.deadLetter(q, &r.Ref, reasonRejected)
 }
 
-// drop ends a delivery and its message.
+// drop ends an acknowledged or written no-ack delivery, and releases its message.
 func (m *Machine) drop(h *channel, tag uint64) {
 	r, q := m.takeFlight(h, tag)
 	if r.Flags&flagNoAck == 0 {
@@ -167,7 +170,8 @@ func (m *Machine) drop(h *channel, tag uint64) {
 	m.dispose(h.session.vhost, q, &r.Ref)
 }
 
-// giveBack returns a delivery to its original place in its queue; a no-ack one, or one of a queue that is gone, is dropped.
+// giveBack requeues a delivery at its original position. It drops a no-ack delivery, and one whose
+// queue was deleted.
 func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	r, q := m.takeFlight(h, tag)
 	if q == nil || r.Flags&flagNoAck != 0 {
@@ -194,14 +198,15 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	m.enqueue(q, r.Ref)
 }
 
-// countFailure counts one more failed delivery of a message.
+// countFailure increments a message's count of failed deliveries, which saturates.
 func countFailure(r *ready.Ref) {
 	if r.Flags>>countShift < 1<<(32-countShift)-1 {
 		r.Flags += countOne
 	}
 }
 
-// failsAgain says whether a delivery has failed too often once it is given back. Such die in order, before the others go back.
+// failsAgain reports whether requeueing a delivery would exceed the delivery limit. Callers handle
+// these first, oldest first, so that their dead letters are in order.
 func (h *channel) failsAgain(tag uint64, outcome entry.Outcome) bool {
 	r := h.flight.Get(tag)
 	q := h.session.vhost.queueByID(r.Queue)
@@ -215,12 +220,12 @@ func (h *channel) failsAgain(tag uint64, outcome entry.Outcome) bool {
 	return q.failedTooOften(&x)
 }
 
-// failedTooOften says whether a message has failed more often than the queue allows.
+// failedTooOften reports whether a message has exceeded the queue's delivery limit.
 func (q *queue) failedTooOften(r *ready.Ref) bool {
 	return q.set.deliveryLimit != none && int64(r.Flags>>countShift) > q.set.deliveryLimit
 }
 
-// applyRecover returns everything that is unsettled to its queue, or has it sent again.
+// applyRecover requeues all unsettled deliveries of a channel, or sends them again.
 func (m *Machine) applyRecover(x *entry.Recover) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
@@ -238,7 +243,8 @@ func (m *Machine) applyRecover(x *entry.Recover) {
 	m.settleInSlices(h, &settlement{settled: settled{Outcome: uint8(entry.Released), Last: h.LastTag}}, 0, nil)
 }
 
-// applyWritten renews windows for what has reached the socket, and settles its no-ack deliveries.
+// applyWritten handles deliveries that have reached the socket: it frees their share of the
+// consumer's window, and settles those without acknowledgement.
 func (m *Machine) applyWritten(x *entry.Written) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {

@@ -108,7 +108,7 @@ func (m *Machine) streamOf(c *rowCoder, vhost, queue uint32) *streamState {
 	if q := v.queue[queue]; q != nil && q.stream != nil {
 		return q.stream
 	}
-	c.fail("stream is missing")
+	c.fail("the row's stream is missing")
 	return nil
 }
 

@@ -57,7 +57,7 @@ func (m *Machine) Parameters() (list []ParameterInfo) {
 func (m *Machine) applyParameter(x *entry.Parameter) {
 	if x.Vhost != "" {
 		if v := m.vhostRegistry.byID[x.Vhost]; v == nil || v.Buried != 0 {
-			m.answerAccess(entry.KindParameter, x.Request, CodeNotFound, "no vhost of id '"+x.Vhost+"'")
+			m.answerAccess(entry.KindParameter, x.Request, CodeNotFound, "no vhost with id '"+x.Vhost+"'")
 			return
 		}
 		m.changedVhosts() // what is known of the vhost is to be read anew

@@ -113,7 +113,7 @@ func (s *vhostRegistry) load(t table, c *rowCoder) bool {
 		var row registeredRow
 		row.code(c)
 		if s.byID[row.ID] != nil {
-			c.fail("two rows of one vhost")
+			c.fail("a vhost has two rows")
 			return true
 		}
 		s.add(row).stored = true

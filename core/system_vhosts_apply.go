@@ -66,7 +66,7 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 	s := &m.vhostRegistry
 	r := s.byID[x.ID]
 	if r == nil || r.Buried != 0 {
-		m.answerAccess(entry.KindVhostBury, x.Request, CodeNotFound, "no vhost of id '"+x.ID+"'")
+		m.answerAccess(entry.KindVhostBury, x.Request, CodeNotFound, "no vhost with id '"+x.ID+"'")
 		return
 	}
 	if m.Parameter(r.ID, ParameterProtected) != "" {

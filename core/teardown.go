@@ -5,7 +5,8 @@ import "math"
 // Work that is too large for one command, and must not be seen half done, becomes a task. The
 // command is answered as usual, and leaves the task in the teardown line of its vhost's backlog.
 // Ticks run the tasks in order, one slice at a time. Until the line is empty, the vhost's other
-// commands wait and its queues deliver nothing. A task belongs to no connection: it always finishes.
+// commands wait and its queues deliver nothing. A task belongs to no connection: it always
+// finishes.
 
 // teardownLine is the last line of a backlog. No session has the id.
 const teardownLine = math.MaxUint64

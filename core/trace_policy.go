@@ -41,7 +41,7 @@ func samplingOf(value any) (s Sampling, ok bool) {
 
 func checkTrace(value any, _ message.Table) string {
 	if _, ok := samplingOf(value); !ok {
-		return "it is none of follow, off, and a share from 0 to 1 such as 0.01"
+		return "it must be follow, off, or a sampling ratio from 0 to 1 such as 0.01"
 	}
 	return ""
 }

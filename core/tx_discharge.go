@@ -53,14 +53,14 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 			on = s.channel(x.Channel)
 		}
 		if on == nil || on.Dead {
-			return nil, "a link has ended that had a delivery of the transaction"
+			return nil, "a link with a delivery of the transaction has been detached: retry the transaction"
 		}
 		for tag := x.First; tag <= x.Last; tag++ {
 			if deliveries++; deliveries > m.bounds.transacted && m.header.guarded() {
 				return nil, m.transactionsFullText()
 			}
 			if m.steps += stepsVisit; !on.unsettled(tag) {
-				return nil, fmt.Sprintf("delivery %d of the transaction is no longer its receiver's", tag)
+				return nil, fmt.Sprintf("delivery %d of the transaction was already settled or requeued: retry the transaction", tag)
 			}
 		}
 		list = append(list, settledOn{on, settled{Outcome: uint8(x.Outcome.Fate()), First: x.First, Last: x.Last}, x.Until, x.Remarks})
@@ -89,7 +89,7 @@ func (m *Machine) obstacle(h *channel) string {
 			added[id]++
 		}
 		if p.Mandatory && !there {
-			return "a message of the transaction reaches no queue"
+			return "a message of the transaction is unroutable: check its address and the bindings"
 		}
 	}
 	return ""

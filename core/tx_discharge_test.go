@@ -27,9 +27,9 @@ func TestADischargeIsAllOrNothing(t *testing.T) {
 	}{
 		"all is well":           {nil, settle(1, 2), ""},
 		"two settlements":       {nil, append(settle(2, 2), settle(1, 1)...), ""},
-		"a delivery is settled": {[]entry.Addressed{&entry.Settle{Ref: on(2), First: 2, Last: 2, Outcome: entry.Released}}, settle(1, 2), "delivery 2 of the transaction is no longer its receiver's"},
-		"a link is gone":        {[]entry.Addressed{&entry.ChannelClose{Ref: on(2)}}, settle(1, 2), "a link has ended"},
-		"a queue is missing":    {[]entry.Addressed{to("none")}, settle(1, 2), "reaches no queue"},
+		"a delivery is settled": {[]entry.Addressed{&entry.Settle{Ref: on(2), First: 2, Last: 2, Outcome: entry.Released}}, settle(1, 2), "delivery 2 of the transaction was already settled"},
+		"a link is gone":        {[]entry.Addressed{&entry.ChannelClose{Ref: on(2)}}, settle(1, 2), "has been detached"},
+		"a queue is missing":    {[]entry.Addressed{to("none")}, settle(1, 2), "is unroutable"},
 		"a queue is full":       {[]entry.Addressed{to("small"), to("small")}, settle(1, 2), "queue 'small' in vhost '/' is full"},
 		"it is malformed":       {nil, []byte{1}, "malformed"},
 	} {

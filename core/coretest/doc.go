@@ -1,9 +1,9 @@
-// Package coretest drives a core.Machine in tests: it frames commands as entries, plays the part of the nodes and checks
-// the machine's promises as it goes.
+// Package coretest drives a core.Machine in tests. It frames commands as entries, acts as the
+// nodes, and checks the state machine's guarantees.
 //
-// Guarantees: after every entry of a Driver the kept-up fingerprint equals the recomputed one, a second replica under
-// other raft indexes has the same, and a machine loaded from the rows of all checkpoints so far has it too; otherwise the
-// test fails.
+// Guarantees: after every entry of a Driver, the incremental fingerprint equals the recomputed one
+// and that of a replica with other Raft indexes. A state loaded from the checkpointed rows has the
+// same fingerprint. Otherwise the test fails.
 //
 // Not guaranteed: speed.
 //

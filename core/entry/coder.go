@@ -37,7 +37,7 @@ func (c *coder) u64(v *uint64) {
 	}
 	x, n := binary.Uvarint(c.buf)
 	if n <= 0 {
-		c.fail("varint")
+		c.fail("invalid number")
 		return
 	}
 	*v, c.buf = x, c.buf[n:]
@@ -68,7 +68,7 @@ func (c *coder) u8(v *uint8) {
 		return
 	}
 	if len(c.buf) == 0 {
-		c.fail("octet")
+		c.fail("a byte is missing")
 		return
 	}
 	*v, c.buf = c.buf[0], c.buf[1:]
@@ -95,7 +95,7 @@ func (c *coder) bytes(v *[]byte) {
 		return
 	}
 	if n > uint64(len(c.buf)) {
-		c.fail("length")
+		c.fail("invalid length")
 		return
 	}
 	*v, c.buf = c.buf[:n:n], c.buf[n:]

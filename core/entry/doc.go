@@ -1,16 +1,18 @@
-// Package entry is the format of what a group's raft log carries: entries, the batches inside an entry and the commands
-// inside a batch.
+// Package entry defines the format of a group's Raft log: entries, the batches in an entry, and the
+// commands in a batch.
 //
-// An entry is sealed by the group's leader: a format version, the leader's stamp, and one or more batches. A batch is
-// what one node had to say: its node id, incarnation, sequence number and commands. Control batches (incarnation 0)
-// carry commands that are idempotent by themselves (NodeUp, NodeDown, LeaderUp, Tick).
+// The group's leader builds an entry from a format version, its timestamp and one or more batches.
+// A batch holds the commands of one node, with that node's id, incarnation and sequence number.
+// Control batches have incarnation 0, and carry idempotent commands such as NodeUp, NodeDown,
+// LeaderUp and Tick.
 //
-// Guarantees: decoding allocates in proportion to its input, never panics, and refuses an unknown version or
-// command kind with ErrUnknown (the group must stop, never skip). Encoded bytes are self-delimiting.
+// Guarantees: decoding allocates in proportion to its input and never panics. An unknown version or
+// command kind returns ErrUnknown; the group must then stop, not skip the entry. Encodings are
+// self-delimiting.
 //
-// Not guaranteed: that commands make sense; the machine judges that.
+// Not guaranteed: that a command is valid. The state machine decides that.
 //
-// Concurrency: everything here is a value or a pure function.
+// Concurrency: values and pure functions.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package entry

@@ -27,5 +27,5 @@ func (x *LevelRaise) Readable(level uint64) error {
 	if uint64(x.Level) <= level {
 		return nil
 	}
-	return fmt.Errorf("%w: it needs feature level %d, and %d can be read", ErrUnknown, x.Level, level)
+	return fmt.Errorf("%w: it needs feature level %d, but this version supports only %d", ErrUnknown, x.Level, level)
 }

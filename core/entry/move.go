@@ -62,5 +62,5 @@ func NextMoved(b []byte) (number uint64, head, rest []byte, err error) {
 			return number, b[at : at+int(size)], b[at+int(size):], nil
 		}
 	}
-	return 0, nil, nil, fmt.Errorf("%w: message to move", ErrMalformed)
+	return 0, nil, nil, fmt.Errorf("%w: invalid list of messages to move", ErrMalformed)
 }

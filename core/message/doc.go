@@ -1,10 +1,12 @@
-// Package message is the form in which a message's content is kept: the publisher's own bytes, with just enough
-// structure around them to route and to deliver, and the field table codec that arguments and headers are written in.
+// Package message defines how a message is stored: the publisher's own bytes, with enough structure
+// to route and deliver them. It also has the codec of field tables, in which arguments and headers
+// are written.
 //
-// Guarantees: content is immutable; what was published is delivered byte for byte. Decoders bound depth, element count
-// and allocation before they take memory, and never panic.
+// Guarantees: content is immutable, and is delivered byte for byte as it was published. Decoders
+// limit depth, element count and size before they allocate, and never panic.
 //
-// Not guaranteed: that a record's properties are well-formed beyond their length; the endpoint that took them in checks.
+// Not guaranteed: that a record's properties are well-formed beyond their length. The endpoint that
+// accepts a message validates them.
 //
 // Concurrency: values and pure functions.
 //

@@ -141,4 +141,4 @@ type Numbered struct {
 const HeaderOffset = "x-stream-offset"
 
 // ErrStreamOver tells who reads a stream that it was deleted.
-var ErrStreamOver = errors.New("the stream is deleted")
+var ErrStreamOver = errors.New("the stream was deleted")

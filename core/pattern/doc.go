@@ -1,12 +1,13 @@
-// Package pattern matches names by the patterns of policies and permissions, which are written for PCRE.
+// Package pattern matches names against the PCRE patterns of policies and permissions.
 //
-// Guarantees: a pattern that Go's regexp takes means what it means there. Of what else PCRE has there are look-ahead and look-behind,
-// atomic groups and back-references. A match is a function of pattern and name alone, and takes a bounded number of steps: a name on which
-// it would take more is not matched.
+// Guarantees: a pattern that Go's regexp accepts has the same meaning here. Lookahead, lookbehind,
+// atomic groups and back references are supported too. A match depends only on the pattern and the
+// name, and its steps are limited: a name that needs more does not match.
 //
-// Not guaranteed: the rest of PCRE (recursion, conditions, possessive quantifiers). Compile refuses it.
+// Not guaranteed: the rest of PCRE, such as recursion, conditionals and possessive quantifiers.
+// Compile refuses them.
 //
-// Concurrency: a Pattern may be used by many goroutines.
+// Concurrency: a Pattern is safe for concurrent use.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package pattern

@@ -41,7 +41,7 @@ func Compile(text string) (*Pattern, error) {
 		return nil, err
 	}
 	if len(prog.Inst) > instructionsMax {
-		return nil, errors.New("its repetitions make it too long")
+		return nil, fmt.Errorf("its repetitions exceed the limit of %d instructions: use smaller repetition counts", instructionsMax)
 	}
 	return &Pattern{program: program{Prog: prog, marks: t.marks, refers: t.refers}}, nil
 }

@@ -59,14 +59,14 @@ func TestWhatIsNoPatternIsRefusedByWhatTheUserWrote(t *testing.T) {
 		`(?!a`:      "missing closing )",
 		`*`:         "missing argument to repetition operator",
 		`(?!a)*+`:   "invalid nested repetition operator",
-		`(a)\2`:     "a reference to group 2, which there is not",
-		`(a)\k<b>`:  "a reference to group b, which there is not",
-		`(?(1)a|b)`: "a kind of group that is not known",
-		`(?R)`:      "a kind of group that is not known",
-		`(?!a)\`:    "a backslash at the end",
+		`(a)\2`:     "back reference to group 2, which does not exist",
+		`(a)\k<b>`:  "back reference to group b, which does not exist",
+		`(?(1)a|b)`: "unsupported kind of group",
+		`(?R)`:      "unsupported kind of group",
+		`(?!a)\`:    "trailing backslash",
 		`(?!a)[b`:   "missing closing ]",
-		`(?#`:       "a comment without an end",
-		`((?!a)(?:ab?){15}){60}(?:a?b?c?d?e?f?g?){900}`: "its repetitions make it too long",
+		`(?#`:       "a comment has no closing parenthesis",
+		`((?!a)(?:ab?){15}){60}(?:a?b?c?d?e?f?g?){900}`: "its repetitions exceed the limit of 10000 instructions",
 	} {
 		_, err := Compile(text)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "()") {

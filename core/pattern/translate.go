@@ -99,7 +99,7 @@ func (t *translation) resolve() error {
 		if number, ok := t.names[m.name]; ok {
 			m.group = number
 		} else if m.name != "" || m.group >= len(t.groups) {
-			return fmt.Errorf("a reference to group %s, which there is not", m.name+strings.TrimPrefix(strconv.Itoa(m.group), "0"))
+			return fmt.Errorf("back reference to group %s, which does not exist", m.name+strings.TrimPrefix(strconv.Itoa(m.group), "0"))
 		} else {
 			m.group = t.groups[m.group]
 		}
@@ -110,7 +110,7 @@ func (t *translation) resolve() error {
 // escape copies an escape sequence, or writes a reference.
 func (t *translation) escape() error {
 	if len(t.rest) == 1 {
-		return errors.New("a backslash at the end")
+		return errors.New("trailing backslash")
 	}
 	digits := strings.TrimLeft(t.rest[1:], "123456789")
 	switch c := t.rest[1]; {
@@ -133,7 +133,7 @@ func (t *translation) escape() error {
 			n := len(t.rest) - len(digits)
 			return t.refer(n, t.rest[2:n])
 		}
-		return fmt.Errorf("\\%c names no group", c)
+		return fmt.Errorf("\\%c must be followed by a group's name or number", c)
 	case c == 'Z': // the end, or a line's end there
 		t.rest = `(?=\n?\z)` + t.rest[2:]
 	case c == 'h':
@@ -159,7 +159,7 @@ func (t *translation) refer(n int, to string) error {
 		m.group = number
 	}
 	if err == nil && m.group <= 0 {
-		return fmt.Errorf("a reference to group %s, which there is not", to)
+		return fmt.Errorf("back reference to group %s, which does not exist", to)
 	}
 	t.refers = true
 	t.put(n, "()", m)
@@ -178,7 +178,7 @@ func (t *translation) group() error {
 	if strings.HasPrefix(t.rest, "(?#") {
 		end := strings.IndexByte(t.rest, ')')
 		if end < 0 {
-			return errors.New("a comment without an end")
+			return errors.New("a comment has no closing parenthesis")
 		}
 		t.rest = t.rest[end+1:]
 		return nil
@@ -198,7 +198,7 @@ func (t *translation) group() error {
 	if strings.HasPrefix(t.rest, "(?") {
 		t.take(2)
 		if !strings.ContainsAny(t.rest[:min(1, len(t.rest))], ":imsU-") {
-			return errors.New("a kind of group that is not known: there are look-ahead, look-behind, atomic and named ones")
+			return errors.New("unsupported kind of group: use lookahead, lookbehind, atomic or named groups")
 		}
 		t.open = append(t.open, false)
 		return nil

@@ -1,13 +1,16 @@
-// Package selector decides by a condition on a message's fields whether a subscription gets it: the selectors of JMS, which are conditions of SQL-92.
+// Package selector evaluates JMS message selectors, which are SQL-92 conditions on a message's
+// fields:
 //
 //	colour = 'red' AND (weight > 2.5 OR urgent) AND JMSType LIKE 'order.%'
 //
-// Guarantees: Matches is a function of selector and fields alone, on every machine, and takes a number of steps that is bounded by the selector's length
-// and likeStepsMax: a LIKE that would take more, with those before it, matches nothing. Parse takes no more memory than a few words for each octet.
+// Guarantees: Matches depends only on the selector and the fields, on every platform. Its steps are
+// limited by the selector's length and by likeStepsMax, which all LIKEs of one evaluation share: a
+// LIKE beyond that limit is false. Parse allocates at most a few words per byte of input.
 //
-// Not guaranteed: what JMS leaves open, as an order of texts; such a comparison is false.
+// Not guaranteed: comparisons that JMS leaves undefined, such as the order of strings. They are
+// false.
 //
-// Concurrency: a Selector may be used by many goroutines.
+// Concurrency: a Selector is safe for concurrent use.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package selector

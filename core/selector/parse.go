@@ -32,7 +32,7 @@ type parser struct {
 // Parse reads a selector. The error says what is wrong with it, and where.
 func Parse(text string) (*Selector, error) {
 	if len(text) > LengthMax {
-		return nil, fault(LengthMax, "it has %d octets, %d are allowed", len(text), LengthMax)
+		return nil, fault(LengthMax, "it has %d bytes, and the limit is %d", len(text), LengthMax)
 	}
 	if !utf8.ValidString(text) {
 		return nil, fault(0, "it is not UTF-8")
@@ -60,7 +60,7 @@ func (p *parser) step() {
 
 func (p *parser) wants(what string) {
 	if p.err == nil {
-		p.err = fault(p.token.at, "%s is wanted, not %v", what, p.token)
+		p.err = fault(p.token.at, "expected %s, found %v", what, p.token)
 	}
 }
 
@@ -165,7 +165,7 @@ func (p *parser) in(x node) node {
 func (p *parser) like(x node) node {
 	pattern, ok := p.literal("a pattern in quotes").(string)
 	if !ok {
-		p.wants("a pattern in quotes ahead of it")
+		p.wants("a pattern in quotes after LIKE")
 	}
 	escape := utf8.RuneError
 	if p.take("ESCAPE") != "" {

@@ -81,7 +81,7 @@ func scan(text string, at int) (t token, next int, err error) {
 			return token{kind: symbol, text: s, at: at}, at + len(s), nil
 		}
 	}
-	return t, at, fault(at, "%q means nothing here", first)
+	return t, at, fault(at, "unexpected character %q", first)
 }
 
 // quoted reads a text in single quotes, or a field's name in double ones; each quote inside is written twice.
@@ -126,7 +126,7 @@ func number(text string, at int) (t token, next int, err error) {
 	}
 	f, err := strconv.ParseFloat(strings.TrimRight(t.text, "fFdD"), 64)
 	if err != nil {
-		return t, at, fault(at, "%s is no number, or beyond the largest", t.text)
+		return t, at, fault(at, "%s is not a number, or is out of range", t.text)
 	}
 	t.value = f
 	return t, next, nil

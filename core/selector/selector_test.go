@@ -43,22 +43,22 @@ func TestWhatIsUnknownOrOfOtherTypesDoesNotMatch(t *testing.T) {
 
 func TestWhatIsNoSelectorIsRefusedWithItsPlace(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                   `character 1: a value or a field's name is wanted, not the end`,
-		"n = ":                               `character 5: a value or a field's name is wanted, not the end`,
-		"n == 5":                             `character 4: a value or a field's name is wanted, not "="`,
-		"n = 5 t":                            `character 7: AND, OR or the end is wanted, not "t"`,
+		"":                                   `character 1: expected a value or a field's name, found the end`,
+		"n = ":                               `character 5: expected a value or a field's name, found the end`,
+		"n == 5":                             `character 4: expected a value or a field's name, found "="`,
+		"n = 5 t":                            `character 7: expected AND, OR or the end, found "t"`,
 		"s = 'red":                           `character 5: the quote ' is not closed`,
-		"n ! 5":                              `character 3: '!' means nothing here`,
-		"n = 5.5.5":                          `character 5: 5.5.5 is no number`,
-		"n = 99999999999e999":                `beyond the largest`,
-		"n NOT 5":                            `BETWEEN, IN or LIKE is wanted`,
-		"s IN 'a'":                           `( is wanted, not "a"`,
-		"s LIKE 5":                           `a pattern in quotes`,
+		"n ! 5":                              `character 3: unexpected character '!'`,
+		"n = 5.5.5":                          `character 5: 5.5.5 is not a number`,
+		"n = 99999999999e999":                `out of range`,
+		"n NOT 5":                            `expected BETWEEN, IN or LIKE`,
+		"s IN 'a'":                           `expected (, found "a"`,
+		"s LIKE 5":                           `expected a pattern in quotes`,
 		"s LIKE 'a' ESCAPE 'ab'":             `ESCAPE takes one character`,
-		"(n = 5":                             `) is wanted, not the end`,
+		"(n = 5":                             `expected ), found the end`,
 		"\xff":                               `not UTF-8`,
 		strings.Repeat("(", 200) + "t":       `less depth`,
-		strings.Repeat("t AND ", 1000) + "t": `4096 are allowed`,
+		strings.Repeat("t AND ", 1000) + "t": `the limit is 4096`,
 	} {
 		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: %v, want %s", text, err, want)

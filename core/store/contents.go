@@ -106,8 +106,8 @@ type evacuation struct {
 }
 
 var (
-	errEvacuating = errors.New("an evacuation is under way")
-	errAbandoned  = errors.New("evacuation abandoned: a snapshot is being installed or the store closed")
+	errEvacuating = errors.New("messages are already being moved out of the log")
+	errAbandoned  = errors.New("stopped moving messages out of the log: a snapshot is being installed, or the store is closed")
 )
 
 // Evacuate copies the live contents of entries below `to` (and not yet moved) out of the log in the background. done is
@@ -120,7 +120,7 @@ func (g *Group) Evacuate(_, to uint64, done func(error)) {
 		done(nil)
 		return
 	case to > g.applied.index+1:
-		done(fmt.Errorf("group %d: contents of entries up to %d cannot be moved, only %d are applied", g.id, to-1, g.applied.index))
+		done(fmt.Errorf("group %d: cannot move the messages of entries up to %d out of the log: only %d are applied", g.id, to-1, g.applied.index))
 		return
 	case g.evac != nil:
 		done(fmt.Errorf("group %d: %w", g.id, errEvacuating))

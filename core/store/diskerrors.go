@@ -9,12 +9,12 @@ import (
 )
 
 // damaged is the remedy in errors of what cannot be read.
-const damaged = "the store is damaged: replace this member, or restore its data folder"
+const damaged = "the store is damaged: replace this node, or restore its data directory"
 
 // damagePause is how long whoever met damage waits. Pebble begins a compaction that failed over it again at once.
 const damagePause = time.Second
 
-var errFullAtClose = errors.New("closed on a full disk: the newest checkpoint is not written")
+var errFullAtClose = errors.New("the disk was full at shutdown, so the last checkpoint was not written; the next start replays the log")
 
 // damageFound takes note of a block that is not what was written. Whoever read it gets the error, and everything else goes on: by default
 // Pebble would end the process, and again whenever somebody reads the block. It is called by the reader, without Pebble's locks.
@@ -24,7 +24,7 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.damaged[at.Path] = true
 	d.mu.Unlock()
 	if !told && d.o.Logger != nil {
-		d.o.Logger.Error("part of the store cannot be read; nothing is dropped, and what lies elsewhere is served", "file", at.Path,
+		d.o.Logger.Error("part of the store cannot be read; no message is dropped, and undamaged data is still served", "file", at.Path,
 			"error", at.Details, "remedy", damaged)
 	}
 	d.pause(damagePause)

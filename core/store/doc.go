@@ -1,18 +1,22 @@
-// Package store is the stored form of the machines: the state of each group as rows in one Pebble database, the contents
-// that outlived their log segments, and snapshots that carry both to another node.
+// Package store persists the state machines. One Pebble database holds each group's state as rows,
+// and the message contents that have outlived their log segments. Snapshots carry both to another
+// node.
 //
-// Guarantees: a checkpoint is one atomic batch of what changed and the applied index, so whatever survives a crash is
-// the state exactly at its applied index; nothing is forgotten by the machine on disk before Durable says so. A content
-// can be read at any moment while a reference to it lives, before, during and after its move out of the log. A snapshot
-// that is truncated, damaged or oversized is refused and changes nothing; an install is one atomic step that can be
-// repeated. A row that cannot be read stops the opening of its group.
+// Guarantees: a checkpoint writes the changed rows and the applied index in one atomic batch, so
+// the state that survives a crash is exactly that of its applied index. Durable reports a
+// checkpoint only once it is on disk. A message's content stays readable while it is referenced:
+// before, during and after its move out of the log. A truncated, damaged or oversized snapshot is
+// refused and changes nothing. An install is atomic and can be repeated. A group with an unreadable
+// row does not open.
 //
-// Not guaranteed: anything after the newest checkpoint: there is no write-ahead log here, the raft log is it. A Pebble
-// failure is not survived: it goes to Options.Fatal, which ends the process. (Shortages are none: of room or of file descriptors, calls wait
-// for them. Nor is damage: its reader gets an error.)
+// Not guaranteed: changes after the newest checkpoint. The Raft log is the only write-ahead log. A
+// Pebble failure goes to Options.Fatal, which ends the process. There are two exceptions: calls
+// wait while disk space or file descriptors are exhausted, and reading damaged data returns an
+// error.
 //
-// Concurrency: a Group's methods belong to its apply goroutine, but for Applied, Durable, Conf, Content, Stage and View,
-// which any goroutine may call. A DB may be used from any goroutine. Nothing may be used after Close.
+// Concurrency: a Group's methods belong to its apply goroutine, except for those documented as safe
+// from any goroutine, such as Applied, Durable, Conf, Content, Stage and View. A DB is safe for
+// concurrent use. Nothing may be used after Close.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package store

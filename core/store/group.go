@@ -11,40 +11,40 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// GroupOptions say how a group is tied to its node.
+// GroupOptions connect a group to its node.
 type GroupOptions struct {
-	// Node limits the effects that are gathered to sessions attached at this node; 0 gathers all.
+	// Node selects the effects of the sessions that are attached to this node; 0 selects all.
 	Node uint64
-	// OnEffects is called by Round with what was gathered, in the apply goroutine. fx and its Records are its own until it
-	// returns. May be nil.
+	// OnEffects receives the collected effects in the apply goroutine. fx and its Records are valid
+	// only during the call. May be nil.
 	OnEffects func(group uint64, fx *core.Effects)
-	// OnKept is told what entry index means for streams, before readers can see any of it. It is
+	// OnKept receives an entry's changes to streams, before readers can see them. It is
 	// called in the apply goroutine and may call View. May be nil.
 	OnKept func(group, index uint64, kept []core.Kept)
-	// Pinned visits contents that must stay readable even if the machine no longer refers to them.
+	// Pinned visits contents that must stay readable even if the state no longer refers to them.
 	// It is called in the apply goroutine. May be nil.
 	Pinned func(group uint64, visit func(loc message.Loc, size uint32))
 	// ReadEntry reads size bytes at offset of the data of the log's entry index. Safe from any goroutine.
 	ReadEntry func(index uint64, offset, size int) ([]byte, error)
-	// Checksum is the CRC32C of an entry's data, where the log knows it. May be nil.
+	// Checksum returns the CRC32C of an entry's data, if the log has it. May be nil.
 	Checksum func(index, term uint64) (crc uint32, known bool)
 }
 
-// mark is a place in the log; hash is the log's rolling hash there.
+// mark is a position in the log, with the log's rolling hash at that position.
 type mark struct{ index, term, hash uint64 }
 
-// next is the mark after one more entry; data is nil for raft's own.
+// next returns the mark after one more entry. data is nil for Raft's own entries.
 func (m mark) next(index, term uint64, data []byte) mark {
 	return mark{index, term, m.hash + entry.Hash(index, term, data)}
 }
 
-// place says where contents lie, for readers of any goroutine.
+// place tells readers in any goroutine where contents are stored.
 type place struct {
 	generation uint64
-	floor      uint64 // contents of entries below are in Pebble, on disk
+	floor      uint64 // the contents of earlier entries are in Pebble, on disk
 }
 
-// Group is one raft group's machine with its stored form. It carries out replication.Machine.
+// Group is the state machine of one Raft group with its storage. It implements replication.Machine.
 type Group struct {
 	id uint64
 	db *DB
@@ -57,7 +57,7 @@ type Group struct {
 	applied mark
 	durable mark
 	conf    []byte
-	link    core.Link // before the entry that was begun last
+	link    core.Link // as of the start of the last entry
 	stamp   int64     // likewise
 
 	machineMu sync.Mutex // guards m: held for an entry or less, and by View
@@ -68,14 +68,15 @@ type Group struct {
 	// The rest belongs to the apply goroutine.
 	partial bool // an entry was applied in part
 	fx      core.Effects
-	job     *job // the newest checkpoint; finished or under way
+	job     *job // the newest checkpoint, finished or running
 	refs    references
 	kept    keeper
-	evac    *evacuation // under way, or finished and not yet taken note of; nil if none
+	evac    *evacuation // running, or finished but not yet settled; nil if none
 }
 
-// Group opens group id: it loads the state of the newest checkpoint. Errors: a row that cannot be read, naming the group
-// and the row's key; a group that is open already; a stored form of a newer version.
+// Group opens a group and loads its newest checkpoint. It fails if the group is already open, if
+// its format is of a newer version, or if a row is unreadable; that error names the group and the
+// row's key.
 func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
 	g := &Group{id: id, db: d, o: o, fx: core.Effects{Node: o.Node}}
 	d.mu.Lock()
@@ -85,7 +86,7 @@ func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
 	}
 	d.mu.Unlock()
 	if taken {
-		return nil, fmt.Errorf("group %d is open already", id)
+		return nil, fmt.Errorf("group %d is already open", id)
 	}
 	if err := g.boot(); err != nil {
 		d.mu.Lock()
@@ -96,7 +97,7 @@ func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
 	return g, nil
 }
 
-// boot brings the group to the newest checkpoint and tidies what a crash left behind.
+// boot loads the newest checkpoint and removes the leftovers of a crash.
 func (g *Group) boot() error {
 	state, _, err := readState(g.db.p, g.id, metaState)
 	if err != nil {
@@ -126,7 +127,7 @@ func (g *Group) boot() error {
 	return g.resumeEvacuation(state.generation, swept, floor)
 }
 
-// load makes a machine of a generation's rows.
+// load builds a state machine from a generation's rows.
 func (g *Group) load(generation uint64) (machine, error) {
 	m := g.db.kind.make(g.id)
 	if m, ok := m.(*core.Machine); ok {
@@ -135,7 +136,7 @@ func (g *Group) load(generation uint64) (machine, error) {
 	return m, loadRows(g.db.p, m, g.id, generation)
 }
 
-// after is the mark after the next entry.
+// after returns the mark after the next entry.
 func (g *Group) after(index, term uint64, data []byte) mark {
 	if g.o.Checksum != nil {
 		if crc, known := g.o.Checksum(index, term); known {
@@ -150,7 +151,7 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 	if index != g.applied.index+1 {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
-	next := g.after(index, term, data) // first: where it sums the data, that brings them into the cache for the machine
+	next := g.after(index, term, data) // first, because hashing loads the data into the CPU cache
 	if err := g.applyContained(index, data); err != nil {
 		return fmt.Errorf("group %d: entry %d: %w", g.id, index, err)
 	}
@@ -172,30 +173,32 @@ func setsGuard(e core.Effect) bool {
 	return e.Kind == core.EffectLink && e.Command == entry.KindLinkGuard
 }
 
-// ApplyConf records a membership (opaque here) and its index; the checkpoint that carries both is on disk when it
-// returns.
+// ApplyConf records an opaque membership and its index. It returns once a checkpoint with both is
+// on disk.
 func (g *Group) ApplyConf(index, term uint64, conf []byte) error {
 	if index < g.applied.index {
 		return fmt.Errorf("group %d: membership change %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
 	g.marks.Lock()
-	if at := g.applied; index > at.index { // at the same place a membership is put in another's stead
+	if at := g.applied; index > at.index { // at the same index, only the membership is replaced
 		g.applied = at.next(index, term, nil)
 	}
 	g.conf = append([]byte{}, conf...)
 	g.marks.Unlock()
-	j := g.begin(nil) // behind one under way, if any: they are written in order
+	j := g.begin(nil) // checkpoints are written in order, so this follows a running one
 	<-j.finished
 	return j.err
 }
 
-// effectsKept bounds the effects whose room is kept between rounds.
+// effectsKept limits the capacity of the effect list that is reused between rounds.
 const effectsKept = 16 << 10
 
-// changedMax bounds the objects that one checkpoint collects while nothing is applied, and those kept for it.
+// changedMax is the number of changed objects that starts a checkpoint. It limits the pause in
+// which a checkpoint collects them, and their memory.
 const changedMax = 32 << 10
 
-// Round ends a run of Apply calls: what they gathered goes to OnEffects, and where much has changed a checkpoint begins.
+// Round ends a series of Apply calls. It passes their effects to OnEffects, and starts a checkpoint
+// if many objects have changed.
 func (g *Group) Round() {
 	if g.partial {
 		return
@@ -220,7 +223,7 @@ func (g *Group) emit() {
 	}
 }
 
-// resetEffects forgets the effects, and lets go of the entries that they point into.
+// resetEffects clears the effects, which releases the entries that they point into.
 func (g *Group) resetEffects() {
 	g.fx.Linked, g.fx.Unread = false, false
 	clear(g.fx.Steps)
@@ -239,29 +242,29 @@ func (g *Group) setApplied(m mark) {
 	g.marks.Unlock()
 }
 
-// Applied is the last entry applied. Safe from any goroutine.
+// Applied returns the last applied entry. Safe from any goroutine.
 func (g *Group) Applied() (index, term uint64) {
 	g.marks.Lock()
 	defer g.marks.Unlock()
 	return g.applied.index, g.applied.term
 }
 
-// RollingHash is the log's rolling hash (entry.Hash) up to the last entry applied, and that entry's index. Safe from any
-// goroutine.
+// RollingHash returns the index of the last applied entry, and the log's rolling hash (entry.Hash)
+// up to it. Safe from any goroutine.
 func (g *Group) RollingHash() (index, hash uint64) {
 	g.marks.Lock()
 	defer g.marks.Unlock()
 	return g.applied.index, g.applied.hash
 }
 
-// Standing is the group's part in the standby link: see core.Machine.
+// Standing returns the group's replication role and position: see core.Machine.Standing.
 func (g *Group) Standing() (standby bool, position, since uint64) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	return g.m.Standing()
 }
 
-// Durable is the newest checkpoint known to be on disk. Safe from any goroutine.
+// Durable returns the newest checkpoint that is known to be on disk. Safe from any goroutine.
 func (g *Group) Durable() (index, term uint64) {
 	g.marks.Lock()
 	defer g.marks.Unlock()
@@ -273,7 +276,8 @@ func (g *Group) durableIndex() uint64 {
 	return index
 }
 
-// Conf is the membership as last recorded, nil if none ever was. Safe from any goroutine; not to be changed.
+// Conf returns the last recorded membership, or nil. The caller must not change it. Safe from any
+// goroutine.
 func (g *Group) Conf() []byte {
 	g.marks.Lock()
 	defer g.marks.Unlock()
@@ -290,36 +294,36 @@ func (g *Group) View(f func(*core.Machine)) {
 	}
 }
 
-// Incarnation is a node's registration in the state.
+// Incarnation returns a node's registration: see core.Machine.Incarnation.
 func (g *Group) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	return g.m.Incarnation(node)
 }
 
-// Stamp is the newest stamp applied, in Unix milliseconds.
+// Stamp returns the timestamp of the newest applied entry, in Unix milliseconds.
 func (g *Group) Stamp() int64 {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	return g.m.Stamp()
 }
 
-// NextDeadline is the stamp at which something is due, in Unix milliseconds, 0 if nothing is.
+// NextDeadline returns the time at which a Tick is due, in Unix milliseconds, or 0.
 func (g *Group) NextDeadline() int64 {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	return g.m.NextDeadline()
 }
 
-// Fingerprint is a hash of the state.
+// Fingerprint returns the hash of the state.
 func (g *Group) Fingerprint() uint64 {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
 	return g.m.Fingerprint()
 }
 
-// Live counts live references to contents in the log's entries from <= index < to, and the bytes that they refer to; it may count a few
-// too many near the edges. What was moved out of the log does not count.
+// Live returns the number and bytes of references to contents in the entries from <= index < to. It
+// may overcount near both ends. Evacuated contents do not count.
 func (g *Group) Live(from, to uint64) (references int, bytes int64) {
 	g.settle()
 	if from = max(from, g.refs.floor); from >= to {

@@ -13,7 +13,7 @@ import (
 // checkpoint that is the newest on disk, or a newer one. Safe from any goroutine.
 func (d *DB) Image(dir string) error {
 	if err := d.p.Checkpoint(dir); err != nil {
-		return fmt.Errorf("make an image of the store in %s: %w", dir, err)
+		return fmt.Errorf("creating a copy of the store in %s: %w", dir, err)
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func CopyImage(fs vfs.FS, from, to string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("copy the store in %s: %w", from, err)
+		return fmt.Errorf("copying the store in %s: %w", from, err)
 	}
 	return nil
 }

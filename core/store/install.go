@@ -51,7 +51,7 @@ func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta,
 // state of its own. A seed that failed, or was broken off by a crash, left the group empty.
 func (g *Group) Seed(ctx context.Context, r io.Reader, conf []byte) error {
 	if index, _ := g.Applied(); index > 0 {
-		return fmt.Errorf("group %d: it has a state of its own, at entry %d", g.id, index)
+		return fmt.Errorf("group %d: cannot install an initial snapshot: it already has data, up to entry %d", g.id, index)
 	}
 	if !g.staging.TryLock() {
 		return fmt.Errorf("group %d: %w", g.id, errStaging)
@@ -123,7 +123,7 @@ func (s *stager) read(ctx context.Context, r io.Reader) (stateMeta, error) {
 // first takes the first frame.
 func (s *stager) first(kind byte, b []byte) error {
 	if kind != frameHeader {
-		return fmt.Errorf("%w: it begins with a frame %q", ErrSnapshot, kind)
+		return fmt.Errorf("%w: unexpected first frame %q", ErrSnapshot, kind)
 	}
 	return s.header(b)
 }
@@ -131,7 +131,7 @@ func (s *stager) first(kind byte, b []byte) error {
 // next takes any later frame.
 func (s *stager) next(kind byte, b []byte) error {
 	if len(s.rowPieces) > 0 && kind != frameRow && kind != frameRowPiece {
-		return fmt.Errorf("%w: a row in pieces has no end", ErrSnapshot)
+		return fmt.Errorf("%w: a fragmented row is incomplete", ErrSnapshot)
 	}
 	switch kind {
 	case frameRowPiece:
@@ -158,7 +158,7 @@ func (s *stager) header(b []byte) error {
 		return fmt.Errorf("%w: a header of %d bytes", ErrSnapshot, len(b))
 	}
 	if group := binary.BigEndian.Uint64(b); group != s.g.id {
-		return fmt.Errorf("%w: it is of group %d", ErrSnapshot, group)
+		return fmt.Errorf("%w: it belongs to group %d", ErrSnapshot, group)
 	}
 	s.state = stateMeta{generation: s.generation, index: binary.BigEndian.Uint64(b[8:]), term: binary.BigEndian.Uint64(b[16:]),
 		hash: binary.BigEndian.Uint64(b[24:])}
@@ -234,7 +234,7 @@ const piecesMax = 256 << 20
 
 func (s *stager) piece(b []byte) error {
 	if len(s.pieces)+len(b) > piecesMax {
-		return fmt.Errorf("%w: messages of a stream in more than %d bytes", ErrSnapshot, piecesMax)
+		return fmt.Errorf("%w: a block of stream messages exceeds %d bytes", ErrSnapshot, piecesMax)
 	}
 	s.pieces = append(s.pieces, b...)
 	return nil
@@ -243,7 +243,7 @@ func (s *stager) piece(b []byte) error {
 // blocks takes messages of a stream.
 func (s *stager) blocks(b []byte) error {
 	if !s.seeds || len(b) < 9 {
-		return fmt.Errorf("%w: messages of a stream where none are expected", ErrSnapshot)
+		return fmt.Errorf("%w: unexpected stream messages", ErrSnapshot)
 	}
 	stream, begins, blocks := binary.BigEndian.Uint64(b), b[8] == 1, b[9:]
 	if len(s.pieces) > 0 {
@@ -264,7 +264,7 @@ func (s *stager) end(counts []byte) error {
 	s.startContents()
 	rows, contents := binary.BigEndian.Uint64(counts), binary.BigEndian.Uint64(counts[8:])
 	if rows != s.rows || contents != s.contents || len(s.refs) > 0 {
-		return fmt.Errorf("%w: %d rows and %d contents, %d contents missing, of %d and %d",
+		return fmt.Errorf("%w: received %d rows and %d messages, with %d messages missing; expected %d and %d",
 			ErrSnapshot, s.rows, s.contents, len(s.refs), rows, contents)
 	}
 	return nil

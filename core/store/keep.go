@@ -51,7 +51,7 @@ func (g *Group) openStreams() error {
 	prefix := filesPrefix(g.id)
 	it, err := g.db.p.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: filesEnd(g.id)})
 	if err != nil {
-		return fmt.Errorf("group %d: reading which files streams have: %w", g.id, err)
+		return fmt.Errorf("group %d: reading the index of stream files: %w", g.id, err)
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var value []byte

@@ -53,7 +53,7 @@ func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
 		return fmt.Errorf("group %d: reading its rows: %w", group, explained(err))
 	}
 	if err := m.Loaded(); err != nil {
-		return fmt.Errorf("group %d: its rows do not fit together: %w; %s", group, err, damaged)
+		return fmt.Errorf("group %d: its stored rows are inconsistent: %w; %s", group, err, damaged)
 	}
 	return nil
 }

@@ -28,10 +28,10 @@ func (o ordered) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 func (o ordered) syncFolder(dir string) error {
 	d, err := o.OpenDir(dir)
 	if err != nil {
-		return fmt.Errorf("opening the folder %s: %w", dir, err)
+		return fmt.Errorf("opening the directory %s: %w", dir, err)
 	}
 	if err := errors.Join(d.Sync(), d.Close()); err != nil {
-		return fmt.Errorf("fsync of the folder %s: %w", dir, err)
+		return fmt.Errorf("fsync of the directory %s: %w", dir, err)
 	}
 	return nil
 }

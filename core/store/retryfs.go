@@ -32,7 +32,7 @@ func (d *DB) patiently(do func() error) error {
 			return err
 		}
 		if !told && d.o.Logger != nil {
-			d.o.Logger.Warn("the store waits for room or for file descriptors", "folder", d.dir, "error", short)
+			d.o.Logger.Warn("the store is waiting for disk space or file descriptors", "directory", d.dir, "error", short)
 		}
 		if d.o.NoSpace != nil {
 			d.o.NoSpace(short)
@@ -143,7 +143,7 @@ func (f folder) Sync() error {
 	if err == nil {
 		return nil
 	}
-	err = fmt.Errorf("fsync of the folder %s: %w", f.name, err)
+	err = fmt.Errorf("fsync of the directory %s: %w", f.name, err)
 	if f.d.opened.Load() {
 		f.d.fail(err)
 	} else {
@@ -187,6 +187,6 @@ const silenceMax = time.Minute
 // watched has a file system's calls that change something watched: one that neither succeeds nor fails ends the process.
 func (d *DB) watched(fs vfs.FS) (vfs.FS, io.Closer) {
 	return vfs.WithDiskHealthChecks(fs, silenceMax, nil, func(slow vfs.DiskSlowInfo) {
-		d.fail(fmt.Errorf("the disk has not answered for %v: %v of %s", slow.Duration.Round(time.Second), slow.OpType, slow.Path))
+		d.fail(fmt.Errorf("the disk has not responded for %v: %v of %s", slow.Duration.Round(time.Second), slow.OpType, slow.Path))
 	})
 }

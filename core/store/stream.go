@@ -136,7 +136,7 @@ func newStreamReader(r io.Reader) (*streamReader, error) {
 		return nil, err
 	}
 	if format, is := strings.CutPrefix(string(b), streamName); is && string(b) != streamMagic {
-		return nil, fmt.Errorf("%w: it is of format %s, and up to 1 is read here: start the version that wrote it, or a later one",
+		return nil, fmt.Errorf("%w: it has format %s, but this version supports only up to 1: start the version that wrote it, or a later one",
 			ErrSnapshot, strings.TrimSpace(format))
 	}
 	if string(b) != streamMagic {
@@ -180,7 +180,7 @@ func (s *streamReader) takeEnd(size int) ([]byte, error) {
 		return nil, err
 	}
 	if got := binary.BigEndian.Uint64(sum); got != want {
-		return nil, fmt.Errorf("%w: checksum %016x, its bytes have %016x", ErrSnapshot, got, want)
+		return nil, fmt.Errorf("%w: checksum mismatch: %016x and %016x", ErrSnapshot, got, want)
 	}
 	return counts, nil
 }
@@ -199,7 +199,7 @@ func (s *streamReader) take(n int) ([]byte, error) {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}
-			return nil, fmt.Errorf("%w: it ends early: %w", ErrSnapshot, err)
+			return nil, fmt.Errorf("%w: it is truncated: %w", ErrSnapshot, err)
 		}
 	}
 	s.sum.Write(s.buf)

@@ -29,7 +29,7 @@ func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, memb
 		files.Written, err = strconv.ParseUint(value, 10, 64)
 	}
 	if err != nil {
-		return files, rows, nil, fmt.Errorf("which version of Pebble wrote the store in %s: %w", dir, err)
+		return files, rows, nil, fmt.Errorf("reading the Pebble version of the store in %s: %w", dir, err)
 	}
 	if files.Newer() {
 		return files, rows, nil, nil

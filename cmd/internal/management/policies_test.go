@@ -91,7 +91,7 @@ func TestPoliciesThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
 	talk(t, n, []exchange{
 		{"PUT", p, `{"pattern":"(","definition":{"max-length":7}}`, 400, "pattern of policy 'p'"},
 		{"PUT", p, `{"pattern":"","definition":{"max-length":"7"}}`, 400, "invalid 'max-length'"},
-		{"PUT", p, `{"pattern":"","definition":{"max-length":7},"apply-to":"cables"}`, 400, "applies to 'cables'"},
+		{"PUT", p, `{"pattern":"","definition":{"max-length":7},"apply-to":"cables"}`, 400, "cannot apply to 'cables'"},
 		{"PUT", p, `{"pattern":"","definition":{"max-length":18446744073709551616}}`, 400, "must fit 64 bits"},
 		{"PUT", p, `{"pattern":"","definition":{}}`, 400, "at least one key"},
 		{"PUT", p, `{"definition":{"max-length":7}}`, 400, "needs a pattern"},

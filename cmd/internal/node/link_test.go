@@ -337,7 +337,7 @@ func TestAPlannedSwitchLosesNothingAndFencesTheSource(t *testing.T) {
 	if s := standby.site.Link().Switch; s == nil || s.Step != "accepted" {
 		t.Errorf("the standby says of the switch: %+v", s)
 	}
-	wantClosed(t, closed, "handed over")
+	wantClosed(t, closed, "switched over")
 	if !source.site.Link().Fenced {
 		t.Error("the source is not fenced")
 	}

@@ -247,7 +247,7 @@ func TestWhatIsPublishedDuringADrainWaitsAndIsPublishedAgainAtTheStandby(t *test
 	if err := <-switched; err != nil {
 		t.Fatal(err)
 	}
-	wantClosed(t, closed, "handed over")
+	wantClosed(t, closed, "switched over")
 	if held.Acked() {
 		t.Fatal("what was held back was confirmed by the source")
 	}

@@ -1,11 +1,12 @@
-// Package ledger keeps the deliveries in flight of one channel, by delivery tag.
+// Package ledger holds the deliveries in flight of one channel, by delivery tag.
 //
-// Guarantees: tags are given out in sequence from 1; adding, finding and taking one are O(1) but for a binary search over
-// the chunks; a chunk of up to ChunkRecords is freed when all its tags are settled, so that one forgotten delivery costs
-// one chunk however many pass. Records are free of pointers. Each chunk is a row for checkpoints, and only chunks that
-// changed are reported.
+// Guarantees: tags are assigned in sequence from 1. Adding, finding and removing a delivery are
+// O(1), apart from a binary search over the chunks. A chunk of up to ChunkRecords is freed when all
+// its tags are settled, so one forgotten delivery keeps only one chunk. Records have no pointers.
+// Each chunk is a checkpoint row, and only changed chunks are reported.
 //
-// Not guaranteed: anything about what the records mean.
+// Not guaranteed: that records are valid. The package does not interpret them.
 //
-// Concurrency: none. A Ledger and its Pool belong to one goroutine at a time.
+// Concurrency: none. A Ledger and its Pool belong to one goroutine at a time; lookups modify it
+// too.
 package ledger

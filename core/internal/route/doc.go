@@ -1,11 +1,13 @@
-// Package route is a vhost's routing table: from an exchange and routing keys (or headers) to the queues that get a
-// message. It is derived state: the machine owns exchanges and bindings, and builds this anew when it loads.
+// Package route is a vhost's routing table. It maps an exchange and routing keys or headers to the
+// queues that get a message. The table is derived: the state machine owns the exchanges and
+// bindings, and rebuilds the table when it loads.
 //
-// Guarantees: Route and RouteAll answer each queue once however many bindings lead to it, in ascending order of id, whatever the
-// order of binds; cycles of exchange-to-exchange bindings end. A repeated route allocates nothing. Memory of the cache
-// is bounded; topic matching is bounded whatever the patterns.
+// Guarantees: Route and RouteAll return each queue once, in ascending order of id, whatever the
+// number and order of its bindings. Cycles of exchange-to-exchange bindings terminate. A repeated
+// route allocates nothing. The cache's memory is limited, and so is the work of topic matching,
+// whatever the patterns.
 //
-// Not guaranteed: that a Dest's queue exists; whoever deletes a queue unbinds it.
+// Not guaranteed: that a Dest's queue exists. The caller unbinds a queue before deleting it.
 //
-// Concurrency: none. A Router belongs to its machine's goroutine; Route writes too.
+// Concurrency: none. A Router belongs to the apply goroutine; Route also modifies it.
 package route

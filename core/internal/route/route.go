@@ -152,12 +152,12 @@ func (r *Router) Unname(queue string) {
 func (r *Router) Bind(source string, d Dest, key string, args message.Table) error {
 	x := r.exchanges[source]
 	if x == nil {
-		return fmt.Errorf("%w: source '%s'", ErrExchange, source)
+		return fmt.Errorf("%w: source exchange '%s'", ErrExchange, source)
 	}
 	b := &binding{queue: d.Queue}
 	if d.Exchange != "" {
 		if b.to = r.exchanges[d.Exchange]; b.to == nil {
-			return fmt.Errorf("%w: destination '%s'", ErrExchange, d.Exchange)
+			return fmt.Errorf("%w: destination exchange '%s'", ErrExchange, d.Exchange)
 		}
 	}
 	if x.kind == Headers {

@@ -48,7 +48,7 @@ func (x *Body) next(piece []byte) (rest []byte, err error) {
 	case !errors.Is(err, ErrIncomplete):
 		return nil, err
 	case len(b) >= pendingMax:
-		return nil, malformed("a section's beginning takes over %d octets", pendingMax)
+		return nil, malformed("a section's header exceeds %d bytes", pendingMax)
 	}
 	x.pending = append(x.pending[:0], b...)
 	return nil, nil
@@ -93,9 +93,9 @@ func valueAnnounced(b []byte) (size uint64, head int, err error) {
 func (x *Body) follows(s Section) error {
 	switch {
 	case s < SectionData:
-		return malformed("section 0x%x comes behind the body's beginning", uint64(s))
+		return malformed("section 0x%x follows the start of the body", uint64(s))
 	case x.ended, s != SectionFooter && x.kind != 0 && (s != x.kind || s == SectionValue):
-		return malformed("section 0x%x comes behind section 0x%x", uint64(s), uint64(x.kind))
+		return malformed("section 0x%x must not follow section 0x%x", uint64(s), uint64(x.kind))
 	case s == SectionFooter && x.kind == 0:
 		return checkFirst(s)
 	case s == SectionFooter:

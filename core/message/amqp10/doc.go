@@ -1,17 +1,17 @@
-// Package amqp10 is the type system of AMQP 1.0 and the sections of its messages, as far as content that is kept in the
-// log has to be read: by the endpoint that takes it in, and by the machine that routes it.
+// Package amqp10 implements the AMQP 1.0 type system and message sections, as far as the endpoint
+// needs them to accept a message and the state machine needs them to route it.
 //
-// A value is a constructor octet and what that announces. Encoded values are passed on as views wherever nobody needs
-// more of them; Parse makes Go values of the rest.
+// An encoded value is a constructor byte followed by its data. Values stay encoded slices of the
+// input where possible; Parse converts them to Go values.
 //
-// Guarantees: Next and Parse never panic, go no deeper than 32 levels, and take no more memory than a few words for each
-// octet that is there, whatever counts and sizes claim: arrays of elements without octets included. Append
-// encodes every value that Parse returns, with the same types, in space linear in the input. A Body checks a
-// message's body in pieces of any size, and keeps none of it.
+// Guarantees: Next and Parse never panic, nest at most 32 levels, and allocate at most a few words
+// per byte of input, whatever its counts and sizes claim. That includes arrays of zero-width
+// elements. Append encodes every value that Parse returns, with the same types, in space linear in
+// the input. A Body validates a message body in fragments of any size, and keeps none of it.
 //
-// Not guaranteed: that a text of a section beyond the first is UTF-8 where nobody has parsed it.
+// Not guaranteed: that strings in sections after the first are UTF-8, unless they were parsed.
 //
-// Concurrency: values and pure functions; a Body belongs to one goroutine.
+// Concurrency: values and pure functions. A Body belongs to one goroutine.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package amqp10

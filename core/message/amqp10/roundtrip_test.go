@@ -46,7 +46,7 @@ func TestDeepNestingIsRefusedBeforeItFillsTheStack(t *testing.T) {
 		for i := levels; i > 0; i-- {
 			b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(append(b, c), uint32(9*i-4)), 1)
 		}
-		if _, err := Parse(append(b, codeNull)); err == nil || !bytes.Contains([]byte(err.Error()), []byte("nested over")) {
+		if _, err := Parse(append(b, codeNull)); err == nil || !bytes.Contains([]byte(err.Error()), []byte("nested more than")) {
 			t.Errorf("constructor 0x%x: %v", c, err)
 		}
 	}

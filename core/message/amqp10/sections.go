@@ -70,7 +70,7 @@ func parseHead(b []byte, h *Head, alone bool) error {
 			return checkFirst(s)
 		}
 		if s <= last {
-			return malformed("section 0x%x comes behind section 0x%x", uint64(s), uint64(last))
+			return malformed("section 0x%x must not follow section 0x%x", uint64(s), uint64(last))
 		}
 		size, err := octets(b[at+start:])
 		if err != nil {
@@ -129,7 +129,7 @@ func sectionAt(b []byte) (s Section, start int, err error) {
 		s = sectionNames[x]
 	}
 	if s < SectionHeader || s > SectionFooter {
-		return 0, 0, malformed("a message has no section 0x%x", uint64(s))
+		return 0, 0, malformed("unknown section 0x%x", uint64(s))
 	}
 	return s, 1 + size, nil
 }
@@ -152,7 +152,7 @@ func announced(b []byte) (size uint64, head int, err error) {
 		return 0, 0, ErrIncomplete
 	}
 	if b[0] == codeDescribed || !known[b[0]] {
-		return 0, 0, malformed("constructor 0x%02x where a plain value is due", b[0])
+		return 0, 0, malformed("constructor 0x%02x where a primitive value is expected", b[0])
 	}
 	prefix, width := sizes(b[0])
 	if len(b) < 1+prefix {

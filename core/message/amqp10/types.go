@@ -61,7 +61,7 @@ const (
 // ErrMalformed says that octets are no value, or no message; errors wrap it.
 var ErrMalformed = errors.New("malformed AMQP 1.0 value")
 
-var errEmpties = malformed("an array has more elements than octets")
+var errEmpties = malformed("an array has more elements than bytes")
 
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
@@ -135,7 +135,7 @@ func content(c byte, b []byte) (inner, rest []byte, err error) {
 	}
 	prefix, size := sizes(c)
 	if len(b) < prefix {
-		return nil, nil, malformed("it ends in a size")
+		return nil, nil, malformed("truncated size")
 	}
 	switch prefix {
 	case 1:
@@ -143,12 +143,12 @@ func content(c byte, b []byte) (inner, rest []byte, err error) {
 	case 4:
 		n := binary.BigEndian.Uint32(b)
 		if uint64(n) > uint64(len(b)) {
-			return nil, nil, malformed("%d octets are announced where %d are left", n, len(b)-prefix)
+			return nil, nil, malformed("the size is %d bytes, but only %d follow", n, len(b)-prefix)
 		}
 		size = int(n)
 	}
 	if b = b[prefix:]; len(b) < size {
-		return nil, nil, malformed("%d octets are announced where %d are left", size, len(b))
+		return nil, nil, malformed("the size is %d bytes, but only %d follow", size, len(b))
 	}
 	return b[:size], b[size:], nil
 }
@@ -180,10 +180,10 @@ func (s *scanner) value(b []byte, depth int) (rest []byte, err error) {
 // constructor reads a constructor, past a descriptor.
 func (s *scanner) constructor(b []byte, depth int) (c byte, rest []byte, err error) {
 	if depth > depthMax {
-		return 0, nil, malformed("it is nested over %d deep", depthMax)
+		return 0, nil, malformed("nested more than %d levels deep", depthMax)
 	}
 	if len(b) == 0 {
-		return 0, nil, malformed("it ends where a value is due")
+		return 0, nil, malformed("a value is missing at the end")
 	}
 	if b[0] != codeDescribed {
 		return b[0], b[1:], nil
@@ -208,7 +208,7 @@ func (s *scanner) inside(c byte, b []byte, depth int) (rest []byte, err error) {
 		return rest, s.array(count, inner, depth)
 	}
 	if count%2 != 0 && (c == codeMap8 || c == codeMap32) {
-		return nil, malformed("a map has %d keys and values", count)
+		return nil, malformed("a map has an odd number of keys and values: %d", count)
 	}
 	for range count {
 		if n := simple(inner); n > 0 {
@@ -239,7 +239,7 @@ func (s *scanner) array(count int, inner []byte, depth int) error {
 
 func spent(inner []byte) error {
 	if len(inner) > 0 {
-		return malformed("%d octets are left within a list, map or array", len(inner))
+		return malformed("%d extra bytes in a list, map or array", len(inner))
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func counted(c byte, inner []byte) (count int, rest []byte, err error) {
 		width = 1
 	}
 	if len(inner) < width {
-		return 0, nil, malformed("it ends in a count")
+		return 0, nil, malformed("truncated count")
 	}
 	n := uint64(inner[0])
 	if width == 4 {
@@ -262,7 +262,7 @@ func counted(c byte, inner []byte) (count int, rest []byte, err error) {
 		if c >= codeArray8 {
 			return 0, nil, errEmpties
 		}
-		return 0, nil, malformed("%d elements are announced in %d octets", n, len(rest))
+		return 0, nil, malformed("%d elements do not fit into %d bytes", n, len(rest))
 	}
 	return int(n), rest, nil
 }

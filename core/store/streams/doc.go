@@ -1,12 +1,15 @@
-// Package streams is where a node keeps the messages of its streams: files, one for each segment, which readers read by themselves.
+// Package streams stores the messages of a node's streams, in one file per segment. Readers read
+// the files directly.
 //
-// Guarantees: what was written before Collect is on disk once Unsaved.Sync has come back, and what Collect has told describes it.
-// Messages are read as they were written, or the reader gets ErrDamaged. A reader gets every message from its place on, in order, but for
-// what was removed before it came there.
+// Guarantees: messages written before Collect are on disk once Unsaved.Sync returns, and the rows
+// that Collect reported describe them. A reader gets messages as they were written, or ErrDamaged.
+// It gets every message from its offset on, in order, except those that retention removed first.
 //
-// Not guaranteed: anything that was written after the last Collect, which whoever opens the files again writes once more.
+// Not guaranteed: messages written after the last Collect. The caller writes them again after
+// reopening the files.
 //
-// Concurrency: who writes is one goroutine. Readers are of any, each of one at a time; so is Unsaved.
+// Concurrency: one goroutine writes. Each Reader and each Unsaved belongs to one goroutine at a
+// time, which may be any.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package streams

@@ -270,7 +270,7 @@ func span(blocks []byte) (b brought, err error) {
 			h, ok = readHead(rest)
 		}
 		if !ok || h.count == 0 || int(h.length) > len(rest)-headBytes || !h.whole(rest[:headBytes+int(h.length)]) || b.next != 0 && h.first != b.next {
-			return b, fmt.Errorf("%w: what another node has sent", ErrDamaged)
+			return b, fmt.Errorf("%w: the block received from another node is invalid", ErrDamaged)
 		}
 		if b.next == 0 {
 			b.first, b.since = h.first, h.stamp

@@ -9,7 +9,7 @@ import (
 // A snapshot for another cluster, or for a backup, has the messages of streams too: Whole tells them, and Take makes files of them.
 
 // ErrLacking says that this node has yet to fetch messages that others have.
-var ErrLacking = errors.New("this node has yet to fetch messages of a stream from others")
+var ErrLacking = errors.New("this node is still fetching messages of a stream from other nodes")
 
 // partBytes is about how much Whole tells at once.
 const partBytes = 4 << 20
