@@ -130,20 +130,20 @@ func parseFloor(text string) (Floor, error) {
 	n, err := strconv.ParseFloat(strings.ReplaceAll(number, "_", ""), 64)
 	unit := strings.ToUpper(strings.TrimSpace(text[len(number):]))
 	if err != nil || !(n >= 0) {
-		return Floor{}, fmt.Errorf("%q is no size (as 1GiB) and no percentage (as 5%%)", text)
+		return Floor{}, fmt.Errorf("%q must be a size such as 1GiB, or a percentage such as 5%%", text)
 	}
 	if unit == "%" {
 		if n > 100 {
-			return Floor{}, fmt.Errorf("%q is more than all", text)
+			return Floor{}, fmt.Errorf("%q is more than 100%%", text)
 		}
 		return Floor{Percent: n}, nil
 	}
 	factor, ok := units[unit]
 	if !ok {
-		return Floor{}, fmt.Errorf("%q has no unit that is known (B, KiB, MiB, GiB, TiB, KB, MB, GB, TB, %%)", text)
+		return Floor{}, fmt.Errorf("%q has an unknown unit: use B, KiB, MiB, GiB, TiB, KB, MB, GB, TB or %%", text)
 	}
 	if n *= float64(factor); n > 1<<62 {
-		return Floor{}, fmt.Errorf("%q is too much", text)
+		return Floor{}, fmt.Errorf("%q is too large", text)
 	}
 	return Floor{Bytes: uint64(n)}, nil
 }
