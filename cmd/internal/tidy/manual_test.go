@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -68,5 +69,16 @@ func TestAMentionIsNotAnAnswer(t *testing.T) {
 	const page = "# Words\n\nquorum, failover: a majority\n\n## Quorum\n\nSee above.\n"
 	if answers(page, "quorum", "a majority") || !answers(page, "quorum", "See above") {
 		t.Error("only a section with the term in its heading or in bold answers")
+	}
+}
+
+func TestTheArchitectureListsEveryPackageOfCmd(t *testing.T) {
+	page := manual.Pages(t)["docs/architecture.md"]
+	for _, f := range allSources(t) {
+		name := strings.TrimPrefix(f.dir, "cmd/internal/")
+		listable := path.Dir(f.dir) == "cmd" || path.Dir(f.dir) == "cmd/internal"
+		if listable && path.Base(f.path) == "doc.go" && !strings.Contains(page, "`"+name+"`") {
+			t.Errorf("docs/architecture.md does not list %s", f.dir)
+		}
 	}
 }

@@ -68,16 +68,21 @@ var houseWords = []houseWord{
 	{`for good|unsaid`, "permanently; silently", ``},
 }
 
-// wordingExceptions allow a word in the files below a path.
-var wordingExceptions = []struct{ path, word, reason string }{
-	{"amqp", "source", "the source terminus of an AMQP 1.0 link"},
-	{"docs/clients.md", "source", "the source terminus of an AMQP 1.0 link"},
-	{"cmd/internal/bridge", "source", "the source of a shovel"},
-	{"docs/bridges.md", "source", "the source of a shovel"},
+// wordingExceptions allow a word below a path, in the passages that contain a text.
+var wordingExceptions = []struct{ path, text, word, reason string }{
+	{"amqp", "", "source", "the source terminus of an AMQP 1.0 link"},
+	{"docs/clients.md", "", "source", "the source terminus of an AMQP 1.0 link"},
+	{"cmd/internal/bridge", "", "source", "the source of a shovel"},
+	{"docs/bridges.md", "", "source", "the source of a shovel"},
+	{"cmd/understudy/bindings.go", "SOURCE", "source", "a released column title: a binding's source exchange"},
+	{"link/source/doc.go", "Package source", "source", "a released package name"},
+	{"link/source", "the source is the standby itself", "source", "released standbys compare this text"},
+	{"cmd/understudy", "publishes that only the former source ", "source", "stored in a vhost's description, which identifies it"},
+	{"cmd/understudy", "all publishes of the lost tail of ", "lost tail", "stored in a vhost's description, which identifies it"},
 }
 
 // unconverted are the directories whose texts are still being rewritten.
-var unconverted = []string{"amqp", "cmd", "core", "deploy", "docs/architecture.md", "docs/reference.md", "docs/backup.md", "docs/standby.md", "internal", "interop", "link", "replication", "session"}
+var unconverted = []string{"amqp", "cmd", "core", "deploy", "docs/reference.md", "docs/backup.md", "docs/standby.md", "internal", "interop", "link", "replication", "session"}
 
 // names matches text that keeps its spelling: code spans of one word, subcommands, URLs, link
 // targets, flags, paths, qualified and hyphenated names, and terms that contain a retired word.
@@ -115,7 +120,7 @@ func houseWordsIn(t *testing.T, rules []wordRule, name, text string) (complaints
 		for _, r := range rules {
 			for _, at := range r.match.FindAllStringIndex(prose, -1) {
 				word := strings.TrimSpace(prose[at[0]:at[1]])
-				if r.exempt != nil && r.exempt.MatchString(p.text) || excepted(name, word) {
+				if r.exempt != nil && r.exempt.MatchString(p.text) || excepted(name, p.text, word) {
 					continue
 				}
 				line := p.line + strings.Count(p.text[:skipped+at[0]], "\n")
@@ -126,9 +131,9 @@ func houseWordsIn(t *testing.T, rules []wordRule, name, text string) (complaints
 	return complaints
 }
 
-func excepted(name, word string) bool {
+func excepted(name, text, word string) bool {
 	for _, e := range wordingExceptions {
-		if within(name, e.path) && strings.HasPrefix(strings.ToLower(word), e.word) {
+		if within(name, e.path) && strings.Contains(text, e.text) && strings.HasPrefix(strings.ToLower(word), e.word) {
 			return true
 		}
 	}
