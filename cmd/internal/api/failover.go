@@ -1,0 +1,50 @@
+package api
+
+// Failover is the state of automatic failover, as one node knows it.
+type Failover struct {
+	Enabled bool `json:"enabled"`
+	// Protected reports that the standby takes over if the primary is lost now.
+	Protected bool `json:"protected"`
+	// Summary says that in one sentence, with the Reason if it is not so.
+	Summary string `json:"summary"`
+	Reason  string `json:"reason,omitempty"`
+	// Since is when Protected last changed on this node, in Unix ms.
+	Since        int64   `json:"since"`
+	AfterSeconds float64 `json:"after_seconds"`
+	Paused       bool    `json:"paused"`
+	PausedUntil  int64   `json:"paused_until,omitempty"` // Unix ms
+	// Active and Standby are the clusters that the witness names.
+	Active  string `json:"active,omitempty"`
+	Standby string `json:"standby,omitempty"`
+	// LossyVhosts have a policy of bounded or async: a failover loses up to their link-max-lag.
+	LossyVhosts []string        `json:"lossy_vhosts"`
+	Witness     FailoverWitness `json:"witness"`
+}
+
+// FailoverWitness is the witness, as the leader of the system group last found it.
+type FailoverWitness struct {
+	URL string `json:"url"`
+	// State is ok, unreachable, rewound (the record is missing or older than before) or foreign
+	// (the record is another pair's).
+	State      string   `json:"state"`
+	Error      string   `json:"error,omitempty"`
+	ContactAge *float64 `json:"contact_age_seconds"`
+}
+
+// The values of FailoverWitness.State.
+const (
+	WitnessOK          = "ok"
+	WitnessUnreachable = "unreachable"
+	WitnessRewound     = "rewound"
+	WitnessForeign     = "foreign"
+)
+
+// FailoverChange is the body of a request that enables, disables, pauses or resumes failover.
+type FailoverChange struct {
+	// AfterSeconds is how long the primary must be unreachable before a failover; 0 is the default.
+	AfterSeconds float64 `json:"after_seconds,omitempty"`
+	// ForSeconds ends a pause after that time; 0 is until it is resumed.
+	ForSeconds float64 `json:"for_seconds,omitempty"`
+	// Force disables failover without the consent of the standby or the witness.
+	Force bool `json:"force,omitempty"`
+}
