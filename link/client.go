@@ -33,15 +33,15 @@ type refusal struct {
 func (r *refusal) Error() string {
 	switch r.status {
 	case http.StatusUnauthorized:
-		return "the source refuses the token (--link-token-file here, --link-serve-token-file there)"
+		return "the primary refuses the token: --link-token-file here must hold a token of its --link-serve-token-file"
 	case http.StatusNotFound:
-		return "the source serves no link (--link-serve-token-file there)"
+		return "the primary does not serve replication: set --link-serve-token-file there"
 	case http.StatusBadRequest:
 		if r.reason == "" { // none of a source's own
-			return "the source serves its link with TLS (--link-tls-ca here)"
+			return "the primary's link port uses TLS: set --link-tls-ca here"
 		}
 	}
-	return fmt.Sprintf("the source refuses: %s (%d)", r.reason, r.status)
+	return fmt.Sprintf("the primary refuses: %s (%d)", r.reason, r.status)
 }
 
 // client speaks to source nodes.
@@ -84,7 +84,7 @@ func (c *client) bearer() (string, error) {
 	if tokens := tokenfile.Parse(b); len(tokens) > 0 {
 		return tokens[0], nil
 	}
-	return "", fmt.Errorf("link token: %s holds none", c.token)
+	return "", fmt.Errorf("link token: %s holds no token", c.token)
 }
 
 // post sends a request and answers the response of a success; its body is the caller's to close. Errors: *refusal, or why
@@ -131,13 +131,13 @@ func remedy(err error) string {
 	text := err.Error()
 	switch {
 	case strings.Contains(text, "tls: certificate required"):
-		return " (it asks for a certificate: --link-tls-cert and --link-tls-key here)"
+		return " (it requires a client certificate: set --link-tls-cert and --link-tls-key here)"
 	case strings.Contains(text, "remote error: tls:"):
-		return " (it does not take the certificate of --link-tls-cert here: has the authority of --link-tls-ca there signed it?)"
+		return " (it rejects the certificate of --link-tls-cert here: the CA of --link-tls-ca there must have signed it)"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
-		return " (the authority of --link-tls-ca here has to have signed the certificate of --link-tls-cert there, which has to name this host)"
+		return " (the CA of --link-tls-ca here must have signed the certificate of --link-tls-cert there)"
 	case strings.Contains(text, "gave HTTP response to HTTPS client"):
-		return " (it serves its link without TLS: leave --link-tls-ca out here, or give --link-tls-cert there)"
+		return " (its link port does not use TLS: remove --link-tls-ca here, or set --link-tls-cert there)"
 	}
 	return ""
 }
@@ -169,7 +169,7 @@ type answer struct {
 	cancel context.CancelFunc
 }
 
-var errPaused = errors.New("the source stopped in the middle of an answer")
+var errPaused = errors.New("the primary stopped in the middle of an answer")
 
 // read asks a source node for entries.
 func (c *client) read(ctx context.Context, address string, q wire.ReadRequest) (*answer, error) {

@@ -29,14 +29,14 @@ const (
 // Errors of a promotion.
 var (
 	// ErrNoStandby: the cluster never was a standby.
-	ErrNoStandby = errors.New("this cluster is no standby: there is nothing to promote")
+	ErrNoStandby = errors.New("this cluster is not a standby: there is nothing to promote")
 	// ErrCancelled: the switchover was cancelled; this cluster stays a standby.
-	ErrCancelled = errors.New("the planned switch was cancelled")
+	ErrCancelled = errors.New("the switchover was cancelled")
 	errNotYet    = errors.New("not carried out yet")
-	errNoSource  = errors.New("no node of the source answers; if it is lost, promote this standby (understudy link promote)")
+	errNoSource  = errors.New("no node of the primary answers; if it is lost, promote this standby (understudy link promote)")
 	// Why a switch is not cancelled.
-	errNoMajority = errors.New("the switch could not be cancelled: a majority of the standby's nodes must be up; the source may stay fenced")
-	errUntold     = errors.New("this switch can be cancelled once the source has taken back the one before it")
+	errNoMajority = errors.New("the switchover could not be cancelled, and the primary may stay fenced: start a majority of the standby's nodes")
+	errUntold     = errors.New("this switchover can be cancelled once the primary has undone the previous one")
 )
 
 // Cluster is this node's cluster as the conductor sees and changes it.
@@ -190,7 +190,7 @@ func (c *Conductor) propose(group uint64, cmd entry.Command) {
 		return
 	}
 	if err := c.cluster.Propose(group, cmd); err != nil {
-		c.logger.Debug("the standby link: a command has to wait", "group", group, "error", err)
+		c.logger.Debug("a replication command has to wait", "group", group, "error", err)
 	}
 }
 
@@ -215,7 +215,7 @@ func (c *Conductor) promote(ctx context.Context, step func(Standing) error) erro
 		}
 		sleep(ctx, maintenanceInterval)
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("the promotion is not complete (system group: %s): %w; it goes on, ask again", first.Role, err)
+			return fmt.Errorf("the promotion is not complete (system group: %s): %w; it continues, so repeat the command", first.Role, err)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func (c *Conductor) towards(first Standing, begun time.Time, step func(Standing)
 		case c.now().Sub(begun) < nobodyLimit:
 			return errNotYet
 		}
-		return fmt.Errorf("%w: it is to become one, and has not heard of its source", ErrNoStandby)
+		return fmt.Errorf("%w: it is configured as one, but has never reached its primary", ErrNoStandby)
 	case Promoted:
 		return nil
 	}
@@ -277,7 +277,7 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 	case err == nil || errors.Is(err, ErrNoStandby) || errors.Is(err, ErrCancelled):
 		return err
 	case lastErr == nil:
-		lastErr = errors.New("it was not complete in time")
+		lastErr = errors.New("it did not finish in time")
 	}
 	if errors.Is(err, errNoSource) {
 		lastErr = fmt.Errorf("%w (%w)", errNoSource, lastErr)
@@ -288,7 +288,7 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 // Cancel ends a switchover that is under way, whichever node was asked for it: this standby will not promote itself for it, and the source goes
 // on. An error says that it may still come, or has.
 func (c *Conductor) Cancel(id string) error {
-	err := c.cancel(id, errors.New("somebody has cancelled it"))
+	err := c.cancel(id, errors.New("an operator cancelled it"))
 	switch {
 	case errors.Is(err, ErrCancelled):
 		return nil
@@ -334,9 +334,9 @@ func (c *Conductor) cancel(id string, reason error) error {
 			err := c.takenBack(ctx, first)
 			switch {
 			case err == nil:
-				reason = fmt.Errorf("%w; the source goes on serving", reason)
+				reason = fmt.Errorf("%w; the primary continues to serve", reason)
 			case !errors.Is(reason, errNoSource):
-				reason = fmt.Errorf("%w; the source could not be told and may stay fenced: %w", reason, err)
+				reason = fmt.Errorf("%w; the primary could not be reached and may stay fenced: %w", reason, err)
 			}
 			return fmt.Errorf("%w: %w", ErrCancelled, reason)
 		case !c.replaceable(first):
@@ -412,7 +412,7 @@ func (c *Conductor) deliver(ctx context.Context, address string) {
 			}
 			if d.Fenced && !was.Fenced {
 				c.cluster.FenceTaken(address)
-				c.logger.Info("the former source is fenced", "address", address)
+				c.logger.Info("the former primary is fenced", "address", address)
 			}
 		}
 		sleep(ctx, pause)

@@ -172,7 +172,7 @@ func TestAPromotionOfWhatNeverBecomesAStandbyIsRefused(t *testing.T) {
 	for _, x := range []struct {
 		waits bool
 		says  string
-	}{{false, "nothing to promote"}, {true, "has not heard of its source"}} {
+	}{{false, "nothing to promote"}, {true, "has never reached its primary"}} {
 		a := newAssembly()
 		a.groups, a.waits = map[uint64]Standing{0: {Role: Primary}, 1: {Role: Primary}, 2: {Role: Primary}}, x.waits
 		c := NewConductor(member{a, 1}, New(Options{Logger: discard()}), discard())

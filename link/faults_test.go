@@ -34,11 +34,11 @@ func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 			t.Errorf("logged %q, want %q in one line", got, want)
 		}
 	}
-	beat(3, "refuses the token (--link-token-file here")
+	beat(3, "refuses the token: --link-token-file here")
 	if err := os.WriteFile(token, []byte("good"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	beat(3, "a node of the source answers")
+	beat(3, "a node of the primary answers")
 	if err := os.WriteFile(token, []byte("bad"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -69,12 +69,12 @@ func TestTroubleWithTLSNamesTheFlags(t *testing.T) {
 		with *tls.Config
 		want string
 	}{
-		"no certificate":        {asks, trusts(asks), "(it asks for a certificate: --link-tls-cert and --link-tls-key here)"},
-		"a foreign one":         {checks, trusts(checks, open.TLS.Certificates[0]), "it does not take the certificate of --link-tls-cert here"},
-		"another authority":     {open, &tls.Config{RootCAs: x509.NewCertPool()}, "the authority of --link-tls-ca here has to have signed"},
-		"a source without":      {plain, &tls.Config{}, "leave --link-tls-ca out here"},
-		"a standby without":     {open, nil, "the source serves its link with TLS (--link-tls-ca here)"},
-		"nothing is the matter": {open, trusts(open), "the source serves no link"},
+		"no certificate":        {asks, trusts(asks), "(it requires a client certificate: set --link-tls-cert and --link-tls-key here)"},
+		"a foreign one":         {checks, trusts(checks, open.TLS.Certificates[0]), "it rejects the certificate of --link-tls-cert here"},
+		"another authority":     {open, &tls.Config{RootCAs: x509.NewCertPool()}, "the CA of --link-tls-ca here must have signed"},
+		"a source without":      {plain, &tls.Config{}, "remove --link-tls-ca here"},
+		"a standby without":     {open, nil, "uses TLS: set --link-tls-ca here"},
+		"nothing is the matter": {open, trusts(open), "does not serve replication"},
 	} {
 		err := newClient("", c.with, nil).call(t.Context(), c.to.Listener.Addr().String(), wire.PathBeat, nil, nil)
 		if err == nil || !strings.Contains(err.Error(), c.want) {

@@ -14,39 +14,40 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// State is what a follower does.
+// State is the state of a follower.
 type State string
 
 // The states of a follower.
 const (
-	Idle      State = "idle"      // not the reader here, or this cluster is no standby
+	Idle      State = "idle"      // this node does not read, or the cluster is not a standby
 	Seeding   State = "seeding"   // downloading a snapshot
 	Following State = "following" // reading and replaying
-	Waiting   State = "waiting"   // for something that passes: the reason is in the error
-	Halted    State = "halted"    // by something that does not pass: asked again every haltedPause
+	Waiting   State = "waiting"   // after a transient error
+	Halted    State = "halted"    // after a permanent error; retried every haltedPause
 )
 
 const (
 	readBytes   = 8 << 20
-	windowBytes = 16 << 20 // of entries handed to the leader and not yet applied here
+	windowBytes = 16 << 20 // of entries forwarded to the leader and not yet applied here
 	windowItems = 512
 	waitMillis  = 1000 // a long poll
 	backOffMin  = 100 * time.Millisecond
 	backOffMax  = 5 * time.Second
 	haltedPause = 10 * time.Second
-	idlePause   = 50 * time.Millisecond // between looks at whether this node is to read
-	// stallTimeout is how long entries that were handed to the leader may take to show here before they are read again:
-	// the leader, or the word to it, was lost.
+	idlePause   = 50 * time.Millisecond // between checks of whether this node should read
+	// stallTimeout is how long forwarded entries may remain unapplied before they are read again.
+	// The leader, or the message to it, may have been lost.
 	stallTimeout = time.Second
-	// silentBefore is how long a group may lie behind a source that is ahead before a node that does not lead it reads.
+	// silentBefore is how long a group may be behind the primary before a node other than its
+	// leader reads too.
 	silentBefore = 500 * time.Millisecond
 )
 
-// Replica is a group of the standby cluster on this node.
+// Replica is this node's replica of a Raft group of the standby.
 type Replica interface {
 	Standing() Standing
-	// Replay hands a source's entries to the group's leader, wherever it is. No promise is made: what is lost on the way is
-	// read again. They continue Standing's position or what was handed over before.
+	// Replay forwards the primary's entries to the group's leader. They continue Standing's
+	// position or the previous call. Delivery is not guaranteed: lost entries are read again.
 	Replay(entries []entry.Replay) error
 	// Wait returns once the position is at index or beyond, or ctx ends.
 	Wait(ctx context.Context, index uint64)
@@ -59,26 +60,26 @@ type follower struct {
 	shared  *shared
 	logger  *slog.Logger
 
-	at    int           // the address that is read from
-	round []wire.Status // what the addresses of this round answered, 0 for none
+	at    int           // index of the address that is read from
+	round []wire.Status // the status from each address in this round; 0 for none
 	tries int           // addresses tried in this round
 	pause time.Duration
 
-	mu       sync.Mutex // guards what Status shows
+	mu       sync.Mutex // guards the fields below
 	state    State
 	err      string
 	source   string
-	mismatch uint64 // differences found
+	mismatch uint64 // number of mismatches found
 }
 
-// Errors that end a try. halt is for what does not pass by itself.
+// halt wraps a permanent error.
 type halt struct{ error }
 
 var (
-	errStalled = errors.New("entries that were handed to the group's leader do not show: it is away, or behind")
+	errStalled = errors.New("entries forwarded to the Raft group's leader were not applied: it is unreachable or behind")
 )
 
-// run follows until ctx ends.
+// run replicates until ctx ends.
 func (f *follower) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		now := f.replica.Standing()
@@ -91,13 +92,13 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// toRead says whether this node reads for the group: as its leader, or where the leader does not get anywhere while the
-// source, as this node sees it, is ahead.
+// toRead reports whether this node should read the group: it is the leader, or the group has been
+// behind the primary for silentBefore.
 func (f *follower) toRead(now Standing) bool {
 	return now.Leads || f.shared.view.behindFor(f.group, now.Position.Index) >= silentBefore
 }
 
-// try reads from one source node, once, and says what is next.
+// try reads once from one node of the primary, and updates the state.
 func (f *follower) try(ctx context.Context, now Standing) {
 	f.choose(now)
 	status, err := f.read(ctx, now)
@@ -109,24 +110,24 @@ func (f *follower) try(ctx context.Context, now Standing) {
 		f.show(Following, "")
 		return
 	}
-	if errors.Is(err, errStalled) { // no fault of the source
+	if errors.Is(err, errStalled) { // the primary is not at fault
 		f.show(Waiting, err.Error())
 		return
 	}
 	f.failed(ctx, status, err)
 }
 
-// choose stays with the present source node, unless another is known to be further for a while.
+// choose switches to another node of the primary if that one has been ahead for a while.
 func (f *follower) choose(now Standing) {
 	if f.round != nil {
-		return // going through them all
+		return // a round over all addresses is in progress
 	}
 	if better, ok := f.shared.view.better(f.group, f.at, now.Position.Index); ok {
 		f.at = better
 	}
 }
 
-// failed goes on to the next source node; once all have been tried it says what that means.
+// failed moves to the next node of the primary, and sets the state once all have been tried.
 func (f *follower) failed(ctx context.Context, status wire.Status, err error) {
 	if f.round == nil {
 		f.round = make([]wire.Status, len(f.shared.addresses))
@@ -141,14 +142,14 @@ func (f *follower) failed(ctx context.Context, status wire.Status, err error) {
 		f.endRound(ctx, haltedPause)
 	case f.tries < len(f.shared.addresses):
 		if f.state == Following && err != nil {
-			f.logger.Info("a source node cannot be read from", "error", err)
+			f.logger.Info("cannot read from a node of the primary", "error", err)
 		}
 	default:
 		f.concluded(ctx, err)
 	}
 }
 
-// concluded: no source node could be read from.
+// concluded sets the state and backs off after every node of the primary has failed.
 func (f *follower) concluded(ctx context.Context, err error) {
 	ahead, purged := 0, 0
 	for _, s := range f.round {
@@ -161,13 +162,13 @@ func (f *follower) concluded(ctx context.Context, err error) {
 	}
 	switch n := len(f.round); {
 	case purged == n:
-		f.show(Halted, "the source has dropped entries that are needed next: a new seed is needed (--link-seed)")
+		f.show(Halted, "the primary has deleted entries that this standby needs: a new initial snapshot is needed (--link-seed)")
 		f.endRound(ctx, haltedPause)
 		return
 	case err == nil && ahead > 0:
-		err = errors.New("no node of the source is as far as this standby")
+		err = errors.New("no node of the primary has reached this standby's position")
 	case err == nil:
-		err = errors.New("a source node has dropped what is needed next, and the others do not answer")
+		err = errors.New("a node of the primary has deleted entries that this standby needs, and the others do not answer")
 	}
 	f.show(Waiting, err.Error())
 	f.pause = min(max(2*f.pause, backOffMin), backOffMax)
@@ -179,7 +180,7 @@ func (f *follower) endRound(ctx context.Context, pause time.Duration) {
 	sleep(ctx, pause)
 }
 
-// read asks one source node for what comes next and hands it to the leader as it comes.
+// read requests the next entries from one node of the primary, and forwards them as they arrive.
 func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) {
 	address := f.shared.addresses[f.at]
 	f.mu.Lock()
@@ -200,22 +201,23 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 		return wire.Entries, f.replay(ctx, a, now)
 	case wire.Mismatch:
 		f.differs()
-		return wire.Mismatch, halt{fmt.Errorf("the source at %s has another history than this standby at entry %d: "+
-			"it was restored from a backup, or is another cluster; a new seed is needed (--link-seed)", address, now.Position.Index)}
+		return wire.Mismatch, halt{fmt.Errorf("the primary at %s has a different history from this standby at entry %d: "+
+			"it was restored from a backup, or is another cluster; a new initial snapshot is needed (--link-seed)", address, now.Position.Index)}
 	}
 	return a.Head.Status, nil
 }
 
-// classed tells what never passes from what may.
+// classed wraps a permanent error in halt.
 func (f *follower) classed(err error) error {
 	var r *refusal
 	if errors.As(err, &r) && r.reason == source.ReasonSelf {
-		return halt{errors.New("the source is this standby itself: --link-source names its own nodes")}
+		return halt{errors.New("the primary is this standby itself: point --link-source at the other cluster")}
 	}
 	return err
 }
 
-// replay hands an answer's entries on, no more than a window ahead of what is applied here, and waits until all are applied.
+// replay forwards an answer's entries, at most a window ahead of the applied position, and waits
+// until all are applied.
 func (f *follower) replay(ctx context.Context, a *answer, now Standing) error {
 	if err := f.continues(a, now); err != nil {
 		return err
@@ -228,7 +230,7 @@ func (f *follower) replay(ctx context.Context, a *answer, now Standing) error {
 		err := f.replica.Replay(held)
 		held, bytes = nil, 0
 		if err != nil {
-			return fmt.Errorf("handing entries to the group's leader: %w", err)
+			return fmt.Errorf("forwarding entries to the Raft group's leader: %w", err)
 		}
 		return nil
 	}
@@ -254,22 +256,23 @@ func (f *follower) replay(ctx context.Context, a *answer, now Standing) error {
 	}
 }
 
-// continues says whether the answer is of the history that is followed.
+// continues returns an error if the answer is not from this standby's primary.
 func (f *follower) continues(a *answer, now Standing) error {
 	if now.Source != "" && a.Cluster != now.Source {
 		f.differs()
-		return halt{fmt.Errorf("the source is cluster %s, this standby follows %s", a.Cluster, now.Source)}
+		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, now.Source)}
 	}
 	if a.Cluster == f.shared.cluster() {
-		return halt{errors.New("the source is this standby itself")}
+		return halt{errors.New("the primary is this standby itself")}
 	}
 	return nil
 }
 
-// errDiverged is what a log's entry says that has another rolling hash than its bytes give.
+// errDiverged means that an entry's rolling hash does not match its bytes.
 var errDiverged = errors.New("diverged")
 
-// Follows is the place after an item of a source's log. Errors: it is not the next one, or not the one that its hash was made of.
+// Follows returns the position after an item of the primary's log. It returns an error if the item
+// is not the next one, or does not match its rolling hash.
 func Follows(last entry.Position, item wire.Item) (entry.Position, error) {
 	if item.Index != last.Index+1 || item.Term < last.Term {
 		return last, fmt.Errorf("%w: entry %d of term %d came after entry %d of term %d",
@@ -277,13 +280,14 @@ func Follows(last entry.Position, item wire.Item) (entry.Position, error) {
 	}
 	next := last.Next(item.Term, item.Data)
 	if next.Hash != item.Hash {
-		return last, fmt.Errorf("%w: entry %d of the source has rolling hash %016x there and %016x here",
+		return last, fmt.Errorf("%w: entry %d of the primary has rolling hash %016x there and %016x here",
 			errDiverged, item.Index, item.Hash, next.Hash)
 	}
 	return next, nil
 }
 
-// follows is Follows for what is to be replayed, which has to be readable: a group that is handed what it cannot read ends its node.
+// follows is Follows, and also checks that this version can read the entry. Applying an unreadable
+// entry would stop the node.
 func (f *follower) follows(last entry.Position, item wire.Item) (entry.Position, error) {
 	next, err := Follows(last, item)
 	if errors.Is(err, errDiverged) {
@@ -295,14 +299,14 @@ func (f *follower) follows(last entry.Position, item wire.Item) (entry.Position,
 	}
 	if f.shared.readable != nil {
 		if err := f.shared.readable(item.Data); err != nil {
-			return last, fmt.Errorf("entry %d of the source is not for this version to read: %w; start a newer one on all nodes of this standby",
+			return last, fmt.Errorf("this version cannot read entry %d of the primary: %w; upgrade all nodes of this standby",
 				item.Index, err)
 		}
 	}
 	return next, nil
 }
 
-// window waits until no more than a part of what was handed over is unapplied.
+// window waits until at most half a window of forwarded entries is unapplied.
 func (f *follower) window(ctx context.Context, a *answer, last uint64) error {
 	if last <= windowItems/2 {
 		return nil
@@ -310,7 +314,8 @@ func (f *follower) window(ctx context.Context, a *answer, last uint64) error {
 	return f.settle(ctx, a, last-windowItems/2)
 }
 
-// settle waits until the entry index shows here. While entries go on being applied it has patience.
+// settle waits until the entry index is applied here. It returns errStalled if the position does
+// not advance for stallTimeout.
 func (f *follower) settle(ctx context.Context, a *answer, index uint64) error {
 	for {
 		at := f.replica.Standing().Position.Index
@@ -333,7 +338,7 @@ func (f *follower) settle(ctx context.Context, a *answer, index uint64) error {
 	}
 }
 
-// await waits for a while until the entry index shows.
+// await waits until the entry index is applied, for at most stallTimeout.
 func (f *follower) await(ctx context.Context, index uint64) {
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
@@ -346,7 +351,7 @@ func (f *follower) differs() {
 	f.mu.Unlock()
 }
 
-// show publishes the state, and logs what is new.
+// show sets the state, and logs it if it has changed.
 func (f *follower) show(s State, err string) {
 	f.mu.Lock()
 	changed := s != f.state || err != f.err
@@ -357,9 +362,9 @@ func (f *follower) show(s State, err string) {
 	}
 	switch s {
 	case Waiting, Halted:
-		f.logger.Warn("the standby link", "state", s, "reason", err)
+		f.logger.Warn("replication is interrupted", "state", s, "reason", err)
 	default:
-		f.logger.Info("the standby link", "state", s)
+		f.logger.Info("replication changed state", "state", s)
 	}
 }
 

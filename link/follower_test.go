@@ -83,7 +83,7 @@ func TestEachTroubleHasItsStateAndReason(t *testing.T) {
 		reason string
 	}{
 		"wrong token": {refusing(func(o *source.Options) { o.Open, o.Read = false, tokensOf(t, "other") }), nil, Waiting, "token"},
-		"no token":    {refusing(func(o *source.Options) { o.Open = false }), nil, Waiting, "serves no link"},
+		"no token":    {refusing(func(o *source.Options) { o.Open = false }), nil, Waiting, "does not serve replication"},
 		"nobody there": {func(t *testing.T, _ *history) string {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
@@ -93,14 +93,14 @@ func TestEachTroubleHasItsStateAndReason(t *testing.T) {
 			return l.Addr().String()
 		}, nil, Waiting, "no answer from"},
 		"still forming":  {refusing(func(o *source.Options) { o.Identity = func() source.Identity { return source.Identity{} } }), nil, Waiting, "forming"},
-		"other cluster":  {refusing(nil), func(s *Standing) { s.Source = "a-third" }, Halted, "another history"},
-		"purged":         {func(t *testing.T, h *history) string { h.purge(9); return serve(t, h, nil).address() }, nil, Halted, "new seed"},
-		"rewound":        {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 90, Term: 3} }, Waiting, "as far as"},
+		"other cluster":  {refusing(nil), func(s *Standing) { s.Source = "a-third" }, Halted, "different history"},
+		"purged":         {func(t *testing.T, h *history) string { h.purge(9); return serve(t, h, nil).address() }, nil, Halted, "new initial snapshot"},
+		"rewound":        {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 90, Term: 3} }, Waiting, "has reached"},
 		"other term":     {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 5, Term: 9} }, Halted, "restored from a backup"},
 		"other content":  {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 5, Term: 2, Hash: 1} }, Halted, "restored from a backup"},
-		"damaged":        {func(t *testing.T, _ *history) string { return garbage(t, "understudy link 1\nh\xff\xff\xff\x7f") }, nil, Waiting, "damaged"},
-		"truncated":      {func(t *testing.T, _ *history) string { return garbage(t, "understudy link 1\nh") }, nil, Waiting, "damaged"},
-		"something else": {func(t *testing.T, _ *history) string { return garbage(t, "<html>") }, nil, Waiting, "damaged"},
+		"damaged":        {func(t *testing.T, _ *history) string { return garbage(t, "understudy link 1\nh\xff\xff\xff\x7f") }, nil, Waiting, "corrupt"},
+		"truncated":      {func(t *testing.T, _ *history) string { return garbage(t, "understudy link 1\nh") }, nil, Waiting, "corrupt"},
+		"something else": {func(t *testing.T, _ *history) string { return garbage(t, "<html>") }, nil, Waiting, "corrupt"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, r := newHistory(), newReplica()
@@ -132,7 +132,7 @@ func TestAStandbyThatIsNotAttachedSaysWhatItWaitsFor(t *testing.T) {
 		{"", "good", false, true, "own cluster's id"},
 		{standbyID, "bad", true, true, "refuses the token"},
 		{standbyID, "good", true, true, "attaching it"},
-		{standbyID, "good", true, false, "see what that node waits for"},
+		{standbyID, "good", true, false, "`understudy link status` on that node"},
 	} {
 		r := newReplica()
 		r.set(func(s *Standing) { s.Role, s.Leads = Primary, c.leads })
@@ -207,7 +207,7 @@ func TestASourceRestoredFromAnOldBackupIsNotFollowed(t *testing.T) {
 	n.Close()
 	restored.many(2, 10)
 	l = follow(t, r, "", serve(t, restored, nil).address())
-	eventually(t, "the source is behind", func() bool { return l.only().State == Waiting && strings.Contains(l.only().Error, "as far as") })
+	eventually(t, "the source is behind", func() bool { return l.only().State == Waiting && strings.Contains(l.only().Error, "has reached") })
 	restored.many(3, 20)
 	eventually(t, "the source has another history", func() bool {
 		return l.only().State == Halted && strings.Contains(l.only().Error, "restored from a backup")
@@ -225,7 +225,7 @@ func TestAnEntryOfANewerFormatIsWaitedForAndSaysSo(t *testing.T) {
 	n := serve(t, h, nil)
 	l := followReading(t, r, "", func(b []byte) error { return entry.Readable(b, entry.Level) }, n.address())
 	eventually(t, "it waits", func() bool {
-		return l.only().State == Waiting && strings.Contains(l.only().Error, "entry 5 of the source is not for this version")
+		return l.only().State == Waiting && strings.Contains(l.only().Error, "this version cannot read entry 5 of the primary")
 	})
 	eventually(t, "what came before is replayed", func() bool { return r.Standing().Position.Index == 4 })
 	follow(t, r, "", n.address()) // a newer version, on the same data

@@ -211,11 +211,11 @@ func (l *Link) tell(i int) {
 	case n.Error == was.text:
 		return
 	case n.Error == "":
-		l.o.Logger.Info("a node of the source answers", "address", n.Address)
+		l.o.Logger.Info("a node of the primary answers", "address", n.Address)
 	case !was.at.IsZero() && time.Since(was.at) < toldPause:
 		return
 	default:
-		l.o.Logger.Warn("no use of a node of the source", "address", n.Address, "reason", n.Error)
+		l.o.Logger.Warn("cannot replicate from a node of the primary", "address", n.Address, "reason", n.Error)
 	}
 	*was = failure{n.Error, time.Now()}
 }
@@ -285,16 +285,16 @@ func (l *Link) unattached(leads bool) string {
 		return "this node does not know its own cluster's id yet"
 	}
 	if _, known := l.identity(); known && leads {
-		return "this node leads the group and is attaching it to its source"
+		return "this node leads the group and is attaching it to the primary"
 	} else if known {
-		return "the node that leads the group has not attached it to its source yet: see what that node waits for"
+		return "the group's leader has not attached it to the primary yet: run `understudy link status` on that node"
 	}
 	for _, n := range l.Sources() {
 		if n.Error != "" {
 			return n.Error
 		}
 	}
-	return "no node of the source has answered this node yet"
+	return "no node of the primary has answered this node yet"
 }
 
 // Sources are the source's nodes as the beats found them.

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrRefused is what an error wraps that does not pass: the cluster has not, or no longer, what it is asked for.
-var ErrRefused = errors.New("the source refuses")
+var ErrRefused = errors.New("the primary refuses")
 
 // Cuts are where a former source was cut, and how many bytes came over the link to tell that.
 type Cuts struct {

@@ -52,7 +52,7 @@ type Fetched struct {
 const seedTries = 5
 
 // errSeedGone says that the source has the seed no more: it is begun anew.
-var errSeedGone = errors.New("the source has this seed no more")
+var errSeedGone = errors.New("the primary no longer has this initial snapshot")
 
 // FetchSeed downloads a snapshot of every group from one of the source's nodes, and answers what it is once every file is
 // there, on disk, and has the checksum that it was announced with. What breaks off is gone on with where it stopped, as long as the
@@ -64,7 +64,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	}
 	f := &fetch{o: o, client: newClient(o.TokenFile, o.TLS, nil), seed: known, save: save}
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
-		return Fetched{}, fmt.Errorf("seed: %w", err)
+		return Fetched{}, fmt.Errorf("initial snapshot: %w", err)
 	}
 	pause, at := backOffMin, max(slices.Index(o.Addresses, known.Address), 0)
 	for try := 1; ; try++ {
@@ -73,9 +73,9 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 			return f.seed, nil
 		}
 		if ctx.Err() != nil {
-			return Fetched{}, fmt.Errorf("seed: %w (%w)", ctx.Err(), err)
+			return Fetched{}, fmt.Errorf("initial snapshot: %w (%w)", ctx.Err(), err)
 		}
-		o.Logger.Warn("seeding from the source has to wait", "source", o.Addresses[at], "error", err)
+		o.Logger.Warn("cannot download the initial snapshot yet", "source", o.Addresses[at], "error", err)
 		if f.seed.Address != o.Addresses[at] || try%seedTries == 0 {
 			at = (at + 1) % len(o.Addresses)
 		}
@@ -135,7 +135,7 @@ func (f *fetch) ask(ctx context.Context, address string) (seed wire.Seed, err er
 		}
 	}
 	if err == nil && (len(seed.Files) > seedGroups || seed.Cluster == "") {
-		err = fmt.Errorf("%w: a seed of %d files", wire.ErrDamaged, len(seed.Files))
+		err = fmt.Errorf("%w: an initial snapshot of %d files", wire.ErrDamaged, len(seed.Files))
 	}
 	return seed, err
 }
@@ -144,7 +144,7 @@ func (f *fetch) ask(ctx context.Context, address string) (seed wire.Seed, err er
 func (f *fetch) begin(next Fetched) error {
 	for _, x := range f.seed.Files {
 		if err := f.o.FS.RemoveAll(f.path(x)); err != nil {
-			return fmt.Errorf("seed: %w", err)
+			return fmt.Errorf("initial snapshot: %w", err)
 		}
 	}
 	if err := f.save(next); err != nil {
@@ -181,7 +181,7 @@ func (f *fetch) file(ctx context.Context, address string, x wire.SeedFile, progr
 		}
 	}
 	if have != x.Bytes || hex.EncodeToString(sum.Sum(nil)) != x.SHA256 {
-		return errors.Join(fmt.Errorf("%w: the file has another checksum than was announced; it is fetched anew", wire.ErrDamaged), f.o.FS.Remove(f.path(x)))
+		return errors.Join(fmt.Errorf("%w: the file's checksum is wrong, so it is downloaded again", wire.ErrDamaged), f.o.FS.Remove(f.path(x)))
 	}
 	return f.sync(out, x)
 }
@@ -212,7 +212,7 @@ func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io
 	}
 	defer r.Body.Close()
 	if r.StatusCode != http.StatusPartialContent {
-		return 0, fmt.Errorf("%w: the source does not answer ranges", wire.ErrDamaged)
+		return 0, fmt.Errorf("%w: the primary does not answer range requests", wire.ErrDamaged)
 	}
 	for left := x.Bytes - have; ; {
 		m, err := io.CopyN(to, r.Body, min(seedChunk, left-n))
@@ -223,7 +223,7 @@ func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io
 		case n == left:
 			return n, nil
 		case err != nil:
-			return n, fmt.Errorf("broke off after %d of %d bytes: %w", have+n, x.Bytes, caused(ctx, err))
+			return n, fmt.Errorf("interrupted after %d of %d bytes: %w", have+n, x.Bytes, caused(ctx, err))
 		}
 	}
 }

@@ -6,20 +6,21 @@ import (
 	"time"
 )
 
-// sighting is a moment at which something was so of a source's entry. All are of this node's clock: no other's counts.
+// sighting is an index of the primary's log and the local time at which it was observed.
 type sighting struct {
 	index uint64
 	at    time.Time
 }
 
 const (
-	// sightingsMax bounds what is remembered of one group; beyond it every second one goes.
+	// sightingsMax bounds the sightings of one group. Beyond it, every second one is dropped.
 	sightingsMax = 256
-	// proofPause is how long nothing may be proven of a group before every source node is asked to: one is enough otherwise.
+	// proofPause is how long a group may go without a proof before every node of the primary is
+	// asked for one, instead of only the leader.
 	proofPause = 500 * time.Millisecond
 )
 
-// view is what this node knows of the source: how far it is in each group, as answers to reads and beats told, and when.
+// view records the primary's progress in each group, from the answers to reads and heartbeats.
 type view struct {
 	mu     sync.Mutex
 	groups map[uint64]*groupView
@@ -28,13 +29,13 @@ type view struct {
 }
 
 type groupView struct {
-	known     []sighting // entries beyond the position, and since when they are known to be there: ascending in both
-	proofs    []sighting // entries beyond it, and when nothing beyond them was committed: ascending in both
-	limit     uint64     // the furthest entry heard of
-	contact   time.Time  // when the newest answer was asked for
-	proven    time.Time  // when the newest proof was asked for
-	prover    int        // the address of the source node that is to prove what is committed
-	caughtUp  time.Time  // the newest moment at which nothing beyond the position was committed, zero if none is known
+	known     []sighting // indexes beyond the position, and when each was first seen; ascending
+	proofs    []sighting // indexes beyond it, and when each was the committed index; ascending
+	limit     uint64     // the highest index seen
+	contact   time.Time  // when the newest answer was requested
+	proven    time.Time  // when the newest proof was requested
+	prover    int        // index of the address that is asked for proofs
+	caughtUp  time.Time  // the recovery point; zero if none is known
 	byAddress map[int]sighting
 }
 
@@ -51,7 +52,8 @@ func (v *view) group(id uint64) *groupView {
 	return g
 }
 
-// contact takes note of an answer of the source node at address i, asked for at a moment: it has applied the entry index.
+// contact records that the node at address i had applied index, in answer to a request sent at
+// asked.
 func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -66,8 +68,8 @@ func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
 	}
 }
 
-// proof takes note that the source node at address i has proven, to a question asked at a moment, that nothing beyond the entry index
-// was committed at that moment. When the answer came does not matter, nor what any other clock says.
+// proof records that the node at address i has proven that nothing beyond index was committed at
+// asked. The time of the answer does not matter.
 func (v *view) proof(group uint64, i int, index uint64, asked time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -76,7 +78,7 @@ func (v *view) proof(group uint64, i int, index uint64, asked time.Time) {
 		g.prover = i
 	}
 	g.proven = later(g.proven, asked)
-	// One that names no earlier entry and no later moment than another says nothing beside it.
+	// A proof with a higher index and an earlier time than another is redundant.
 	g.proofs = slices.DeleteFunc(g.proofs, func(p sighting) bool { return p.index >= index && !p.at.After(asked) })
 	n := 0
 	for n < len(g.proofs) && g.proofs[n].index <= index {
@@ -87,15 +89,15 @@ func (v *view) proof(group uint64, i int, index uint64, asked time.Time) {
 	}
 }
 
-// leads takes note that the source node at address i says that it leads the group.
+// leads records that the node at address i claims to lead the group.
 func (v *view) leads(group uint64, i int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.group(group).prover = i
 }
 
-// toProve says whether the source node at address i is to prove what is committed: the leader is, or one that did when nobody else had for
-// a while. All are where none has.
+// toProve reports whether to ask the node at address i for a proof: it is the current prover, or no
+// node has given one for proofPause.
 func (v *view) toProve(group uint64, i int) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -110,7 +112,7 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// thinned leaves every second one where there are too many, and the last.
+// thinned halves a list that exceeds sightingsMax. It keeps the last element.
 func thinned(list []sighting) []sighting {
 	if len(list) <= sightingsMax {
 		return list
@@ -124,14 +126,14 @@ func thinned(list []sighting) []sighting {
 	return kept
 }
 
-// settled takes note that the position has come to an entry.
+// settled records that the standby has reached a position.
 func (v *view) settled(group, position uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.group(group).settle(position)
 }
 
-// settle drops what the position has reached.
+// settle drops the sightings up to the position, and advances the recovery point.
 func (g *groupView) settle(position uint64) {
 	reached := func(s sighting) bool { return s.index <= position }
 	for _, p := range g.proofs {
@@ -143,7 +145,7 @@ func (g *groupView) settle(position uint64) {
 	g.known = slices.DeleteFunc(g.known, reached)
 }
 
-// behindFor is how long the oldest entry beyond the position has been known, 0 if none is.
+// behindFor returns the age of the oldest known entry beyond the position, or 0 if there is none.
 func (v *view) behindFor(group, position uint64) time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -155,7 +157,8 @@ func (v *view) behindFor(group, position uint64) time.Duration {
 	return max(v.now().Sub(g.known[0].at), 0)
 }
 
-// better names a source node that has been known to be beyond the position for a while, when the one at address i is not.
+// better returns the address of a node that has been beyond the position for silentBefore, if the
+// node at address i is not beyond it.
 func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -172,23 +175,23 @@ func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 	return best, found
 }
 
-// Lag is how far a group lies behind its source, as this node knows it.
+// Lag is a group's replication lag, as this node knows it.
 type Lag struct {
 	Entries uint64
-	// Seconds is the age of the oldest entry of the source that is known and not applied here; where none is, but the source has for
-	// a while not proven how far it is, for how long: since it did last, or since this node began to ask.
+	// Seconds is the age of the oldest known entry of the primary that is not applied here. If the
+	// primary has given no proof for a while, it is at least the time since the last one.
 	Seconds float64
-	// ContactAge is the time since the newest answer of the source was asked for; negative if there was none.
+	// ContactAge is the seconds since the newest answer was requested, or negative without one.
 	ContactAge float64
-	// CaughtUp is the newest moment that is known, by this node's clock, at which nothing was committed at the source that is not
-	// applied here; zero if there is none.
+	// CaughtUp is the recovery point by this node's clock: the latest time at which the primary had
+	// committed nothing that is not applied here. It is zero if none is known.
 	CaughtUp time.Time
 }
 
-// silence is for how long nothing may be proven before what is not known counts as lag.
+// silence is how long a group may go without a proof before that time counts as lag.
 const silence = 2 * time.Second
 
-// lag answers how far the position lies behind.
+// lag returns the replication lag at a position.
 func (v *view) lag(group, position uint64) Lag {
 	v.mu.Lock()
 	defer v.mu.Unlock()

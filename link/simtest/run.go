@@ -37,7 +37,7 @@ func (w *World) Run() error {
 	}
 	w.heal()
 	return errors.Join(
-		w.await("the former source is fenced", func() bool { return w.source[0].by.Number > 0 && w.source[groups-1].by.Number > 0 }),
+		w.await("the former primary is fenced", func() bool { return w.source[0].by.Number > 0 && w.source[groups-1].by.Number > 0 }),
 		w.prefix())
 }
 

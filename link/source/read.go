@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	stepBytes = 1 << 20 // read from the log at once
-	// pace is the least time between two answers about a group to one reader: what comes meanwhile goes together. A busy source
-	// would be asked as often as a standby can apply otherwise, and asking costs it more than entries do. Not where a
+	stepBytes = 1 << 20 // size of one read from the log
+	// pace is the minimum time between two answers about a group to one reader. It batches entries,
+	// because a request costs the primary more than its entries do. It does not apply while a
 	// confirm waits for the reader.
 	pace = 20 * time.Millisecond
-	// proveTimeout is how long a beat waits for a majority: it is answered without a proof then, and comes again.
+	// proveTimeout is how long a heartbeat waits for a quorum before it is answered without a
+	// proof.
 	proveTimeout = 500 * time.Millisecond
 )
 
-// buffer is an answer's, used again.
+// buffer is a reusable write buffer for answers.
 type buffer struct{ w *bufio.Writer }
 
 func (b *buffer) to(w io.Writer) *bufio.Writer {
@@ -37,7 +38,7 @@ func (b *buffer) to(w io.Writer) *bufio.Writer {
 	return b.w
 }
 
-// read answers the entries after a position, as soon as there are some.
+// read returns the entries after a position, as soon as there are any.
 func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	var q wire.ReadRequest
 	if !s.decode(w, r, &q) {
@@ -49,7 +50,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	}
 	log := s.o.Logs[q.After.Group]
 	if log == nil {
-		s.refuse(w, r, http.StatusConflict, "this cluster has no such group: both need the same --groups")
+		s.refuse(w, r, http.StatusConflict, "this cluster has no such Raft group: both clusters need the same --groups")
 		return
 	}
 	if !wire.IsBackup(q.Reader) {
@@ -60,7 +61,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, log, q)
 }
 
-// await waits until there is something after the position, and it is time to tell of it.
+// await waits until there is an entry after the position and pace has elapsed.
 func (s *Server) await(ctx context.Context, log Log, q wire.ReadRequest) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(min(max(q.WaitMillis, 0), wire.WaitMillisMax))*time.Millisecond)
 	defer cancel()
@@ -110,7 +111,7 @@ func (s *Server) answer(w http.ResponseWriter, log Log, q wire.ReadRequest) {
 	defer s.buffers.Put(b)
 	out := b.to(w)
 	stream(wire.NewWriter(out, head), log, first, limit)
-	_ = out.Flush() // who does not get the end asks again
+	_ = out.Flush() // a reader that misses the end frame reads again
 }
 
 var statuses = map[replication.ReadStatus]wire.Status{
@@ -118,7 +119,7 @@ var statuses = map[replication.ReadStatus]wire.Status{
 	replication.ReadMismatch: wire.Mismatch, replication.ReadAhead: wire.Ahead,
 }
 
-// stream writes entries, the first of which are read already, until there are most bytes of them or what is applied is reached.
+// stream writes the entries of r and those after them, up to a limit in bytes or the applied index.
 func stream(out *wire.Writer, log Log, r replication.LinkRead, limit int) {
 	sum := 0
 	for len(r.Entries) > 0 {
@@ -138,13 +139,13 @@ func stream(out *wire.Writer, log Log, r replication.LinkRead, limit int) {
 		last := r.Entries[len(r.Entries)-1]
 		var err error
 		if r, err = log.ReadLink(last.Index, last.Term, last.Hash, min(stepBytes, limit-sum)); err != nil {
-			break // what was sent is whole
+			break // the entries sent so far are complete
 		}
 	}
 	_ = out.End()
 }
 
-// beat takes down how far a standby is in every group, and answers how far this node is.
+// beat records a standby's position in every group, and returns this node's applied indexes.
 func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	var q wire.Beat
 	if !s.decode(w, r, &q) {
@@ -164,7 +165,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if notes, ok := s.o.Notes.(backupNotes); ok && q.Restorable > 0 && q.Cluster == id.Cluster && wire.IsBackup(q.Reader) {
 		notes.BackedUp(q.Restorable)
 	}
-	if q.Done && wire.IsBackup(q.Reader) { // no beat drops what is kept for a standby
+	if q.Done && wire.IsBackup(q.Reader) { // only a backup may end its own log retention
 		s.done(q.Reader)
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
 		s.note(q.Reader, q.Standby, q.Level, q.Positions)
@@ -186,13 +187,13 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	wire.WriteJSON(w, http.StatusOK, a)
 }
 
-// backupNotes is what Notes may implement in addition.
+// backupNotes is an optional interface of Notes.
 type backupNotes interface {
-	// BackedUp says that a backup of this cluster can be restored up to a moment (Unix ms).
+	// BackedUp records that a backup of this cluster can be restored up to a time (Unix ms).
 	BackedUp(until int64)
 }
 
-// done forgets a reader, with what is kept for it.
+// done forgets a reader, and releases its log retention and its snapshot.
 func (s *Server) done(reader string) {
 	s.o.Notes.Done(reader)
 	if s.o.Seeds != nil {
@@ -203,7 +204,7 @@ func (s *Server) done(reader string) {
 	delete(s.readers, reader)
 }
 
-// prove answers, by group, what was committed when the beat came, where that is asked for and can be said in time.
+// prove returns the committed index of each requested group for which a quorum confirms it in time.
 func (s *Server) prove(ctx context.Context, q wire.Beat) map[uint64]uint64 {
 	ctx, cancel := context.WithTimeout(ctx, proveTimeout)
 	defer cancel()
@@ -228,8 +229,8 @@ func (s *Server) prove(ctx context.Context, q wire.Beat) map[uint64]uint64 {
 	return proven
 }
 
-// committed is what is committed in a group's log, if that has the standby's position: what another history has committed (a source
-// that was restored from a backup) proves nothing to a standby.
+// committed returns a group's committed index, and reports whether the log contains the standby's
+// position. The index of another history, such as a restored backup, proves nothing.
 func committed(ctx context.Context, log Log, at wire.Position) (uint64, bool) {
 	index, err := log.Committed(ctx)
 	if err != nil {

@@ -63,12 +63,12 @@ type spool struct {
 // OpenSeeds makes the place for snapshots at dir; what an earlier process left there goes.
 func OpenSeeds(dir string, groups map[uint64]Exporter, logger *slog.Logger) (*Seeds, error) {
 	if err := os.RemoveAll(dir); err != nil {
-		return nil, fmt.Errorf("link seeds: %w", err)
+		return nil, fmt.Errorf("directory of initial snapshots: %w", err)
 	}
 	return &Seeds{dir: dir, groups: groups, logger: logger, now: time.Now, seeds: map[string]*spool{}}, nil
 }
 
-var errTooManySeeds = errors.New("this node has as many snapshots ready for standbys as it may: try again in 10 minutes, or another node")
+var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again in 10 minutes, or use another node")
 
 // get answers the seed of a reader, which is begun where there is none.
 func (s *Seeds) get(reader string, base wire.Seed) (*spool, error) {
@@ -117,10 +117,10 @@ func (s *Seeds) drop(reader string) {
 // make writes every group's snapshot to a file.
 func (s *Seeds) make(p *spool) {
 	defer close(p.ready)
-	defer panics.Recover(s.logger, panics.Link, func() { p.err = errors.New("making the seed ended in a panic: see the node's log") })
+	defer panics.Recover(s.logger, panics.Link, func() { p.err = errors.New("creating the initial snapshot panicked: see the node's log") })
 	if s.Room != nil {
 		if p.err = s.Room(); p.err != nil {
-			s.logger.Warn("a seed for a standby is not made", "error", p.err)
+			s.logger.Warn("an initial snapshot for a standby is refused", "error", p.err)
 			return
 		}
 	}
@@ -131,12 +131,12 @@ func (s *Seeds) make(p *spool) {
 		f, err := s.write(p, g)
 		if err != nil {
 			p.err = fmt.Errorf("snapshot of group %d: %w", g, err)
-			s.logger.Error("a seed for a standby could not be made", "error", p.err)
+			s.logger.Error("an initial snapshot for a standby could not be created", "error", p.err)
 			return
 		}
 		p.Files = append(p.Files, f)
 	}
-	s.logger.Info("a seed for a standby is ready", "seed", p.ID, "groups", len(p.Files))
+	s.logger.Info("an initial snapshot for a standby is ready", "seed", p.ID, "groups", len(p.Files))
 }
 
 func (s *Seeds) write(p *spool, group uint64) (f wire.SeedFile, err error) {
@@ -235,7 +235,7 @@ func (s *Server) seedFile(w http.ResponseWriter, r *http.Request) {
 	}
 	f, err := s.o.Seeds.open(r.PathValue("id"), r.PathValue("group"))
 	if err != nil {
-		s.refuse(w, r, http.StatusNotFound, "this node has no such seed (any more)")
+		s.refuse(w, r, http.StatusNotFound, "this node does not have that initial snapshot")
 		return
 	}
 	defer f.Close()

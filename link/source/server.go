@@ -145,7 +145,7 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 		case !s.o.Read.any() && !s.o.Fence.any() && !s.o.Open:
 			http.NotFound(w, r)
 		case s.o.Open || token != "" && s.o.Read.has(token):
-			s.refuse(w, r, http.StatusForbidden, "this token may read, not fence (--link-fence-token-file on the source)")
+			s.refuse(w, r, http.StatusForbidden, "this token may read, not fence: add it to --link-fence-token-file on the primary")
 		default:
 			s.refuse(w, r, http.StatusUnauthorized, "the link token is missing or wrong")
 		}
@@ -216,7 +216,7 @@ const RoleStandby = "standby"
 // Why a reader is not served.
 const (
 	ReasonSelf    = "the source is the standby itself"
-	ReasonStandby = "this cluster is a standby itself: point the link at its source"
+	ReasonStandby = "this cluster is a standby itself: point --link-source at its primary"
 )
 
 // note takes down how far a reader is.

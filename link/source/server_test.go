@@ -129,18 +129,18 @@ func TestRequestsThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
 		code       int
 		reason     string
 	}{
-		"no JSON":              {wire.PathRead, "{", 400, "not understood"},
-		"another type":         {wire.PathBeat, `{"reader":7}`, 400, "not understood"},
-		"deep":                 {wire.PathBeat, strings.Repeat("[", 100_000), 400, "not understood"},
+		"no JSON":              {wire.PathRead, "{", 400, "not the expected JSON"},
+		"another type":         {wire.PathBeat, `{"reader":7}`, 400, "not the expected JSON"},
+		"deep":                 {wire.PathBeat, strings.Repeat("[", 100_000), 400, "not the expected JSON"},
 		"oversized":            {wire.PathBeat, `{"reader":"` + strings.Repeat("r", wire.BodyBytesMax), 400, "large"},
 		"no name":              {wire.PathRead, `{"after":{"Group":1}}`, 409, "name"},
 		"a long name":          {wire.PathBeat, `{"reader":"` + long + `"}`, 409, "name"},
 		"a group that is none": {wire.PathRead, `{"reader":"r","after":{"Group":9}}`, 409, "--groups"},
 		"the source itself":    {wire.PathRead, `{"reader":"r","standby":"ours","after":{"Group":1}}`, 409, ReasonSelf},
-		"a rewind of no JSON":  {wire.PathRewind, "{", 400, "not understood"},
+		"a rewind of no JSON":  {wire.PathRewind, "{", 400, "not the expected JSON"},
 		"another's rewind":     {wire.PathRewind, `{"reader":"r","cluster":"stranger"}`, 409, "stranger"},
-		"a drain of no JSON":   {wire.PathDrain, "drain", 400, "not understood"},
-		"a fence of no JSON":   {wire.PathFence, "[]", 400, "not understood"},
+		"a drain of no JSON":   {wire.PathDrain, "drain", 400, "not the expected JSON"},
+		"a fence of no JSON":   {wire.PathFence, "[]", 400, "not the expected JSON"},
 	} {
 		s, a := gatekeeper(t, "", "fences")
 		got := call(s, http.MethodPost, c.path, "fences", c.body)

@@ -58,7 +58,7 @@ func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, er
 	}
 	tokens := tokenfile.Parse(b)
 	if len(tokens) > tokensMax {
-		return seen, nil, fmt.Errorf("link tokens: %s holds %d of them, %d are the most: one a line", path, len(tokens), tokensMax)
+		return seen, nil, fmt.Errorf("link tokens: %s holds %d tokens, and the limit is %d, one per line", path, len(tokens), tokensMax)
 	}
 	if len(tokens) == 0 && len(b) > 0 {
 		t.logger.Warn("a token file holds no token: lines that begin with # are comments", "file", path)
@@ -105,10 +105,10 @@ func (t *Tokens) now() [][sha256.Size]byte {
 	seen, hashes, err := t.read(false)
 	switch {
 	case err != nil && t.seen != (stamp{}):
-		t.logger.Error("the link's tokens cannot be read again; going on with the former ones", "error", err)
+		t.logger.Error("cannot reload the link tokens; the previous ones stay in use", "error", err)
 		t.seen = stamp{}
 	case err == nil:
-		t.logger.Info("the link's tokens were read again", "file", t.path, "tokens", len(hashes))
+		t.logger.Info("the link tokens were reloaded", "file", t.path, "tokens", len(hashes))
 		t.seen, t.hashes = seen, hashes
 	}
 	return t.hashes

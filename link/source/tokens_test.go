@@ -70,7 +70,7 @@ func TestAFileOfTokensThatMakesNoSenseIsAnError(t *testing.T) {
 		t.Errorf("no file: %v", err)
 	}
 	write(t, path, 0, "a", "b", "c")
-	if _, err := OpenTokens(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "2 are the most") {
+	if _, err := OpenTokens(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "the limit is 2") {
 		t.Errorf("three: %v", err)
 	}
 }

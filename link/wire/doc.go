@@ -1,18 +1,18 @@
-// Package wire is what a standby and its source say to each other: requests in JSON, answers to a read as a binary stream
-// of checked frames.
+// Package wire is the protocol between a standby and its primary: JSON requests and answers, and a
+// binary stream of checked frames as the answer to a read.
 //
-// An answer is a magic, a head that says what it is (entries, or why there are none), items in log order, and an end. Every
-// frame's checksum covers all that came before it, so that a frame that was changed, left out, repeated or put elsewhere is
-// found at that frame, and an answer without its end is not whole.
+// A stream is a magic line, a header with the status, the entries in log order, and an end frame.
+// Each frame's checksum covers all earlier frames, so an altered, missing, duplicated or reordered
+// frame is detected at that frame. A stream without its end frame is incomplete.
 //
-// Guarantees: reading allocates in proportion to the bytes that came, never panics, refuses a frame over FrameBytesMax, and
-// answers an item only when everything up to it was checked. What Writer writes, Reader reads. Data of entries is written
-// as it is.
+// Guarantees: a Reader allocates in proportion to the bytes received, never panics, refuses a frame
+// over FrameBytesMax, and returns an item only after checking everything up to it. It reads whatever
+// a Writer writes. The data of entries is sent unchanged.
 //
-// Not guaranteed: secrecy or authenticity; TLS and tokens give those. Whether the items continue the reader's state is the
-// machine's to judge.
+// Not guaranteed: secrecy or authenticity, which TLS and tokens provide. That the items continue the
+// reader's state, which the state machine validates.
 //
-// Concurrency: a Reader or a Writer belongs to one goroutine; the rest are values.
+// Concurrency: a Reader or a Writer belongs to one goroutine. The other types are values.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package wire

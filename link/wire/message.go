@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -210,7 +211,7 @@ func ReadJSON(r io.Reader, v any) error {
 		return fmt.Errorf("link: body is over %d bytes", BodyBytesMax)
 	}
 	if err := json.Unmarshal(b, v); err != nil {
-		return fmt.Errorf("link: body is not understood: %w", err)
+		return errors.New("link: the body is not the expected JSON: check that the address is a link port")
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrDamaged says that an answer is not what was written: truncated, changed, reordered, oversized or of another version.
-var ErrDamaged = errors.New("the answer over the link is damaged")
+var ErrDamaged = errors.New("the primary's answer is corrupt")
 
 // Status is what an answer to a read is.
 type Status uint8
@@ -143,7 +143,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if string(m[:]) != magic {
-		return nil, fmt.Errorf("%w: it does not begin as one of this version", ErrDamaged)
+		return nil, fmt.Errorf("%w: it does not begin as this version's protocol does", ErrDamaged)
 	}
 	kind, payload, err := x.frame()
 	if err != nil {
@@ -151,7 +151,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	}
 	p := parser{b: payload}
 	if kind != frameHead || !x.readHead(&p) {
-		return nil, fmt.Errorf("%w: no head", ErrDamaged)
+		return nil, fmt.Errorf("%w: the header is missing", ErrDamaged)
 	}
 	return x, nil
 }
@@ -184,7 +184,7 @@ func (x *Reader) Next() (Item, error) {
 		i := Item{Position: entry.Position{Index: p.uvarint(), Term: p.uvarint(), Hash: p.fixed()}, Fingerprint: p.fixed()}
 		i.Data = p.b
 		if p.failed {
-			return Item{}, fmt.Errorf("%w: an entry's head", ErrDamaged)
+			return Item{}, fmt.Errorf("%w: the header of an entry is malformed", ErrDamaged)
 		}
 		return i, nil
 	case frameEnd:
@@ -244,7 +244,7 @@ func (x *Reader) fill(b []byte) error {
 		return fmt.Errorf("%w: it ends too early", ErrDamaged)
 	}
 	if err != nil {
-		return fmt.Errorf("reading an answer over the link: %w", err)
+		return fmt.Errorf("reading the primary's answer: %w", err)
 	}
 	x.sum = crc32.Update(x.sum, castagnoli, b)
 	return nil

@@ -92,7 +92,7 @@ func TestARouteIsExplainedAndNothingPublished(t *testing.T) {
 			`{"made":[{"kind":"queue","vhost":"/","name":"new"}],"changed":[],"left":1,"left_out":[]}`},
 		{"GET", "/api/queues/%2F/new", "", 404, ""},
 		{"GET", "/api/link/plan", "", 200, `"role":"primary","source":"","planned":false,"missing":["This cluster is no standby."]`},
-		{"POST", "/api/link/switchover?wait=false", "", 409, "no standby"},
-		{"DELETE", "/api/link/switchover", "", 409, "no standby"},
+		{"POST", "/api/link/switchover?wait=false", "", 409, "not a standby"},
+		{"DELETE", "/api/link/switchover", "", 409, "not a standby"},
 	})
 }

@@ -137,7 +137,7 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 		l := standby.site.Link()
 		h := l.Sources[0].Hold
 		for _, g := range l.Groups {
-			if g.State == "halted" && strings.Contains(*g.Error, "a new seed is needed") {
+			if g.State == "halted" && strings.Contains(*g.Error, "a new initial snapshot is needed") {
 				return h != nil && h.State == "lost"
 			}
 		}

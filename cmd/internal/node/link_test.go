@@ -500,6 +500,6 @@ func TestADrainThatNoSwitchCanHaveIsRefused(t *testing.T) {
 	talk(t, n, []exchange{
 		{"POST", "/api/link/switchover", `{"drain_seconds":-1}`, 400, "from 0 to 100"},
 		{"POST", "/api/link/switchover", `{"drain_seconds":1e9}`, 400, "from 0 to 100"},
-		{"POST", "/api/link/switchover", `{"drain_seconds":100}`, 409, "no standby"},
+		{"POST", "/api/link/switchover", `{"drain_seconds":100}`, 409, "not a standby"},
 	})
 }

@@ -64,7 +64,7 @@ func TestAStandbyOutlivesAnEntryOfANewerFormat(t *testing.T) {
 	standby := start(t, to)
 	eventually(t, "all groups wait and say why", func() bool {
 		for _, g := range standby.site.Link().Groups {
-			if g.State != "waiting" || g.Error == nil || !strings.Contains(*g.Error, "start a newer one") || g.Position.Index != 1 {
+			if g.State != "waiting" || g.Error == nil || !strings.Contains(*g.Error, "upgrade all nodes of this standby") || g.Position.Index != 1 {
 				return false
 			}
 		}
