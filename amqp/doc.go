@@ -1,11 +1,12 @@
-// Package amqp is where AMQP clients come in: listeners, TLS, and the protocol header that tells which endpoint a
-// connection is for.
+// Package amqp accepts AMQP clients. It runs the listeners and TLS, and picks the protocol by the
+// connection's protocol header.
 //
-// Guarantees: a peer that does not speak AMQP is answered with the header of what is spoken here, and closed. Connections
-// are bounded in number, and those that have not logged in also in time and memory. Close tells every client why and waits
-// for it.
+// Guarantees: a peer that does not speak AMQP receives a supported protocol header and is
+// disconnected. The number of connections is limited, and so are the time and memory of a
+// connection that has not logged in. Close sends every client the reason and waits for its reply.
 //
-// Not guaranteed: that a connection is refused early; limits per user or vhost are judged when it opens.
+// Not guaranteed: an early refusal. Limits per user or vhost are checked when the connection is
+// opened.
 //
 // Concurrency: a Server is safe for concurrent use.
 //

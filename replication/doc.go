@@ -1,18 +1,19 @@
-// Package replication carries batches of commands through raft to the machines of all nodes: groups, the segment log
-// they share (replication/log), the transport between peers (replication/transport), the submitter that gives every
-// batch its place exactly once and in order, membership and snapshots.
+// Package replication carries batches of commands through Raft to the state machines of all nodes.
+// It has the Raft groups, membership, snapshots, and the submitter, which gets each batch applied
+// exactly once and in order. The groups share a log (replication/log) and a peer transport
+// (replication/transport). DESIGN.md has the reasons.
 //
-// Guarantees: what Submit accepted while the node stays registered is applied exactly once and in the order of Submit
-// calls, whatever happens to leaders. An entry is handed to Machine.Apply only when a majority of the voters, this node
-// included, has it on disk. A failed fsync ends the process (Options.Fatal).
+// Guarantees: commands that Submit accepts are applied exactly once and in call order, across
+// leader changes, while the node stays registered. Machine.Apply gets an entry only when a majority
+// of the voters, and this node, have it on disk. A failed sync ends the process (Options.Fatal). A
+// standby's group proposes only what Replay and ControlLocal give it.
 //
-// A standby's group (its machine says so) proposes only what Replay and ControlLocal hand it.
+// Not guaranteed: that submitted commands are applied after the node loses its registration. Its
+// clients are then disconnected, and their unconfirmed commands are dropped. A request sent with
+// Ask may get no response.
 //
-// Not guaranteed: that Submit's commands are applied at all once the node loses its registration (its clients are then
-// closed and the commands are dropped, unconfirmed). That a question that one node Asks another is answered.
-//
-// Concurrency: Node and Group may be used from any goroutine. A Machine's methods are called from its group's apply
-// goroutine only, but for those marked safe.
+// Concurrency: Node and Group are safe from any goroutine. A Machine's methods are called only from
+// its group's apply goroutine, unless they are marked as safe.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package replication

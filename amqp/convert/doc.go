@@ -1,11 +1,11 @@
-// Package convert makes of a message what a client of the other protocol version is to see: properties of AMQP 0-9-1 of
-// the sections of an AMQP 1.0 message, and sections of the properties. The rules are RabbitMQ's.
+// Package convert translates messages between AMQP 0-9-1 properties and AMQP 1.0 sections, by
+// RabbitMQ's rules.
 //
-// Guarantees: what was published over AMQP 1.0 comes to a client of AMQP 1.0 with the octets that its sender wrote, but
-// for header and annotations, which are the broker's to write. A value that has no twin is left out; no message is refused
-// or lost for it.
+// Guarantees: a message published over AMQP 1.0 reaches an AMQP 1.0 consumer byte for byte, except
+// for the header and the annotations, which the broker writes. A value without an equivalent in the
+// other protocol is omitted; it never causes a message to be refused or lost.
 //
-// Not guaranteed: that a message which went from one version to the other and back is the same octets.
+// Not guaranteed: that converting a message and converting it back yields the same bytes.
 //
 // Concurrency: pure functions.
 //

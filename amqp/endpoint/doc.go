@@ -1,27 +1,31 @@
-// Package endpoint is what the endpoints of all AMQP versions share: how a connection is read and written, how long
-// its client may be silent, what waits for a slow socket, and when the machine hears of what a client has asked for
-// or was sent.
+// Package endpoint has the connection handling that all AMQP versions share: reading, writing,
+// heartbeats, buffering for slow sockets, and submitting commands and delivery reports.
 //
-// A version brings a Protocol: a Receiver, which makes commands of its frames, and a Sender, which makes frames of
-// the machine's events. They have no socket, clock or goroutine, and ask a Conn, which has them, for what needs one.
+// Each version supplies a Protocol: a Receiver, which turns frames into commands, and a Sender,
+// which turns the state machine's events into frames. Neither has a socket, a clock or a goroutine;
+// Conn provides those. Package amqp/internal/pacing decides when Conn reads and submits.
 //
 //	client ─ socket ─ Conn.read ─ Receiver ─ Commands ─ session
 //	client ─ socket ─ Conn.write ─ Sender ─ Outbox ─ session's events, and the Receiver's notices
 //
-// Guarantees: events and notices reach the Sender in the order in which they came. Memory is bounded for a client
-// that does not read: delivered messages are let go of beyond 4 MiB and read again when their turn comes, and a
-// client that does not take its answers is not read any more. A client that does not attach in time, is silent for
-// two of its heartbeats, or does not answer a close is cut; time for which the broker itself did not read it does not
-// count. When Serve comes back the socket is closed, the session left, and no goroutine of the connection's runs.
-// A panic in any of those goroutines ends that connection alone.
+// An idle connection has one waiting goroutine, and neither a read buffer nor a writer. That more
+// than halves its memory.
 //
-// Not guaranteed: that a client is read while the broker has too much under way (Receiver.Flush) or keeps too much
-// back (Receiver.Full). A Receiver that waits for anything else keeps its client's heartbeats and closes from being
-// read: that is what Conn.Await and Conn.Call are for.
+// Guarantees: events and notices reach the Sender in order. A client that does not read uses
+// bounded memory: beyond 4 MiB, deliveries are dropped from memory and reread when they are due,
+// and a client that does not read its replies is no longer read. A client is disconnected if it
+// does not attach in time, misses two heartbeats, or does not answer a close; time in which the
+// broker did not read does not count. When Serve returns, the socket is closed, the session is
+// detached, and the connection's goroutines have ended. A panic in any of them ends that connection
+// alone.
 //
-// Concurrency: the Receiver belongs to the reading goroutine, the Sender to the writing one. Info, Close and the
-// session.Endpoint methods of a Conn are safe from any, as are an Outbox and a Status. Commands belongs to the
-// reading goroutine, Reports to the writing one.
+// Not guaranteed: that a client is read while the broker has too many commands in flight
+// (Receiver.Flush) or withholds too many (Receiver.Full). A Receiver must not block for anything
+// else, because heartbeats and closes would go unread; it uses Conn.Await and Conn.Call instead.
+//
+// Concurrency: the Receiver and Commands belong to the reading goroutine, the Sender and Reports to
+// the writing one. Outbox, Status, and Conn's Info, Close and session.Endpoint methods are safe
+// from any goroutine.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package endpoint

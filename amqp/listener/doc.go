@@ -1,11 +1,12 @@
-// Package listener takes connections at a node's ports, whatever protocol they are for.
+// Package listener accepts connections on a node's ports, for any protocol.
 //
-// Guarantees: Accept ends when its listener is closed, and for nothing else: it tries again, and the log says why. With as
-// many connections open as there may be, a new one is closed at once, and the log says which limit to raise.
+// Guarantees: Accept returns only when its listener is closed; it logs any other error and retries.
+// At the connection limit, a new connection is closed at once, and the log names the limit to
+// raise. So clients cannot use up the file descriptors that the Raft log needs.
 //
-// Not guaranteed: that a connection that is closed hears a reason.
+// Not guaranteed: that a refused client receives a reason.
 //
-// Concurrency: one goroutine calls Accept; Close may be called from any.
+// Concurrency: one goroutine calls Accept; any may call Close.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package listener

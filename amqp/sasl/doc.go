@@ -1,9 +1,9 @@
-// Package sasl reads the responses of the SASL mechanisms that clients log in with: PLAIN (RFC 4616), AMQPLAIN
-// and EXTERNAL (RFC 4422).
+// Package sasl parses the responses of the SASL mechanisms PLAIN (RFC 4616), AMQPLAIN and EXTERNAL
+// (RFC 4422).
 //
-// Guarantees: malformed responses are errors, never panics; a response is bounded by the caller's frame.
+// Guarantees: a malformed response is an error, never a panic. The caller's frame bounds its size.
 //
-// Not guaranteed: that the credentials are right; that is package auth's.
+// Not guaranteed: that the credentials are valid; package auth checks that.
 //
 // Concurrency: pure functions.
 //

@@ -1,43 +1,42 @@
-// Package v091 is the AMQP 0-9-1 endpoint: it translates one connection's frames into commands of its session, and the
-// session's events back into frames.
+// Package v091 is the AMQP 0-9-1 endpoint. It translates a connection's frames into session
+// commands, and the session's events into frames.
 //
-// The state of channels that matters (confirm mode, prefetch, consumers, delivery tags, what is declared) lives in the
-// replicated machine, so whatever has a reply is a command whose reply comes back as an event, in order. The endpoint
-// keeps what only this connection can know: the handshake, the content being assembled, names that it generated, and
-// which confirm number comes next.
+// Channel state (confirm mode, prefetch, consumers, delivery tags, declarations) lives in the
+// replicated state machine. So every method with a reply is a command, and its reply arrives as an
+// event, in order. The endpoint keeps only connection state: the handshake, incomplete messages,
+// generated names and the next confirm number.
 //
-// A connection whose client names its session goes on where another one ended. What that leaves to the endpoint is
-// what only a connection knows: which tags were written on it, what a queue that the client left unnamed is called,
-// and what the client is told of the session (status.go, announce.go).
+// A named session resumes where its previous connection ended. For that, the endpoint tracks the
+// tags written on this connection and the names of server-named queues, and reports the session's
+// status to the client (status.go, announce.go).
 //
-// It is made of two machines without I/O; endpoint.Conn drives them:
+// endpoint.Conn drives two halves, which do no I/O:
 //
 //	receiver   frames in, commands and notices out; belongs to the reading goroutine
 //	sender     events and notices in, frames out; belongs to the writing goroutine
-//	shared     what the two tell each other
+//	shared     the state that both use
 //
-// Guarantees: limits are enforced before memory is taken: nothing is allocated for a size that a peer merely
-// announces. The body of a published message that arrived whole is copied once, from the socket's buffer into the
-// session's batch, and nothing is allocated for it. basic.return precedes its confirm. Nothing but channel.close-ok
-// follows a channel.close that this side sent, and nothing at all a connection.close. What a client sent before its
-// fault counts. While publishers have to wait (session.Flow) what a channel publishes, and what follows it there, is
-// kept back in order; acknowledgements outside of a transaction go ahead. What is kept back is bounded: then the
-// connection is not read.
+// Guarantees: limits are checked before memory is allocated, and an announced size allocates
+// nothing. A body that arrives whole is copied once, from the read buffer into the session's batch,
+// without allocation. basic.return precedes its confirm. After the broker's channel.close only
+// channel.close-ok follows, and nothing follows connection.close. Commands sent before a protocol
+// error take effect. Replies on a channel keep the order of the requests, up to the channel.close
+// for the first one that the state machine or the endpoint refuses.
 //
-// The declaration of a queue that is another connection's waits while it is not known whether that one lives, for
-// endpoint.Options.OccupiedWait at most: clients that come back at once would take a 405 for the last word. What
-// follows it on its channel waits in its order; other channels do not, and the connection is read. The wait ends
-// early when what follows reaches the bound of what is kept back, and when a client that has published nothing behind
-// the declaration closes the channel or the connection.
+// While publishers are blocked (session.Flow), a publish and everything after it on its channel is
+// withheld in order; acknowledgements outside a transaction overtake it. When the withheld frames
+// reach their limit, the connection is no longer read.
 //
-// On a channel the answers to pipelined requests come in the order of the requests, up to the channel.close for the
-// first that is refused, be it by the machine or by the endpoint.
+// Declaring another connection's exclusive queue waits until that connection is known to be alive
+// or gone, for at most endpoint.Options.OccupiedWait, because a client that reconnects quickly
+// would treat 405 as final. Later frames on that channel wait in order; other channels continue.
+// The wait ends early if the withheld frames reach their limit, or if the client closes the channel
+// or connection without having published after the declaration.
 //
-// Not guaranteed: that a client whose fault ends the connection is still answered what it had pipelined before. A
-// client that neither reads nor answers heartbeats is only cut when it negotiated them; without, it is TCP's
-// keep-alive that notices.
+// Not guaranteed: replies to requests that were pipelined before an error that closes the
+// connection. Without negotiated heartbeats, only TCP keep-alive detects a dead client.
 //
-// Concurrency: New is safe from any goroutine; what it makes is as endpoint.Protocol says.
+// Concurrency: New is safe from any goroutine. Its result follows the rules of endpoint.Protocol.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package v091

@@ -1,11 +1,11 @@
-// Package golden pins formats: what lies in data folders and goes over wires between versions. Tests print samples of a format as
-// lines, each with the format's number, and Check compares them with a file.
+// Package golden pins the formats of data directories and of traffic between versions. A test
+// prints samples as lines, each with its format's number, and Check compares them with a file.
 //
-// Guarantees: a line that is in a file stays, also when the file is written anew (-golden): what was written like that is to be read for
-// ever, so that a changed format takes a new number and new lines. That nobody takes a line out by hand is for interop/upgrade to see,
-// which compares the files with those of each release.
+// Guarantees: no line is removed from a file, even when -golden rewrites it. A released format must
+// stay readable, so a changed format needs a new number and new lines. interop/upgrade detects
+// lines removed by hand, by comparing the files with those of each release.
 //
-// Not guaranteed: that a sample has all that a format can say; whoever prints it sees to that.
+// Not guaranteed: that a sample covers its whole format; the test must ensure that.
 //
 // Concurrency: one test per file.
 //

@@ -1,11 +1,12 @@
-// Package loopback picks addresses on this machine for nodes that are restarted on them: those of tests and of the demo.
+// Package loopback reserves loopback addresses for tests and the demo, whose nodes restart on the
+// same ports.
 //
-// Guarantees: an address that is held is given to nobody else who asks here, in this process or another one of the same
-// user, also while nothing listens on it; the kernel does not take its port for an outgoing connection either.
+// Guarantees: a reserved address is given to no other caller in any process of the same user, even
+// while nothing listens on it. The kernel does not use its port for outgoing connections.
 //
-// Not guaranteed: that a program which does not ask here leaves the port alone.
+// Not guaranteed: that unrelated programs leave the port alone.
 //
-// Concurrency: its functions may be called from any goroutine.
+// Concurrency: safe from any goroutine.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package loopback

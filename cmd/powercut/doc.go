@@ -1,23 +1,27 @@
-// Package powercut is a file system for a process that is to lose its power: what it has not synced can be taken away from it
-// after it was killed. It is for tests; no shipped binary has it (cmd/understudy takes it in under the build tag powercut).
+// Package powercut is a file system that simulates power loss: after a process is killed, its
+// unsynced changes can be undone. It is for tests; cmd/understudy includes it only with the build
+// tag powercut.
 //
-// Everything goes to the real files at once, so that whoever reads sees it and a mere kill -9 loses nothing, as with the
-// kernel's cache. But first it is written down, in a folder .power beside the files, what was there before: of a file's
-// bytes until that file is synced, of a name until its folder is. Cut, called once the process is dead, puts back what was there, all
-// of it or some. What is not synced stays so over a kill -9 and a new process.
+// Changes go to the real files at once, so readers see them and a kill -9 alone loses nothing, as
+// with the page cache. The previous state is first saved in a .power directory next to the files: a
+// file's bytes until the file is synced, and a name until its directory is. Cut, called after the
+// process has died, restores all or some of that state. Unsynced changes stay unsynced across a
+// kill -9 and a restart.
 //
-// Guarantees: after Cut each file has what it had at its last Sync or SyncData that succeeded (or SyncTo that says that it was a
-// full one), and for each block of 512 or of 4,096 bytes that was written to since, what any of the writes
-// since then left there. A file that has grown has its former length or one up to which such a block reaches; what is in between
-// and not kept is zero. A folder's names are as at its last sync, or as after any later change of a name, all before
-// it included; each folder for itself. A synced file whose name was not is gone. What is kept is drawn from the seed.
+// Guarantees: after Cut, a file has its content as of the last successful Sync, SyncData or full
+// SyncTo. Each block of 512 or 4,096 bytes written since may instead hold the result of any of
+// those writes. A file that has grown has its old length or ends with such a block; lost blocks in
+// between are zero. Each directory independently has its entries as of its last sync, or as of any
+// later change including all earlier ones. A synced file whose name was not synced is gone. The
+// seed determines what is kept.
 //
-// Not guaranteed: an order between folders, or between names and bytes, which some real file systems keep: this one is meaner.
-// Files that are changed without it (os.WriteFile) are as if synced, and must not be removed or replaced without it if they
-// were made with it. A rename from one folder to another is refused. Preallocation is not undone: it shows nowhere.
+// Not guaranteed: ordering between directories, or between names and contents, which some real file
+// systems keep. Files changed directly (os.WriteFile) count as synced; a file created through FS
+// must not be removed or replaced directly. A rename between directories is refused. Preallocation
+// is invisible and is not undone.
 //
-// Concurrency: FS as vfs.FS asks; one process at a time. A sync holds up writes to the same file, and a folder's sync all changes of
-// names. Cut is alone.
+// Concurrency: as vfs.FS requires, in one process at a time. A file's sync blocks writes to it, and
+// a directory's sync blocks all name changes. Cut must run alone.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package powercut

@@ -1,9 +1,9 @@
-// Package spans is a small collector of OpenTelemetry spans, for the demo and for tests: it takes them over OTLP, with HTTP or gRPC on one port, keeps them in memory and
-// shows them as the tree that they are.
+// Package spans is a small OpenTelemetry collector for the demo and for tests. It receives spans
+// over OTLP, by HTTP or gRPC on one port, keeps them in memory and prints them as a tree.
 //
-// Guarantees: what was answered with 200 is among the Spans.
+// Guarantees: Spans includes every span that was answered with 200.
 //
-// Not guaranteed: a bound on what it keeps.
+// Not guaranteed: a limit on memory.
 //
 // Concurrency: a Receiver is safe from any goroutine.
 //

@@ -1,18 +1,18 @@
-// Package durable changes names and small files so that a power cut takes back none of it: the few steps, in the one
-// order, that the data folder's parts would otherwise each spell out. It also says what an error of the file system
-// leaves: IsFull is the one place that knows a full disk, OutOfFiles used-up file descriptors, and a SyncError is never
-// either.
+// Package durable changes directory entries and small files so that the changes survive a power
+// loss. It also classifies file system errors: IsFull detects a full disk and OutOfFiles exhausted
+// file descriptors. A SyncError is never either of those.
 //
-// Guarantees: what a call did that answered nil outlasts a power cut, names included. Replace and Rename are whole or
-// not at all, whenever the power goes: before they return a reader finds the former file or the new one. What Read
-// answers outlasts a power cut too. MakeDir also makes good what an earlier MakeDir of the same folder left undone that
-// died in its midst.
+// Guarantees: the effect of a call that returns nil survives a power loss, including the names.
+// Replace and Rename are atomic: a reader finds the old file or the new one. The content that Read
+// returns is durable too. MakeDir also completes an earlier MakeDir that was interrupted. On macOS
+// every sync is an F_FULLFSYNC.
 //
-// Not guaranteed: which of the two there is after an error, or a cut before the call has returned. Files inside a folder that is
-// renamed are as durable as they were. A temporary file (the name with ".next") may be left over; the next Replace overwrites it.
-// Errors are the file system's own, which name the file or the folder.
+// Not guaranteed: which version remains after an error, or after a power loss during the call.
+// Renaming a directory does not sync the files in it. A temporary file with the suffix ".next" may
+// remain; the next Replace overwrites it. Errors are the file system's own, and name the file or
+// directory.
 //
-// Concurrency: calls are independent; two of them on one name at a time are not to be.
+// Concurrency: calls are independent, but must not run concurrently on the same name.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package durable

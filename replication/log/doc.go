@@ -1,18 +1,21 @@
-// Package log is a node's segment log: the raft entries, hard states and truncation points of all its groups in one
-// sequence of files, with one positioned write and one fdatasync for everything that waits (group commit).
+// Package log is a node's write-ahead log. It stores the Raft entries, hard states and truncation
+// points of all groups in one sequence of segment files, with one write and one fdatasync for
+// everything that waits (group commit). DESIGN.md has the format and the reasons.
 //
-// Guarantees: once the done of a Write with Sync has run, the write and all earlier ones are on disk and survive power
-// loss. Group implements raft.Storage over what was appended, whether synced or not. A write cut short by a crash is
-// cut away at the next Open. What Open shows of an unsynced write, or of one whose sync has failed, is on disk by then.
-// Damage to anything synced stops Open with a DamageError that names file and offset, and is never repaired by
-// truncation. The bytes of a recycled file never look like new ones. A segment leaves only when no group and no pin
-// needs it, and no segment ever holds the only copy of a vote, a term or a truncation point.
+// Guarantees: when the done callback of a Write with Sync runs, that write and all earlier ones
+// survive a power loss. Group implements raft.Storage over everything appended, synced or not. Open
+// discards a torn write, and makes durable whatever it keeps of an unsynced write or a failed sync.
+// Corruption of synced data fails Open with a DamageError that names the file and offset; it is
+// never repaired by truncation. Old bytes of a recycled file never pass for records. A segment is
+// removed only when no group or pin needs it, and never holds the only copy of a vote, term or
+// truncation point.
 //
-// Not guaranteed: that a Write without Sync survives anything but the end of the process; that damage to the newest synced
-// write is told from a torn one (nothing after it vouches for it, unless the log was closed cleanly).
+// Not guaranteed: that a Write without Sync survives more than the end of the process. Corruption
+// of the last synced write looks like a torn write, unless the log was closed cleanly.
 //
-// Concurrency: Log and Group may be used from any goroutine. The Appends of one group take effect in call order, so one
-// goroutine should make them. Every done runs on the writer's goroutine, in order, and must not block.
+// Concurrency: Log and Group are safe from any goroutine. A group's Appends take effect in call
+// order, so one goroutine should make them. The done callbacks run in order on the writer's
+// goroutine, and must not block.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package log

@@ -1,16 +1,19 @@
-// Package transport carries frames between the nodes of a cluster over TCP: per peer and direction one connection for
-// bulk data and one for what is urgent (heartbeats, votes), and one connection per snapshot.
+// Package transport carries frames between the nodes of a cluster over TCP. Each peer and direction
+// has one connection for bulk data and one for urgent frames (heartbeats, votes). Each snapshot has
+// its own connection.
 //
-// Guarantees: frames on one connection arrive whole, checked (CRC32C) and in order, or the connection is closed; both
-// sides know which cluster and which node they speak with before the first frame (a wrong one is refused, with a reason that both
-// log); Connected is called for each new connection, before anything is sent on it, so that what the old one may have
-// lost can be sent again. Memory per peer is bounded, and no length field is believed before its bytes have come.
+// Guarantees: frames on a connection arrive whole, verified (CRC32C) and in order, or the
+// connection is closed. Both sides check the cluster and node ids before the first frame, and both
+// log the reason for a refusal. Connected is called before anything is sent on a new connection, so
+// that the caller can resend what the old one lost. Memory per peer is bounded, and an announced
+// length allocates nothing before its bytes arrive.
 //
-// Not guaranteed: delivery. A frame is dropped when its peer is not connected or its queue is full (Send says so), and
-// what was queued is lost with a connection. Order between bulk and urgent frames.
+// Not guaranteed: delivery, or order between bulk and urgent frames. Send drops a frame, and
+// reports that, when the peer is disconnected or its queue is full. Queued frames are lost with
+// their connection.
 //
-// Concurrency: Transport may be used from any goroutine. Receive is called from one goroutine per connection; a frame's
-// payload is valid only during the call.
+// Concurrency: Transport is safe from any goroutine. Receive is called from one goroutine per
+// connection, and the payload is valid only during the call.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package transport

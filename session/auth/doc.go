@@ -1,19 +1,21 @@
-// Package auth judges who a client is and what it may do. Every way in (AMQP, the admin API) asks the same Authenticator and
-// the same Registry; how name and password came over the wire is the caller's matter.
+// Package auth authenticates clients and authorises their operations. AMQP and the HTTP API use the
+// same Authenticator and Registry; the caller extracts the credentials from its protocol.
 //
-// Guarantees: a blank password never logs in. A user marked LoopbackOnly logs in from loopback peers only, by the address
-// of the peer, whatever address was listened on. A refusal tells a client nothing about its reason, and costs a slow hash
-// whatever was wrong; hashes are compared in constant time. Failed attempts are limited per source and per user, in bounded
-// memory. A flood of wrong passwords does not lock out a user where they were logging in before. Passwords set here are
-// kept as slow hashes; those of RabbitMQ's definitions are taken as they are. A decision of an Access is by the newest
-// state of its Registry, also one that it remembers; patterns match in linear time. What a user was permitted does not
-// pass to a later user of the same name.
+// Guarantees: an empty password never logs in. A LoopbackOnly user logs in only from a loopback
+// peer address, whatever the listen address. A refused login reveals no reason to the client and
+// always costs a slow hash. Hashes are compared in constant time. Failed attempts are rate-limited
+// per source address and per user, in bounded memory. A flood of wrong passwords does not lock a
+// user out from an address where they logged in before. New passwords are stored as slow hashes;
+// hashes from RabbitMQ's definitions are used as they are. An Access always decides by its
+// Registry's latest state, also when it caches. The work of matching a pattern is bounded; a
+// pattern that reaches its backtracking limit denies access, and the refusal names the limit. A new
+// user does not inherit the permissions of a deleted user of the same name.
 //
-// Not guaranteed: that a user under such a flood can log in from a new place while it lasts; that the Registry is the
-// newest state of the cluster, which is for its owner to see to.
+// Not guaranteed: that a user can log in from a new address during such a flood, or that the
+// Registry is current. Its owner must update it.
 //
-// Concurrency: an Authenticator and a Registry are safe for use by any number of goroutines; an Access belongs to one, but
-// for the methods that say otherwise.
+// Concurrency: Authenticator and Registry are safe from any goroutine. An Access belongs to one
+// goroutine, unless a method says otherwise.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package auth

@@ -1,20 +1,24 @@
-// Package resume keeps an application's conversation with Understudy going over any number of lost connections, dead nodes and
-// promotions. It dials with github.com/rabbitmq/amqp091-go and asks for a named session; the application publishes and consumes
-// and has no code for failover.
+// Package resume is a Go client for Understudy that survives lost connections, node failures and
+// failovers. It uses github.com/rabbitmq/amqp091-go and a named session, so the application
+// publishes and consumes without any reconnection code.
 //
-// A Session holds one connection at a time, to one of several addresses. Publishers and Consumers have a channel of their own
-// each, under a number that they keep. Whatever else a channel can do (declare, bind, delete) goes through Do.
+// A Session has one connection at a time, to one of several addresses. Each Publisher and Consumer
+// has its own channel, whose number never changes. Use Do for other channel operations (declare,
+// bind, delete).
 //
-// Guarantees: a message that Publish took is in the broker once, whatever happened on the way, when its Receipt is done without an
-// error; the messages of one Publisher are enqueued in the order of their Publish calls. A delivery is handed to the
-// application once while it works on it and after it has acknowledged it, and its settlement reaches the broker. After a
-// promotion what was confirmed or settled in the last moments before the source was lost (Options.Replay) is published and settled
-// again, so that a standby that had not heard of it loses nothing; a Consumer that has worked off such a message is not handed it
-// again, if a Publisher of this package published it. A Session does not go back to a source whose standby it has met promoted.
+// Guarantees: when a Receipt completes without an error, its message is in the broker exactly once.
+// A Publisher's messages are enqueued in the order of its Publish calls. A delivery is not handed
+// to the application again while it is being processed or after it was acknowledged, and its
+// settlement reaches the broker. After a failover, the last confirmed publishes and settlements
+// (Options.Replay) are repeated, in case they were not replicated. A Consumer that has already
+// processed such a message does not get it again, if a Publisher of this package sent it. A Session
+// that has seen a promoted standby never returns to the former primary.
 //
-// Not guaranteed: anything across the end of the process (its outbox is in memory), or of the session: one that was away for
-// longer than its expiry starts anew, its exclusive queues gone and its deliveries back in their queues. Options.Setup
-// declares them again. A consumer that is given back a message (by requeue, or by a session's expiry) sees it again.
+// Not guaranteed: anything across a restart of the application, because the outbox is in memory, or
+// across a session's expiry. An expired session starts afresh: its exclusive queues are gone until
+// Options.Setup declares them again, and its deliveries are requeued. A consumer sees a requeued
+// message again.
 //
-// Concurrency: all methods may be called from any goroutine. Options.Setup and Options.Events must not call back.
+// Concurrency: all methods are safe from any goroutine. Options.Setup and Options.Events must not
+// call the Session's methods.
 package resume

@@ -1,11 +1,11 @@
-// Package wire is the octets of AMQP 0-9-1: frames, content headers and the arguments of methods.
+// Package wire encodes and decodes AMQP 0-9-1 frames, content headers and method arguments.
 //
-// Guarantees: decoding takes no memory for what a length field promises, only views of octets that are there (and a
-// string per name that is there); it never panics. Field tables are passed on as octets. The methods that come once per
-// message are decoded and appended without allocation.
+// Guarantees: decoding never panics and never allocates for an announced length. It returns views
+// of the input, and a string for each name. Field tables stay encoded. Methods that occur once per
+// message are decoded and encoded without allocation.
 //
-// Not guaranteed: that a field table or a property list is well-formed (package message checks those), or that a method
-// is allowed where it came.
+// Not guaranteed: that a field table or property list is well-formed (package message checks that),
+// or that a method is valid in the connection's state.
 //
 // Concurrency: values and pure functions.
 //

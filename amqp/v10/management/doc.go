@@ -1,14 +1,15 @@
-// Package management reads what clients of AMQP 1.0 ask of the node /management, in the words of RabbitMQ's client
-// libraries: requests like HTTP's that make, look at and delete queues, exchanges and bindings.
+// Package management parses the HTTP-like requests that RabbitMQ's AMQP 1.0 client libraries send
+// to /management, to declare, inspect and delete queues, exchanges and bindings.
 //
-// A request becomes a Step: one command for a channel of its own, and what its reply means.
+// A request becomes a Step: one command on a dedicated channel, and the interpretation of its
+// reply.
 //
-// Guarantees: rights and limits are judged where they are for everybody, by the command. A refusal ends nothing but the
-// request, and says in words what is wrong.
+// Guarantees: the command passes the same permission and limit checks as any other. A refusal ends
+// only the request, and states the cause.
 //
-// Not guaranteed: that a queue or binding that was told of is still there.
+// Not guaranteed: that a reported queue or binding still exists.
 //
-// Concurrency: everything is a pure function of its arguments, but for what Look answers.
+// Concurrency: pure functions, apart from the results of Look.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package management

@@ -1,15 +1,15 @@
-// Package wire is the frames of AMQP 1.0 and what they say: performatives, SASL's frames, and the composite types
-// within them (termini, delivery states, errors).
+// Package wire encodes and decodes AMQP 1.0 frames: performatives, SASL frames, and the composite
+// types within them (termini, delivery states, errors).
 //
-// Each composite type is a struct whose fields method names its fields once, in their order; it serves reading and
-// writing. Composite values within another (a state, a terminus) are views of encoded octets, read by Decode where
-// somebody wants them.
+// Each composite type is a struct whose fields method lists its fields once, in order, for both
+// decoding and encoding. A nested composite value stays encoded until Decode is called on it.
 //
-// Guarantees: reading takes no memory for what a length field promises, never panics, and names the field that is
-// wrong. A frame that comes once per message (transfer, flow, disposition) is read and written without allocation.
-// What is written has all its fields, unset ones as null: some clients read them by position.
+// Guarantees: decoding never panics, never allocates for an announced length, and names an invalid
+// field. Frames that occur once per message (transfer, flow, disposition) need no allocation.
+// Encoding writes all fields, unset ones as null, because some clients read them by position.
 //
-// Not guaranteed: that a frame is allowed where it came, or that its values make sense together.
+// Not guaranteed: that a frame is valid in the connection's state, or that its values are
+// consistent.
 //
 // Concurrency: values and pure functions.
 //

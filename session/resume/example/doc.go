@@ -1,12 +1,12 @@
-// Command example publishes orders and works them off, through session/resume: run it against a cluster, and kill nodes or cut
-// connections as long as it runs. It prints what became of the connection, and in the end one line: how many orders were
-// published and how many were worked off, each once.
+// Command example publishes and processes orders with session/resume. Run it against a cluster, and
+// kill nodes or break connections while it runs. It prints each connection event, and finally the
+// numbers of orders published and processed.
 //
 //	go run ./session/resume/example -orders 10000 amqp://10.0.0.1 amqp://10.0.0.2 amqp://10.0.0.3
 //
-// Guarantees: exit code 0 if every order was worked off once and in order, 1 otherwise.
+// Guarantees: the exit code is 0 if every order was processed once and in order, and 1 otherwise.
 //
-// Not guaranteed: an end, where the cluster does not come back: interrupt it.
+// Not guaranteed: that it ends if the cluster stays down; interrupt it.
 //
-// Concurrency: it is a program.
+// Concurrency: not applicable to a command.
 package main

@@ -1,8 +1,8 @@
-// Package wiretest renders frames as lines of text, for tests that compare what came with what should have.
+// Package wiretest renders frames as lines of text, for comparison in tests.
 //
-// Guarantees: every field of a method that is not zero is shown, under its name.
+// Guarantees: every non-zero field of a method is shown with its name.
 //
-// Not guaranteed: that a line can be read back.
+// Not guaranteed: that a line can be parsed back.
 //
 // Concurrency: pure functions.
 //

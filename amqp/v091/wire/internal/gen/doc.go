@@ -1,9 +1,9 @@
-// Command gen writes the method structs of package wire from the specification's XML. It is run by go generate in
-// package wire; arguments: the output file, then the specification files.
+// Command gen generates the method structs of package wire from the specification's XML. go
+// generate runs it in package wire. Its arguments are the output file and the specification files.
 //
-// Guarantees: the same files give the same output; a field of a type that it does not know stops it.
+// Guarantees: the output is deterministic. An unknown field type is an error.
 //
-// Not guaranteed: sense in the specification: it is trusted.
+// Not guaranteed: validation of the specification, which is trusted.
 //
-// Concurrency: one goroutine, one run.
+// Concurrency: one goroutine.
 package main
