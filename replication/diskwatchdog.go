@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// A disk may neither answer nor fail: multipath that queues while there is no path, a network volume whose server is gone. Raft's
-// heartbeats do not wait for the disk, so the others go on taking a leader with such a disk for a good one, though it can apply
-// nothing, and nor can its clients get anything. So the node watches for how long the log has not answered.
+// A disk can hang without failing: multipath that queues without a path, or a network volume whose
+// server is gone. Raft's heartbeats do not wait for the disk, so such a leader looks healthy
+// although it can apply nothing and serve nobody. The node therefore times its log's appends.
 
-// diskWatchdog tells for how long the same append has been waiting for the log's disk. The log answers in order.
+// diskWatchdog measures how long one append has been waiting for the disk. Appends complete in
+// order.
 type diskWatchdog struct {
-	asked, answered atomic.Uint64 // appends of all groups
-	awaited         uint64        // the append whose answer the node's tick waits for
-	ticks           atomic.Uint64 // for so many ticks
+	asked, answered atomic.Uint64 // appends started and completed, of all groups
+	awaited         uint64        // the append that is being timed
+	ticks           atomic.Uint64 // how long it has been waiting
 }
 
-// beat lets a tick pass. With pardon nothing is held against the disk: it has said what it waits for.
+// beat counts a tick and returns the ticks waited. A full disk does not count as stalled.
 func (p *diskWatchdog) beat(pardon bool) (ticks uint64) {
 	if pardon || p.answered.Load() >= p.awaited {
 		p.awaited = p.asked.Load()
@@ -27,7 +28,8 @@ func (p *diskWatchdog) beat(pardon bool) (ticks uint64) {
 	return p.ticks.Add(1)
 }
 
-// beat looks after the log's disk once a tick. A process that was stopped has had no ticks, and does not blame the disk.
+// beat checks the log's disk once per tick. A paused process gets no ticks, so a pause does not
+// count against the disk.
 func (n *Node) beat() {
 	t, before := uint64(n.opts.ElectionTicks), n.diskWatchdog.ticks.Load()
 	now := n.diskWatchdog.beat(n.full.Load() != nil)
@@ -42,10 +44,10 @@ func (n *Node) beat() {
 	}
 }
 
-// tickDisk: where a majority has on its disks what this node's disk does not take, the group is better off without the node.
-// One that leads gives way after T. After 2T, as without a leader, the clients are let go, to resume elsewhere: nothing that is
-// done for them can be applied here. To ask for a new registration ends the old one with the others, and is answered once the
-// disk is back.
+// tickDisk takes the node out of service if a majority commits entries while its own disk hangs. A
+// leader steps down after T. After 2T the node disconnects its clients, so that they resume
+// elsewhere. It then requests a new registration, which ends the old one on the other nodes and
+// completes when the disk responds.
 func (g *Group) tickDisk() {
 	silent, t := g.env.diskWatchdog.ticks.Load(), uint64(g.env.opts.ElectionTicks)
 	if silent < t || g.commit <= g.last.index {

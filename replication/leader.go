@@ -13,38 +13,39 @@ import (
 )
 
 const (
-	// entriesInFlight own entries may be unapplied before the leader waits for a full one.
+	// With entriesInFlight of its entries unapplied, the leader waits for a full entry.
 	entriesInFlight = 4
-	busyBytes       = 128 << 10 // of own entries unapplied are much
+	busyBytes       = 128 << 10 // with this much unapplied, the leader is busy
 	entryBytes      = 256 << 10 // an entry is closed at this size
-	entryBytesMax   = 1 << 20   // and holds no more than this, but for a single batch that is bigger
-	batchHeadBytes  = 32        // in front of a batch in an entry, about
+	entryBytesMax   = 1 << 20   // and exceeds this only for a single larger batch
+	batchHeadBytes  = 32        // approximate size of a batch's header in an entry
 )
 
-// leadership is what a leader keeps for the length of its term; all of it dies with the term.
+// leadership is the leader's state for one term. It is discarded when the term ends.
 type leadership struct {
 	term  uint64
 	since time.Duration
-	// ready: the leader has applied its own LeaderUp, so its machine has every batch of earlier terms.
+	// ready is set once the leader has applied its own LeaderUp, and so every batch of earlier
+	// terms.
 	ready   bool
 	nodes   map[uint64]*intake
 	pending []arrival
 	bytes   int    // of pending
 	control []byte // control commands waiting
 
-	entries, entriesBytes int // own entries, proposed and not yet applied
+	entries, entriesBytes int // proposed by this leader and not yet applied
 	replays               replays
 	tickStamp             int64 // of a Tick that is proposed and not yet applied, 0 for none
-	alarm                 int64 // the deadline that a wake-up is set for
+	alarm                 int64 // the deadline for which a timer is set
 }
 
-// intake is what the leader takes next from a node. It moves when a batch is taken in, never when raft drops an entry:
-// taken batches stay pending until raft has them.
+// intake tracks the batch that the leader expects next from a node. It advances when a batch is
+// accepted, and never goes back: an accepted batch stays pending until Raft has it.
 type intake struct {
 	incarnation uint64
 	next        uint64
-	told        uint64 // the gap that the node was last told of
-	untold      bool   // the word could not be sent
+	told        uint64 // the gap last reported to the node
+	untold      bool   // the Expect frame could not be sent
 	downAt      uint64 // tick at which its NodeDown was proposed
 }
 
@@ -62,7 +63,7 @@ func (g *Group) startLeading() {
 	}
 }
 
-// takeOffice begins what a leader does of itself.
+// takeOffice starts the commands that a leader originates. A standby's leader does so on promotion.
 func (g *Group) takeOffice() {
 	g.lead.control = append(g.lead.control, g.env.opts.Codec.LeaderUp(g.env.self, g.term)...)
 	g.tickClock()
@@ -78,8 +79,8 @@ func (g *Group) stopLeading() {
 	g.failWaiters()
 }
 
-// takeForward takes a node's batch in, if it is the next one. A repetition is ignored; a gap is answered, once, with
-// what is expected instead.
+// takeForward accepts a node's batch if it is the next in sequence. A duplicate is ignored. A gap
+// is answered once, with the expected number.
 func (g *Group) takeForward(from uint64, f forward) {
 	l := g.lead
 	if l == nil {
@@ -109,7 +110,7 @@ func (g *Group) takeForward(from uint64, f forward) {
 	l.bytes += len(f.commands)
 }
 
-// tell names the batch that the leader expects next to its node.
+// tell sends a node the sequence number that the leader expects next.
 func (g *Group) tell(node uint64) {
 	n := g.lead.nodes[node]
 	if n == nil {
@@ -120,14 +121,15 @@ func (g *Group) tell(node uint64) {
 		g.expected(node, e)
 		return
 	}
-	// On the bulk connection, like the batches: its coming up is what tell is repeated at.
+	// Use the bulk connection, because tell is repeated when that one reconnects.
 	n.untold = !g.env.network.Send(node, transport.Frame{Kind: transport.Expect, Group: g.id, Payload: e.encode()})
 }
 
-// leadApplied: own entries have been applied, the leader is ready, nodes have registered or gone.
+// leadApplied updates the leader's state from an apply report: its unapplied entries, its
+// readiness, and the registered nodes.
 func (g *Group) leadApplied(r *report) {
 	l := g.lead
-	l.ready = l.ready || g.standby && r.term == l.term // at raft's own first entry
+	l.ready = l.ready || g.standby && r.term == l.term // a standby has no LeaderUp, only Raft's empty entry
 	if r.leadTerm == l.term {
 		l.ready = true
 		l.entries = max(0, l.entries-r.entries)
@@ -151,11 +153,12 @@ func (g *Group) leadApplied(r *report) {
 	}
 }
 
-// tickLead proposes what is due: NodeDown of nodes that are silent or no longer members, and Tick.
+// tickLead proposes NodeDown for nodes that are unreachable or no longer members, and repeats
+// Expect frames that could not be sent.
 func (g *Group) tickLead() {
 	l := g.lead
 	if g.env.readOnly() != nil {
-		g.giveWay() // also before it is ready: on a full disk it would never apply its LeaderUp
+		g.giveWay() // even if not ready: with a full disk it never applies its LeaderUp
 	}
 	if !l.ready || g.standby {
 		return
@@ -182,8 +185,8 @@ func (g *Group) tickLead() {
 	}
 }
 
-// proposeTick proposes Tick when the machine's next deadline has come, and sees to it that it is looked at again when
-// it comes before the next tick of the node does.
+// proposeTick proposes Tick when the state machine's next deadline has passed. It sets a timer if
+// the deadline falls before the node's next tick.
 func (g *Group) proposeTick() {
 	l, due := g.lead, g.last.deadline
 	if !l.ready || g.standby || due <= 0 || l.tickStamp != 0 {
@@ -201,15 +204,16 @@ func (g *Group) proposeTick() {
 	}
 }
 
-// gathers says whether what is pending waits for more, or for entries in flight to be applied. A little may follow a few entries at
-// once. Behind much, as much has to be there: it then takes each node one read and one sync, and at least half of all is under way.
-// Not so where the leader is alone: nobody reads, and its log gathers by itself.
+// gathers reports whether the pending batches should wait. Small entries leave at once while few
+// are in flight. A busy leader waits until as much is pending as is in flight: each follower then
+// needs one read and one sync, and at least half of the data is still in flight. A leader without
+// followers skips that, because its log batches by itself.
 func (l *leadership) gathers(alone bool) bool {
 	busy := !alone && l.entriesBytes >= busyBytes && len(l.control) == 0
 	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMax)
 }
 
-// pack makes entries of all that is pending, unless that gathers.
+// pack proposes all pending commands as entries, unless they should wait.
 func (g *Group) pack() {
 	l := g.lead
 	if l.gathers(g.members.alone()) || g.awaitsClocks() {
@@ -233,11 +237,11 @@ func (g *Group) pack() {
 	}
 }
 
-// dataToCome is what raft is given in the place of an entry's data, of which it copies whatever it is given and reads nothing. No entry
-// is that short.
+// dataToCome is a placeholder for an entry's data, which Raft would copy but never reads. No real
+// entry is this short.
 var dataToCome = []byte{0}
 
-// propose hands an entry to raft. The data are raft's and the log's from then on.
+// propose proposes an entry. Raft and the log own data afterwards.
 func (g *Group) propose(data []byte) error {
 	err := g.raw.Propose(dataToCome)
 	if err == nil {
@@ -246,7 +250,8 @@ func (g *Group) propose(data []byte) error {
 	return err
 }
 
-// complete gives the entries that raft has taken since the last Ready their data, ahead of all that becomes of them.
+// complete replaces the placeholders of newly proposed entries with their data. It must run before
+// anything else uses a Ready.
 func (g *Group) complete(entries []*pb.Entry) {
 	for _, e := range entries {
 		if len(g.proposed) > 0 && e.GetType() == pb.EntryNormal && len(e.Data) == len(dataToCome) {
@@ -259,7 +264,7 @@ func (g *Group) complete(entries []*pb.Entry) {
 	g.proposed = nil
 }
 
-// fill encodes control commands and the first n pending batches as one entry.
+// fill encodes the control commands and the first n pending batches as one entry.
 func (g *Group) fill() (data []byte, n int) {
 	l, codec := g.lead, &g.env.opts.Codec
 	stamp := g.last.stamp
@@ -288,7 +293,7 @@ func (g *Group) fill() (data []byte, n int) {
 	return b, n
 }
 
-// packed: raft has the entry of the first n pending batches.
+// packed records that Raft has accepted the entry with the first n pending batches.
 func (g *Group) packed(bytes, n int) {
 	l := g.lead
 	l.entries++

@@ -7,26 +7,28 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// A standby's group originates nothing. Its leader proposes what it is handed for it, the source's entries (Replay) and
-// local facts (ControlLocal), stamped with the last stamp applied; no Tick, NodeUp, NodeDown or LeaderUp, and no batch. That
-// ends when the machine says that the group was promoted.
+// A standby's group originates nothing. Its leader proposes only the primary's entries (Replay) and
+// local facts (ControlLocal), with the last applied timestamp. There is no Tick, NodeUp, NodeDown,
+// LeaderUp or batch until the state machine reports the promotion.
 
 const (
-	// replaysInFlight source entries, and windowBytes of them, may be proposed and not yet applied.
+	// replaysInFlight limits the primary's entries that are proposed and not yet applied.
+	// windowBytes limits their size.
 	replaysInFlight = 1024
-	// replayBytesMax of them wait at the leader; what comes beyond is dropped, and comes again.
+	// replayBytesMax limits those that wait at the leader. The rest is dropped and read again.
 	replayBytesMax = 32 << 20
 )
 
-// ErrNoLeader is what Replay answers while the node knows no leader of the group.
+// ErrNoLeader is returned by Replay while the node knows no leader of the group.
 var ErrNoLeader = errors.New("the group has no leader at present")
 
-// Replay hands entries of the source, wrapped for this cluster (entry.AppendReplay), to the group's leader, wherever it
-// is. They are consecutive in the source's log, the first at index first. They must not be changed afterwards.
+// Replay forwards entries of the primary, wrapped by entry.AppendReplay, to the group's leader.
+// They must be consecutive from index first, and must not be changed afterwards. Its only error is
+// ErrNoLeader. It is safe from any goroutine.
 //
-// The leader takes only what continues what it has taken, and nothing is promised: lost entries show by the position (the
-// machine's Standing) not moving on, and are to be handed over again from there. Repeating them does no harm. Error:
-// ErrNoLeader. Safe from any goroutine.
+// Delivery is not guaranteed, and the leader accepts only the next entry in sequence. If the
+// position (the state machine's Standing) stalls, the caller must replay from there. Duplicates are
+// harmless.
 func (g *Group) Replay(first uint64, envelopes [][]byte) error {
 	if g.Status().Leader == 0 {
 		return ErrNoLeader
@@ -51,7 +53,7 @@ func (g *Group) sendReplay(index uint64, envelope []byte) {
 	}
 }
 
-// receiveReplay reads a frame of sendReplay's. The envelope is copied.
+// receiveReplay decodes a frame of sendReplay. The envelope is copied.
 func receiveReplay(from uint64, payload []byte) (event, error) {
 	index, n := binary.Uvarint(payload)
 	if n <= 0 {
@@ -61,8 +63,8 @@ func receiveReplay(from uint64, payload []byte) (event, error) {
 	return event{kind: eventCall, from: from, size: len(payload), call: func(g *Group) { g.takeReplay(index, envelope) }}, nil
 }
 
-// ControlLocal is Control for local facts (commands of the standby link, ClusterInit, NodeAddress): the only commands that a standby's
-// leader takes.
+// ControlLocal is Control for local facts: replication commands, ClusterInit and NodeAddress. A
+// standby's leader accepts no other commands.
 func (g *Group) ControlLocal(commands []byte) error {
 	commands = append([]byte(nil), commands...)
 	g.in.put(event{kind: eventCall, call: func(g *Group) { g.sendForward(forward{seq: controlLocal, commands: commands}) }})
@@ -72,8 +74,8 @@ func (g *Group) ControlLocal(commands []byte) error {
 // controlLocal is the sequence number that marks local facts among control commands.
 const controlLocal = 1
 
-// Changed is closed when this node has applied more of the group, or something else of its Status has changed. Safe from
-// any goroutine.
+// Changed returns a channel that is closed when this node applies another entry of the group, or
+// its Status changes otherwise. It is safe from any goroutine.
 func (g *Group) Changed() <-chan struct{} {
 	g.statusLock.Lock()
 	defer g.statusLock.Unlock()
@@ -83,16 +85,16 @@ func (g *Group) Changed() <-chan struct{} {
 	return g.changed
 }
 
-// standsBy says whether the group originates nothing, as far as the machine has applied: it is a standby, or will be one
-// as soon as it is attached to its source.
+// standsBy reports whether the group originates nothing as of the last applied entry: it is a
+// standby, or will be one when it attaches to its primary.
 func (g *Group) standsBy(r *report) bool {
 	o := g.env.opts
 	return r.standby || r.since == 0 && (o.Seeded || o.Standby && r.stamp == 0)
 }
 
-// replays is a standby's leader's part of leadership.
+// replays is the part of leadership that only a standby uses.
 type replays struct {
-	next    uint64 // index of the source entry that is taken next, 0 if that is to be learnt
+	next    uint64 // the primary's index that is accepted next; 0 if not yet known
 	pending [][]byte
 	bytes   int // of pending
 }
@@ -114,7 +116,7 @@ func (g *Group) takeReplay(index uint64, envelope []byte) {
 	r.bytes += len(envelope)
 }
 
-// packReplays proposes what is pending, an entry each. Those that raft does not take wait.
+// packReplays proposes each pending envelope as an entry. Those that Raft refuses stay pending.
 func (g *Group) packReplays() {
 	l := g.lead
 	r := &l.replays
@@ -134,7 +136,7 @@ func (g *Group) packReplays() {
 	r.pending = r.pending[:rest]
 }
 
-// standing takes over whether the group is a standby from now on.
+// standing updates whether the group is a standby, and handles the change of role.
 func (g *Group) standing(r *report) {
 	was := g.standby
 	g.standby = g.standsBy(r)

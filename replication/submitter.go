@@ -8,59 +8,60 @@ import (
 )
 
 const (
-	// batchesInFlight is K: the open batch is sealed while fewer than this many of the node's batches are unapplied.
+	// batchesInFlight is K in DESIGN.md: the open batch is sealed while fewer than this many of the
+	// node's batches are unapplied.
 	batchesInFlight = 4
-	batchBytes      = 256 << 10 // a batch is sealed at this size, and ahead of commands that would make it twice as long
+	batchBytes      = 256 << 10 // seal at this size, or before a submit that would double it
 	batchCommands   = 4096
-	// windowBytes of a node's commands may be unapplied; then Submit blocks. It is far below raft's own limit, so that
-	// clients feel back-pressure before raft drops anything.
+	// windowBytes limits a node's unapplied commands; beyond it Submit blocks. It is far below
+	// Raft's limit, so that clients get back-pressure before Raft drops anything.
 	windowBytes = 8 << 20
-	// bufferBytes is the largest batch buffer kept for reuse, buffersKept how many.
+	// bufferBytes is the largest batch buffer kept for reuse, and buffersKept their number.
 	bufferBytes = 3 * batchBytes
 	buffersKept = 16
-	// laterDelay is how long commands that nobody waits for may be held back for others to share an entry with, and a
-	// disk's sync: at 500 messages a second the acknowledgements then cost none of their own.
+	// laterDelay is how long deferrable commands wait to share an entry and a sync with others. At
+	// 500 messages a second, acknowledgements then cause no sync of their own.
 	laterDelay = 5 * time.Millisecond
-	// joinedHeld long batches are company enough.
+	// Send once this many large batches are waiting.
 	joinedHeld = 8
 )
 
-// batch is a sealed run of commands. It is kept until it is seen applied.
+// batch is a sealed sequence of commands. It is kept until this node has applied it.
 type batch struct {
 	seq      uint64
 	commands []byte
-	roomy    []byte // as a forward's
+	roomy    []byte // commands with headroom, as in forward; may be nil
 	n        int
 	sealed   time.Time
-	sent     int // how often
+	sent     int // number of times sent
 }
 
-// submitter gathers the commands of one node for one group into batches. Submit may be called from any goroutine; the
-// group's goroutine takes sealed batches out and says when they are applied.
+// submitter batches one node's commands for one group. Any goroutine may submit. The group's
+// goroutine takes the sealed batches and reports when they are applied.
 type submitter struct {
-	wake func() // tells the group's goroutine that there is something to take
+	wake func() // wakes the group's goroutine to take batches
 
 	mu          sync.Mutex
 	room        sync.Cond
 	err         error  // why Submit fails; nil while registered
-	losses      uint64 // of registrations, so that a blocked Submit notices
+	losses      uint64 // counts lost registrations, so that a blocked Submit notices
 	incarnation uint64
 	seq         uint64 // of the last batch sealed
 	open        []byte
 	openN       int
-	urgent      bool // somebody waits for what is in open
+	urgent      bool // somebody waits for a command in open
 	later       *time.Timer
-	armed       bool    // later is running
-	sealed      []batch // sealed because they were full, not yet taken
-	held        bool    // those wait for company
+	armed       bool    // the timer later is running
+	sealed      []batch // sealed and not yet taken
+	held        bool    // the sealed batches may wait for more
 	flying      int     // batches taken and unapplied
-	bytes       int     // of all commands unapplied
+	bytes       int     // of all unapplied commands
 	woken       bool
 	free        [][]byte
 
-	leads   atomic.Bool  // this node does; only what a batch costs depends on it
-	latency atomic.Int64 // of the newest batch seen applied: nanoseconds since it was sealed
-	landed  atomic.Int64 // bytes seen applied since leaders were last balanced
+	leads   atomic.Bool  // this node leads; affects performance only
+	latency atomic.Int64 // nanoseconds from sealing to applying the latest batch
+	landed  atomic.Int64 // bytes applied since leaders were last balanced
 }
 
 func newSubmitter(wake func()) *submitter {
@@ -69,8 +70,8 @@ func newSubmitter(wake func()) *submitter {
 	return s
 }
 
-// submit appends n encoded commands to the open batch. It blocks while the node has windowBytes unapplied. What may come
-// later waits a little for company.
+// submit appends n encoded commands to the open batch. It blocks while windowBytes are unapplied.
+// If later is set, the commands may wait for up to laterDelay.
 func (s *submitter) submit(commands []byte, n int, later bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +97,8 @@ func (s *submitter) submit(commands []byte, n int, later bool) error {
 	return nil
 }
 
-// submitJoined is submit for a batch of its own, in memory that can become an entry. It waits a little for company.
+// submitJoined submits pieces as a separate, deferrable batch, in memory that can become an entry
+// without another copy.
 func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 	roomy, commands := withHeadroom(pieces...)
 	s.mu.Lock()
@@ -118,7 +120,7 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 	return nil
 }
 
-// awaitRoom waits until so many more bytes may be unapplied. s.mu is held.
+// awaitRoom waits until the window has room for bytes. s.mu is held.
 func (s *submitter) awaitRoom(bytes int) error {
 	losses := s.losses
 	for s.err == nil && s.bytes > 0 && s.bytes+bytes > windowBytes {
@@ -133,7 +135,7 @@ func (s *submitter) awaitRoom(bytes int) error {
 	return nil
 }
 
-// arm makes the open batch urgent in a while.
+// arm makes the waiting batches urgent after laterDelay.
 func (s *submitter) arm() {
 	if s.armed {
 		return
@@ -151,7 +153,7 @@ func (s *submitter) arm() {
 	})
 }
 
-// rouse wakes the group's goroutine where there is something for it to take.
+// rouse wakes the group's goroutine if it has something to take.
 func (s *submitter) rouse() {
 	if !s.woken && (s.urgent && s.flying < batchesInFlight || s.due()) {
 		s.woken = true
@@ -159,7 +161,7 @@ func (s *submitter) rouse() {
 	}
 }
 
-// due says whether there are sealed batches that are to go now.
+// due reports whether sealed batches must be sent now.
 func (s *submitter) due() bool { return len(s.sealed) > 0 && !s.held }
 
 func (s *submitter) seal() {
@@ -168,18 +170,19 @@ func (s *submitter) seal() {
 	s.open, s.openN, s.urgent, s.held = nil, 0, false, false
 	switch n := len(s.free); {
 	case len(b.commands) >= inPlaceBytes && cap(b.commands) <= bufferBytes && s.leads.Load():
-		// It is copied into its entry now, while it is in the processor's cache, where its buffer stays for the next one.
+		// Copy it into its entry now, while it is in the CPU cache, and reuse the cached buffer.
 		s.open = b.commands[:0]
 		b.roomy, b.commands = withHeadroom(b.commands)
 	case n > 0:
 		s.open, s.free = s.free[n-1], s.free[:n-1]
-	case len(b.commands) > batchBytes/2: // under load the next one will be as big
+	case len(b.commands) > batchBytes/2: // under load the next batch will be as large
 		s.open = make([]byte, 0, batchBytes+batchBytes/2)
 	}
 	s.sealed = append(s.sealed, b)
 }
 
-// take moves what is to be sent now behind dst: the full batches that are due, and the open one with them or while few are in flight.
+// take appends the batches that are due to dst. An urgent open batch is sealed and included if
+// other batches are leaving or few are in flight.
 func (s *submitter) take(dst []batch) []batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,14 +196,15 @@ func (s *submitter) take(dst []batch) []batch {
 	s.flying += len(s.sealed)
 	dst = append(dst, s.sealed...)
 	s.sealed = slices.Delete(s.sealed, 0, len(s.sealed))
-	if s.armed && s.openN == 0 && s.later.Stop() { // it would wake the node for nothing, or send the next acknowledgement off alone
+	if s.armed && s.openN == 0 && s.later.Stop() { // it would fire idly, or send the next ack alone
 		s.armed = false
 	}
 	return dst
 }
 
-// applied says that these batches, taken before, are applied. Their buffers are used again, but for those that may be entries now,
-// and those that were sent more than once: the transport does not copy them, and may still have a repetition to write.
+// applied releases batches that were taken and are now applied. A buffer is reused unless it has
+// become an entry, or was sent more than once: the transport does not copy, and may still have a
+// retransmission queued.
 func (s *submitter) applied(done []batch) {
 	if len(done) == 0 {
 		return
@@ -219,14 +223,14 @@ func (s *submitter) applied(done []batch) {
 	s.room.Broadcast()
 }
 
-// register opens the submitter under an incarnation whose last applied batch is seq.
+// register enables the submitter for an incarnation whose last applied batch is seq.
 func (s *submitter) register(incarnation, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.err, s.incarnation, s.seq = nil, incarnation, seq
 }
 
-// close drops everything and lets Submit fail with err until register.
+// close drops all batches, and makes Submit fail with err until the next register.
 func (s *submitter) close(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,72 +16,76 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Attach asks for a session.
+// Attach is a request for a session.
 type Attach struct {
 	Vhost      string
 	User       string
 	Connection string        // display name: "peer -> local"
-	Properties message.Table // the client's, which may name a session (Request)
+	Properties message.Table // the client's properties, which may name a session (Request)
 	ClientID   string        // container-id of AMQP 1.0, "" for AMQP 0-9-1
-	// Level is the feature level that the endpoint's commands are of; 0 for those that every version reads.
+	// Level is the feature level that the endpoint's commands need; 0 if every version reads them.
 	Level uint64
-	// Own says that the broker itself asks: nothing is judged, counted or limited.
+	// Own marks the broker's own session, which has no permission checks, counts or limits.
 	Own bool
-	// Part asks for a named session for a part of a connection, whatever properties and policies say. It counts as no connection of
-	// the user's, but for the vhost's limit.
+	// Part requests a named session for a part of a connection, regardless of properties and
+	// policies. It counts towards the vhost's connection limit, but not the user's.
 	Part *Part
-	// Client has the machine know ClientID; may be nil.
+	// Client registers ClientID in the state machine; may be nil.
 	Client *Client
 }
 
 // Part is a part of a connection that outlives it.
 type Part struct {
-	Key    string // that no client can give its own session
+	Key    string // must be a key that no client can request
 	Expiry uint32 // seconds
 }
 
-// Grant is what a named session was granted.
+// Grant is the effective settings and state of a named session.
 type Grant struct {
 	Named        bool
 	State        core.SessionState
 	Expiry       uint32 // seconds
 	KeepInFlight bool
 	KeepNumbers  bool
-	Address      string // of this session alone, the same on every attachment: to make names of
-	InFlight     int    // deliveries that it has
-	Released     int    // deliveries that were taken from it as failed once too often
-	Identified   bool   // the machine knows Attach.Client: the group has feature level 3; also of an anonymous session
+	Address      string // unique and stable across attachments; names are derived from it
+	InFlight     int    // unsettled deliveries
+	Released     int    // deliveries taken away because they failed too often
+	Identified   bool   // Attach.Client is registered (needs feature level 3); also if anonymous
 }
 
-// Submitter takes encoded commands for one group, in order; replication's Group is one.
+// Submitter accepts encoded commands for one Raft group, in order. replication.Group implements it.
 type Submitter interface {
-	// Submit copies n commands. It blocks while too much is under way, and fails while the node is not registered.
+	// Submit copies n commands. It blocks while too many are in flight, and fails while the node is
+	// not registered.
 	Submit(commands []byte, n int) error
-	// SubmitLater is Submit for what nobody waits for: it may be held back for some milliseconds, in its place.
+	// SubmitLater is Submit for commands that nobody waits for. They may be delayed by a few
+	// milliseconds, but keep their order.
 	SubmitLater(commands []byte, n int) error
 }
 
-// Joiner is what a Submitter may be besides: it saves big bodies a copy.
+// Joiner is an optional interface of a Submitter that saves a copy of large bodies.
 type Joiner interface {
-	// SubmitJoined is SubmitLater for commands that are all pieces, one behind the other.
+	// SubmitJoined is SubmitLater for the concatenation of pieces.
 	SubmitJoined(pieces [][]byte, n int) error
 }
 
-// Contents reads message content of one group from this node's disk or cache; core/store's Group is one.
+// Contents reads a group's messages from this node's disk or cache. store.Group implements it.
 type Contents interface {
 	Content(loc message.Loc, size uint32) ([]byte, error)
 }
 
-// Reader reads a stream, one goroutine at a time.
+// Reader reads a stream. It is not safe for concurrent use.
 type Reader interface {
-	// Next answers up to so many messages, whose records are valid until it is called again; none where the reader is at the end.
+	// Next returns up to limit messages, or none at the end of the stream. Their records are valid
+	// until the next call.
 	Next(limit int) ([]message.Numbered, error)
-	// Await has wake called once there may be more; false if there is more now.
+	// Await arranges a call of wake when there may be more messages. It returns false if there are
+	// more already.
 	Await(wake func()) bool
 	Close() error
 }
 
-// Home says where a vhost is. A vhost that is deleted and made anew under the same name has another ID.
+// Home identifies a vhost and its Raft group. A vhost that is deleted and recreated has a new ID.
 type Home struct {
 	ID    string
 	Group uint64
@@ -92,42 +96,46 @@ type Options struct {
 	Node     uint64
 	Submit   map[uint64]Submitter // by data group
 	Contents map[uint64]Contents
-	// Read makes readers of a group's streams: core.EffectReading says of which, and from where on. Nil where there are none.
+	// Read returns a reader of a stream, from the position in a core.EffectReading. It is nil if
+	// there are no streams.
 	Read      func(group, stream, offset uint64, since int64) Reader
-	VhostHome func(vhost string) (Home, bool) // where a vhost is; safe from any goroutine
-	// Withheld returns the deliveries to a session, on the channels that on accepts, that wait for a
-	// standby; each is returned once. May be nil. Safe from any goroutine.
+	VhostHome func(vhost string) (Home, bool) // looks a vhost up; safe from any goroutine
+	// Withheld returns the deliveries to a session, on the channels that on accepts, that wait for
+	// a standby; each is returned once. May be nil. Safe from any goroutine.
 	Withheld func(group, session uint64, on func(channel uint16) bool) []Delivery
-	// Access knows who may do what; nil allows everything to everybody (for tests of what lies beneath).
+	// Access has the users' permissions. nil allows everything, for tests.
 	Access *auth.Registry
-	// IsTopic says whether an exchange is a topic exchange, or is not known here; nil is for always. Topic permissions
-	// count for no others. Safe from any goroutine.
+	// IsTopic reports whether an exchange is a topic exchange or is unknown on this node; nil means
+	// always. Topic permissions apply to no other exchange. Safe from any goroutine.
 	IsTopic func(vhost, exchange string) bool
-	// Denied hears of refusals, the first of a run of equal ones in a session; may be nil. Safe from any goroutine.
+	// Denied receives refusals, except consecutive repeats within a session. May be nil. Safe from
+	// any goroutine.
 	Denied func(user, vhost, text string)
-	// Elsewhere counts what a user holds on other nodes; nil is a node alone. Safe from any goroutine.
+	// Elsewhere counts a user's connections and channels on other nodes; nil means none. Safe from
+	// any goroutine.
 	Elsewhere func(user string) (connections, channels int)
-	// Admit says whether clients may come in now, and may have them wait until ctx ends; nil is always. Refusals are
-	// *Error. Safe from any goroutine.
+	// Admit returns nil if clients may connect now, and otherwise an *Error. It may block until ctx
+	// ends. A nil Admit admits everyone. Safe from any goroutine.
 	Admit func(ctx context.Context) error
-	// Level answers the feature level of a group, and why it is not raised soon, "" where it is; nil is the newest for all.
-	// Safe from any goroutine.
+	// Level returns a group's feature level and, if that will not rise soon, the reason. nil means
+	// the newest level. Safe from any goroutine.
 	Level func(group uint64) (level uint64, held string)
-	// Policy answers what policies say of a connection's session; nil is NoPolicy for all. Safe from any goroutine.
+	// Policy returns the session policy of a connection; nil means NoPolicy. Safe from any
+	// goroutine.
 	Policy func(vhost, user, connectionName string) core.SessionPolicy
-	// ExpiryMax caps what sessions ask for, in seconds; 0 is no cap. SessionsMax bounds the named sessions of a user in a
-	// vhost; 0 is no bound.
+	// ExpiryMax caps a session's expiry, in seconds. SessionsMax limits the named sessions of a
+	// user in a vhost. 0 is unlimited.
 	ExpiryMax, SessionsMax uint32
-	// Trace answers what the command of a publish in a group is to say of its message's trace (entry.Publish.Trace), nil for one that is not
-	// traced. Published hears of the answer to such a publish, behind its confirm; client is Attach.Connection. Both are nil where nothing is
-	// traced, and safe from any goroutine.
+	// Trace returns the entry.Publish.Trace of a publish, or nil if it is not traced. Published
+	// receives the result of a traced publish after its confirm; client is Attach.Connection. Both
+	// are nil if tracing is off, and safe from any goroutine.
 	Trace     func(vhost string, group uint64, r *message.Record) []byte
 	Published func(client string, e *Event)
-	// Logger is told of limits that refuse no client; may be nil.
+	// Logger receives reports of limits that refuse no client; may be nil.
 	Logger *slog.Logger
 }
 
-// Broker is a node's hub between the endpoints of its connections and the machines of its data groups.
+// Broker connects a node's endpoints to the state machines of its data groups.
 type Broker struct {
 	log    *slog.Logger
 	node   uint64
@@ -146,7 +154,7 @@ type Broker struct {
 	Stats  Stats
 }
 
-// Stats count since the node's start; what passes through the machines they count themselves (core.Counters).
+// Stats are counters since the node's start. The state machines have their own (core.Counters).
 type Stats struct{ Attached atomic.Uint64 }
 
 type group struct {
@@ -159,9 +167,9 @@ type group struct {
 
 	mu         sync.Mutex
 	registered bool
-	// registration counts them, so that what was for one is not sent under another.
+	// registration counts registrations, so that a command for one is not sent under the next.
 	registration uint64
-	reason       string // why it is not registered
+	reason       string // why the node is not registered
 	requests     uint64
 	attaching    map[uint64]*attempt
 	sessions     map[uint64]*Session
@@ -175,7 +183,7 @@ type attempt struct {
 	answer  chan error // buffered: the dispatcher never waits
 }
 
-// New makes a Broker; its groups serve once Registered.
+// New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere), groups: map[uint64]*group{}}
 	b.level, b.trace, b.log = o.Level, o.Trace, o.Logger
@@ -202,7 +210,7 @@ func New(o Options) *Broker {
 	return b
 }
 
-// Connect is Attach for a client's connection, once clients are let in (Options.Admit).
+// Connect is Attach for a client's connection, subject to Options.Admit.
 func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
 	if err := b.admit(ctx); err != nil {
 		return nil, err
@@ -210,7 +218,8 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 	return b.Attach(ctx, a, e)
 }
 
-// Attach attaches endpoint e to a session and answers once the machine has applied it. Refusals are *Error.
+// Attach attaches endpoint e to a session, and returns when the state machine has applied that. A
+// refusal is an *Error.
 func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
 	home, ok := b.home(a.Vhost)
 	g := b.groups[home.Group]
@@ -237,7 +246,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		err = g.attach(ctx, s.identify(a, cmd), s)
 	}
 	if err == nil {
-		if why := s.outlawed(); why != nil { // meanwhile, when Reauthorize may not have seen it yet
+		if why := s.outlawed(); why != nil { // revoked meanwhile; Reauthorize may have missed it
 			s.Detach()
 			err = why
 		}
@@ -250,7 +259,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	return s, nil
 }
 
-// about says of a refusal whether the client had asked for a named session.
+// about marks a refusal as Named if the client requested a named session.
 func about(err error, named bool) error {
 	var e *Error
 	if !named || !errors.As(err, &e) {
@@ -261,7 +270,7 @@ func about(err error, named bool) error {
 	return &x
 }
 
-// ask makes of what the client says the command that attaches.
+// ask builds the Attach command from the client's properties.
 func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	cmd := entry.Attach{Vhost: a.Vhost, VhostID: s.home.ID, User: a.User, Connection: a.Connection}
 	r, err := Request{Dedup: DedupOff}, error(nil)
@@ -285,7 +294,7 @@ func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	return cmd, nil
 }
 
-// enter judges whether the session's user may come in.
+// enter checks the user's access to the vhost, and the user's connection limit.
 func (b *Broker) enter(s *Session, part bool) error {
 	if b.access == nil {
 		return nil
@@ -317,7 +326,7 @@ func (g *group) attach(ctx context.Context, cmd *entry.AttachClient, s *Session)
 	select {
 	case err = <-try.answer:
 	case <-ctx.Done():
-		if !g.abandon(request) { // answered in this very moment
+		if !g.abandon(request) { // the result has just arrived
 			if err = <-try.answer; err == nil {
 				s.Detach()
 			}
@@ -339,7 +348,8 @@ func (g *group) attempt(s *Session) (uint64, *attempt, error) {
 	return g.requests, try, nil
 }
 
-// abandon gives up an attempt; false if it has been answered. An attach that is applied later is undone by attached.
+// abandon cancels an attempt, and returns false if it already has a result. If the attach is
+// applied later, attached undoes it.
 func (g *group) abandon(request uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -348,7 +358,8 @@ func (g *group) abandon(request uint64) bool {
 	return ok
 }
 
-// forget takes a session out, and answers under which registration it was there; false if it had gone already.
+// forget removes a session and returns the current registration. ok is false if the session was
+// already removed.
 func (g *group) forget(s *Session) (registration uint64, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -359,7 +370,7 @@ func (g *group) forget(s *Session) (registration uint64, ok bool) {
 	return g.registration, true
 }
 
-// Attached says whether a session of a group is attached to this node, by a connection that goes on.
+// Attached reports whether a session is attached to this node by a connection that is not closing.
 func (b *Broker) Attached(id, session uint64) bool {
 	g := b.groups[id]
 	if g == nil {
@@ -371,7 +382,7 @@ func (b *Broker) Attached(id, session uint64) bool {
 	return s != nil && !s.cut && !s.endpoint.Ending()
 }
 
-// takesNothing tells the client of a session that its commands came to nothing, unless it was told already.
+// takesNothing disconnects a session whose commands could not be submitted, unless it has ended.
 func (g *group) takesNothing(s *Session, why error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -382,8 +393,8 @@ func (g *group) takesNothing(s *Session, why error) {
 
 const insistEvery = 200 * time.Millisecond
 
-// insist submits a command that the machine must hear of: again while the group takes nothing (a full disk), until the
-// registration is lost, with which the machine ends the node's sessions by itself.
+// insist submits a command that must not be lost, and retries while the group refuses writes (a
+// full disk). It stops when the registration is lost, which ends all of the node's attachments.
 func (g *group) insist(registration uint64, command []byte) {
 	for g.submitter.Submit(command, 1) != nil {
 		time.Sleep(insistEvery)
@@ -396,7 +407,7 @@ func (g *group) insist(registration uint64, command []byte) {
 	}
 }
 
-// Registered says that the node may speak for the group.
+// Registered reports that the node may submit commands to the group.
 func (b *Broker) Registered(id, _ uint64) {
 	if g := b.groups[id]; g != nil {
 		g.mu.Lock()
@@ -406,7 +417,8 @@ func (b *Broker) Registered(id, _ uint64) {
 	}
 }
 
-// Unregistered says that it may not any longer: the group's endpoints are closed with reason.
+// Unregistered reports that the node has lost its registration. It closes the group's endpoints
+// with reason.
 func (b *Broker) Unregistered(id uint64, reason string) {
 	g := b.groups[id]
 	if g == nil {
@@ -426,7 +438,8 @@ func (b *Broker) Unregistered(id uint64, reason string) {
 	clear(g.attaching)
 }
 
-// Dispatch hands the effects of an apply round to the endpoints. Called from the group's apply goroutine.
+// Dispatch passes the effects of an apply round to the endpoints. It is called from the group's
+// apply goroutine.
 func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	g := b.groups[id]
 	if g == nil {
@@ -434,7 +447,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var s *Session // of the event before: events come in runs
+	var s *Session // of the previous event, which is usually the same
 	for i := 0; i < len(fx.List); i++ {
 		e := &fx.List[i]
 		switch e.Kind {
@@ -479,10 +492,11 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	g.touched = g.touched[:0]
 }
 
-// runMin deliveries in a row are worth a call of their endpoint by themselves, which spares copying them once.
+// runMin consecutive deliveries go to their endpoint in a separate call, which saves copying them.
 const runMin = 32
 
-// gather takes the first event for its session, with the deliveries of that one right behind it, and answers how many those are.
+// gather collects the first event and the deliveries to the same session that directly follow it.
+// It returns their number.
 func (g *group) gather(s *Session, list []Event) (n int) {
 	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id; {
 		n++
@@ -500,7 +514,7 @@ func (g *group) gather(s *Session, list []Event) (n int) {
 	return n
 }
 
-// Bounds of what the group keeps for the next round: slices, and events in each.
+// Limits on the slices that a group keeps for the next round: their number, and the events in each.
 const (
 	spareMax       = 64
 	spareEventsMax = 8192
@@ -520,14 +534,14 @@ func (g *group) deliver(s *Session) {
 		return
 	}
 	s.endpoint.Events(s.pending)
-	clear(s.pending) // lets go of the records
+	clear(s.pending) // releases the records
 	if len(g.spare) < spareMax && cap(s.pending) <= spareEventsMax {
 		g.spare = append(g.spare, s.pending[:0])
 	}
 	s.pending = nil
 }
 
-// detached ends an attachment for a reason of the machine's.
+// detached ends an attachment that the state machine has ended.
 func (g *group) detached(s *Session, e *Event) {
 	g.deliver(s)
 	if e.Command == entry.KindAttach {
@@ -542,7 +556,7 @@ func (g *group) attached(e core.Attached) {
 		return
 	}
 	try := g.attaching[e.Attempt]
-	if try == nil { // the client did not wait for it
+	if try == nil { // the client has stopped waiting
 		lost := entry.Detach{Ref: entry.Ref{Session: e.Session, Epoch: e.Epoch}}
 		go g.insist(g.registration, entry.Append(nil, &lost))
 		return

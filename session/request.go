@@ -14,54 +14,54 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Bounds of what a client may say about its session, in bytes.
+// Limits on a client's session properties, in bytes.
 const (
 	SessionIDMax          = 128
 	SessionIncarnationMax = 128
-	// connectionNameMax bounds the connection name where it becomes part of a session's key.
+	// connectionNameMax limits a connection name that becomes part of a session's key.
 	connectionNameMax = 255
 )
 
-// defaultExpirySeconds is how long a session is kept after its connection was lost, where the client does not say.
+// defaultExpirySeconds is how long a session outlives its connection by default.
 const defaultExpirySeconds = 60
 
-// Expect is what a client takes to be there when it names a session.
+// Expect says whether a client expects its named session to exist.
 type Expect uint8
 
 // The values of x-session-expect.
 const (
-	ExpectAny    Expect = iota // attach, creating it if absent
-	ExpectResume               // refuse if it is unknown
-	ExpectNew                  // discard what is there
+	ExpectAny    Expect = iota // resume the session, or create it
+	ExpectResume               // refuse if the session does not exist
+	ExpectNew                  // discard an existing session
 )
 
-// Dedup is by what the publishes of a session are told apart.
+// Dedup selects how a session's duplicate publishes are detected.
 type Dedup uint8
 
 // The values of x-session-dedup.
 const (
 	DedupHeader Dedup = iota // the header x-dedup-id, or x-pub-name and x-pub-seq
 	DedupOff
-	DedupMessageID // the message-id property, and what DedupHeader goes by
+	DedupMessageID // the message-id property, and the headers of DedupHeader
 )
 
-// Request is what a client asks of the broker about its session (client-properties of AMQP 0-9-1, open.properties of
-// AMQP 1.0), completed by a policy where one applies. The zero Key asks for an anonymous session.
+// Request is a client's session settings (client-properties of AMQP 0-9-1, open.properties of AMQP
+// 1.0), completed by a policy if one applies. An empty Key requests an anonymous session.
 type Request struct {
-	Key            string // within vhost and user; "" for an anonymous session
+	Key            string // unique per vhost and user; "" for an anonymous session
 	Expiry         uint32 // seconds after the loss of the connection
-	Incarnation    string // of the client's process, "" if it does not say
-	KeepInFlight   bool   // what is in flight is not sent again: the client settles it by its old tags
-	KeepOnClose    bool   // an orderly close does not end it
+	Incarnation    string // identifies the client's process; may be ""
+	KeepInFlight   bool   // do not resend unsettled deliveries; their tags stay valid
+	KeepOnClose    bool   // a clean close does not end the session
 	KeepNumbers    bool   // deliveries carry x-message-number
 	bridge         bool   // see IsBridge
 	Expect         Expect
 	Dedup          Dedup
-	DedupHeaders   []string // further names of the header with the dedup id
-	ConnectionName string   // as people may see it: without the id that it may carry
+	DedupHeaders   []string // further header names for the deduplication id
+	ConnectionName string   // for display, without the session id that it may carry
 }
 
-// The canonical names of what may be asked, with their other names behind them.
+// The canonical property names, followed by their alternatives.
 const (
 	keyID          = "x-session-id"
 	keyExpiry      = "x-session-expiry"
@@ -82,15 +82,16 @@ const (
 	nameSuffix = ";session="
 )
 
-// wishes are what was asked, by canonical name, as text: some libraries can send nothing else.
+// wishes are the requested values by canonical name. They are text, because some libraries can send
+// nothing else.
 type wishes map[string]string
 
-// NoPolicy is the policy of a connection to which none applies.
+// NoPolicy is the policy of a connection that matches none.
 var NoPolicy = core.SessionPolicy{Expiry: -1}
 
-// ParseRequest reads a client's properties. clientID is its container-id (AMQP 1.0), "" where the protocol has none; it is also the
-// name of a connection to which the client gives none. policy is what applies to the connection: what the client says itself comes
-// first. The error's text is for the client: it names the property, what is wrong and what is allowed.
+// ParseRequest parses a client's properties. clientID is its container-id (AMQP 1.0) or "", and is
+// the default connection name. The client's own properties override policy. An error is meant for
+// the client: it names the property, the problem and the valid values.
 func ParseRequest(properties message.Table, clientID string, policy core.SessionPolicy) (Request, error) {
 	if policy.Session == core.SessionOverBudget {
 		return Request{}, fmt.Errorf("matching the connection's name reaches the work limit at policy '%s': use a shorter name, or fewer or simpler patterns", policy.Policy)
@@ -123,20 +124,21 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 }
 
 // IsBridge reports whether a client's properties are those of a shovel or another bridge. Its
-// publishes are ordered and known by x-opt-dedup-id alone, and its deliveries name their origin.
+// publishes are ordered and identified by x-opt-dedup-id alone, and its deliveries name their
+// origin.
 func IsBridge(properties message.Table) bool {
 	v, _ := properties.Get("x-session-bridge")
 	return v == true
 }
 
-// ConnectionName is the name that a client gives its connection, without the session id that it may carry: that is for
-// the broker alone.
+// ConnectionName returns the client's connection name, without the session id that it may carry,
+// which must not be displayed.
 func ConnectionName(properties message.Table) string {
 	name, _, _ := cutName(properties)
 	return name
 }
 
-// Presentable are a client's properties as people may see them: all but those that name its session.
+// Presentable returns a client's properties for display, without those of its session.
 func Presentable(properties message.Table) message.Table {
 	shown := make(message.Table, 0, len(properties))
 	for _, f := range properties {
@@ -175,7 +177,7 @@ func wishesOf(properties message.Table) (wishes, error) {
 	return w, nil
 }
 
-// take takes one property under its canonical name.
+// take stores one property under its canonical name.
 func (w wishes) take(properties message.Table, key, canonical string) error {
 	value, ok := properties.Get(key)
 	if !ok || value == nil {
@@ -189,7 +191,7 @@ func (w wishes) take(properties message.Table, key, canonical string) error {
 	return nil
 }
 
-// takeQpid takes the names that Qpid's design has: an id to start a session under, or one to resume.
+// takeQpid stores Qpid's properties: an id to start a session with, or one to resume.
 func (w wishes) takeQpid(properties message.Table) error {
 	if err := w.take(properties, qpidStart, keyID); err != nil {
 		return err
@@ -206,7 +208,7 @@ func (w wishes) takeQpid(properties message.Table) error {
 	return w.take(properties, qpidTimeout, keyExpiry)
 }
 
-// complete adds what a policy gives and the client has not said.
+// complete adds the policy's values where the client has set none.
 func (w wishes) complete(policy *core.SessionPolicy, name, clientID string) {
 	give := func(key, value string) {
 		if _, said := w[key]; !said && value != "" {
@@ -222,11 +224,11 @@ func (w wishes) complete(policy *core.SessionPolicy, name, clientID string) {
 	case "connection-name":
 		give(keyID, name)
 	case "client-id":
-		give(keyID, cmp.Or(clientID, name)) // AMQP 0-9-1 has no other id of a client
+		give(keyID, cmp.Or(clientID, name)) // AMQP 0-9-1 has no client id
 	}
 }
 
-// textOf renders what a property may be: text, an integer or a boolean.
+// textOf converts a string, integer or boolean property to text.
 func textOf(value any) (string, bool) {
 	switch v := value.(type) {
 	case string:
@@ -243,7 +245,7 @@ func textOf(value any) (string, bool) {
 	return "", false
 }
 
-// read reads all wishes but the id.
+// read parses all requested values except the id.
 func (r *Request) read(w wishes, name string) error {
 	var keepInFlight, keepOnClose, numbers, expect, dedup, scope int
 	for _, choice := range []struct {
@@ -279,7 +281,7 @@ func (r *Request) read(w wishes, name string) error {
 	return r.readFree(w)
 }
 
-// readFree reads the wishes with values of the client's own.
+// readFree parses the values that are not from a fixed list.
 func (r *Request) readFree(w wishes) error {
 	r.Incarnation = w[keyIncarnation]
 	if err := printable(keyIncarnation, r.Incarnation, 0, SessionIncarnationMax); err != nil {
@@ -293,11 +295,11 @@ func (r *Request) readFree(w wishes) error {
 	if err != nil && strings.Trim(text, "0123456789") != "" || text == "" {
 		return fmt.Errorf("%s is %s, but must be a number of seconds", keyExpiry, quoted(text))
 	}
-	r.Expiry = uint32(min(n, math.MaxUint32)) // of more digits too: the server has a maximum of its own
+	r.Expiry = uint32(min(n, math.MaxUint32)) // an overflow is capped too, as the server's maximum will be
 	return nil
 }
 
-// printable judges text of a client's: least to most bytes of letters that people can read, in ASCII or UTF-8.
+// printable checks that text is printable UTF-8 of minimum to limit bytes.
 func printable(what, text string, minimum, limit int) error {
 	switch {
 	case len(text) < minimum:
@@ -313,7 +315,7 @@ func printable(what, text string, minimum, limit int) error {
 	return nil
 }
 
-// quoted is a value for an error's text: cut, as it came from outside.
+// quoted quotes a client's value for an error message, and truncates it.
 func quoted(text string) string {
 	const limit = 32
 	if len(text) > limit {

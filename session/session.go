@@ -10,38 +10,41 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Event is what the machine tells a session's endpoint. (The machine's own effect: made once per message, not copied
-// into another shape on the way.)
+// Event is a result that the state machine sends to a session's endpoint. It is an alias, so that
+// effects need no conversion on the hot path.
 type Event = core.Effect
 
 // Endpoint is a protocol's side of an attached session.
 type Endpoint interface {
-	// Events hands on what has happened, in order. The slice is the caller's again afterwards; the records it refers to
-	// are immutable and may be kept. Called from the apply goroutine: it must not block.
+	// Events delivers events in order. The caller reuses the slice; the records that it refers to
+	// are immutable and may be kept. It is called from the apply goroutine and must not block.
 	Events([]Event)
-	// Closed says that the attachment is over for a reason of the broker's (taken over, no leader, drain): the client is
-	// to be told code and text and closed. At most once; no Events come after it. It must not block.
+	// Closed reports that the broker has ended the attachment (takeover, no leader, drain). The
+	// endpoint must close the connection with the code and text. It is called at most once, no
+	// Events follow, and it must not block.
 	Closed(*Error)
-	// Ending says that the client is told to go, or has gone, whatever the session knows of it. Safe from any goroutine.
+	// Ending reports whether the connection is closing or closed, even if the session does not know
+	// yet. It is safe from any goroutine.
 	Ending() bool
 }
 
-// Error is a refusal that crosses to a protocol, which has one table from Code to its own codes.
+// Error is a refusal for a client. Each protocol maps Code to its own codes.
 type Error struct {
 	Code core.Code
 	Text string
-	// Named says that it is about a named session that the client asked for.
+	// Named is set if the refusal concerns a named session that the client requested.
 	Named bool
-	// Taken says that another connection has the session now.
+	// Taken is set if another connection has taken the session over.
 	Taken bool
 }
 
 func (e *Error) Error() string { return e.Text }
 
-// flushBytes is how much a session encodes before it hands it on by itself, in the middle of a read burst.
+// flushBytes is the size at which a session submits its commands within a read burst.
 const flushBytes = 128 << 10
 
-// Session is an attachment to a session of the machine. The command methods encode; Flush hands on.
+// Session is an attachment to a session in the state machine. The command methods encode commands
+// into a buffer, and Flush submits them.
 type Session struct {
 	id, epoch  uint64
 	user       string
@@ -51,47 +54,47 @@ type Session struct {
 	homeOf     func(vhost string) (Home, bool)
 	group      *group
 	endpoint   Endpoint
-	access     *auth.Access // nil: all is allowed
+	access     *auth.Access // nil allows everything
 	reading    reading
 	share      share
 	denied     func(user, vhost, text string)
-	lastTold   string                                       // what denied was told last
-	trace      func(string, uint64, *message.Record) []byte // nil: nothing is traced
-	level      func(group uint64) (uint64, string)          // nil: the newest
-	cut        bool                                         // its endpoint was closed, and the machine does not know yet; guarded by group.mu
+	lastTold   string                                       // last denial reported; suppresses repeats
+	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
+	level      func(group uint64) (uint64, string)          // nil means the newest feature level
+	cut        bool                                         // the endpoint is closed, but the state machine does not know yet; guarded by group.mu
 
 	grant     Grant
-	dedup     *recogniser // nil for an anonymous session, and for one that asked for none
+	dedup     *recogniser // nil if the session is anonymous or deduplication is off
 	takenOver atomic.Bool // another connection has the session now
 
 	buf   []byte // commands encoded since the last Flush
-	n     int    // how many
-	later bool   // what was handed on last may be waiting for company
-	err   error  // why an earlier hand-over failed
+	n     int    // number of commands in buf
+	later bool   // the last submit was deferrable, and may still be waiting
+	err   error  // the error of an earlier submit
 
 	pause pause
 
-	pending []Event // of the dispatch that is going on
+	pending []Event // events gathered by the current Dispatch
 
-	written struct { // Written comes from the connection's writer
+	written struct { // buffer of Written, which the writing goroutine calls
 		sync.Mutex
 		buf []byte
 	}
 }
 
-// Attachment names it in the machine.
+// Attachment returns the reference that identifies this attachment in the state machine.
 func (s *Session) Attachment() entry.Ref { return s.ref(0) }
 
-// ID and Epoch name the attachment in the machine.
+// ID returns the session's id in the state machine.
 func (s *Session) ID() uint64 { return s.id }
 
-// Epoch is the attachment's.
+// Epoch returns the attachment's epoch, which rises with each attach.
 func (s *Session) Epoch() uint64 { return s.epoch }
 
-// User is the authenticated user; Vhost the virtual host.
+// User returns the authenticated user.
 func (s *Session) User() string { return s.user }
 
-// Vhost is the session's virtual host.
+// Vhost returns the session's virtual host.
 func (s *Session) Vhost() string { return s.vhost }
 
 // Do encodes a command of this session, or a refusal in its place. The caller has set its Channel.
@@ -125,13 +128,13 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 	s.encoded()
 }
 
-// Publish encodes a publish. rec is copied. With fragmented its body begins with the channel's Fragments and rec.Body is
-// the rest.
+// Publish encodes a publish; rec is copied. If fragmented is set, the body is the channel's
+// fragments followed by rec.Body.
 func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *message.Record) {
 	if !s.allows(channel, rec) {
 		return
 	}
-	var x entry.Publish // filled in place: a literal would be made aside and copied
+	var x entry.Publish // set field by field: a literal would be built and then copied
 	x.Ref, x.Mandatory, x.Fragmented = s.ref(channel), mandatory, fragmented
 	if s.dedup != nil {
 		if wrong := s.dedup.recognise(rec); wrong != "" {
@@ -147,15 +150,15 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 	s.publish(&x, rec)
 }
 
-// PublishKnown encodes a publish that is mandatory and known by an id of its endpoint's, in a named session. Sent again it does nothing
-// more; first says that it is not, whatever was known by the id before.
+// PublishKnown encodes a mandatory publish of a named session, with a deduplication id that the
+// endpoint chose. A repeat has no effect. first marks a new message, even if its id is known.
 func (s *Session) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
 	if s.allows(channel, rec) {
 		s.publish(&entry.Publish{Ref: s.ref(channel), Mandatory: true, Fragmented: fragmented, DedupID: id, First: first}, rec)
 	}
 }
 
-// allows reports whether a publish is valid and permitted. Any other is refused in its place.
+// allows reports whether a publish is valid and permitted. Otherwise it encodes a refusal.
 func (s *Session) allows(channel uint16, rec *message.Record) bool {
 	if !deliverable(rec) {
 		err := ValidateMessage(rec)
@@ -181,7 +184,7 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 	s.encoded()
 }
 
-// tell reports what the user is denied.
+// tell reports a denial, unless it repeats the last one.
 func (s *Session) tell(text string) {
 	if text != s.lastTold {
 		s.lastTold = text
@@ -198,11 +201,12 @@ func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text s
 	s.encoded()
 }
 
-// Fragment encodes a piece (at most 512 KiB) of a big body, ahead of its Publish.
+// Fragment encodes a piece (at most 512 KiB) of a large body, before its Publish.
 func (s *Session) Fragment(channel uint16, piece []byte) { s.FragmentOf(channel, [][]byte{piece}) }
 
-// FragmentOf is Fragment for a piece that lies in several places. A Joiner gets it from there, with what was encoded before it. Both may
-// be held back until the body's end comes, for some milliseconds at most: the client is busy writing.
+// FragmentOf is Fragment for a piece that consists of several slices. A Joiner gets those slices
+// without a copy, after the commands encoded so far. It may delay them by a few milliseconds for
+// the rest of the body, which the client is still writing.
 func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	size := 0
 	for _, p := range pieces {
@@ -220,7 +224,8 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	s.encoded()
 }
 
-// Settle encodes the fate of deliveries: first to last each, or with multiple all unsettled up to last (0: all).
+// Settle encodes the outcome of the deliveries first to last. With multiple it covers all unsettled
+// deliveries up to last, or all of them if last is 0.
 func (s *Session) Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64) {
 	x := entry.Settle{Ref: s.ref(channel), Outcome: outcome, Multiple: multiple, First: first, Last: last}
 	s.buf = entry.AppendSettle(s.buf, &x)
@@ -238,8 +243,9 @@ func (s *Session) encoded() {
 	}
 }
 
-// Flush hands on what was encoded. It blocks while the group has too much under way: back-pressure on this connection.
-// An error means that the node may not speak for the group now; Endpoint.Closed says why.
+// Flush submits the encoded commands. It blocks while the group has too many in flight, which puts
+// back-pressure on this connection. An error means that the node cannot write to the group;
+// Endpoint.Closed gets the reason.
 func (s *Session) Flush() error {
 	if s.n == 0 && !s.later {
 		return s.err
@@ -248,8 +254,8 @@ func (s *Session) Flush() error {
 	return s.handOn(s.group.submitter.Submit)
 }
 
-// FlushLater is Flush for commands that nobody waits for, as are the acknowledgements of a client that has deliveries
-// enough to go on with. The next Flush ends their wait, also where it has nothing of its own.
+// FlushLater is Flush for commands that nobody waits for, such as the acknowledgements of a client
+// with enough credit. The next Flush ends their wait, even if it has no commands.
 func (s *Session) FlushLater() error {
 	if s.n == 0 {
 		return s.err
@@ -266,7 +272,7 @@ func (s *Session) handOn(submit func([]byte, int) error) error {
 	s.err = submit(s.buf, s.n)
 	s.n = 0
 	if s.buf = s.buf[:0]; cap(s.buf) > 6*flushBytes {
-		s.buf = nil // one big fragment must not make every connection big
+		s.buf = nil // one large fragment must not leave a large buffer behind
 	}
 	if s.err != nil {
 		s.group.takesNothing(s, s.err)
@@ -274,7 +280,8 @@ func (s *Session) handOn(submit func([]byte, int) error) error {
 	return s.err
 }
 
-// Written says that the channel's deliveries up to tag have reached the socket. Safe beside the command methods.
+// Written reports that the channel's deliveries up to tag have reached the socket. It may run
+// concurrently with the command methods.
 func (s *Session) Written(channel uint16, tag uint64) error {
 	s.written.Lock()
 	defer s.written.Unlock()
@@ -282,14 +289,14 @@ func (s *Session) Written(channel uint16, tag uint64) error {
 	return s.group.submitter.Submit(s.written.buf, 1)
 }
 
-// Progress says that a reader of a stream has settled all messages before an offset. Safe beside the command methods. Where the node may not
-// speak for the group, the session is over (Endpoint.Closed).
+// Progress reports that a stream's consumer has settled all messages before offset. It may run
+// concurrently with the command methods. If it fails, the session has ended (Endpoint.Closed).
 func (s *Session) Progress(channel uint16, consumer string, offset uint64) {
 	_ = s.group.submitter.SubmitLater(entry.Append(nil, &entry.Progress{Ref: s.ref(channel), Tag: consumer, Offset: offset}), 1)
 }
 
-// Content reads a delivery's record, and the parts that precede the record's own body where it is fragmented. Safe from
-// any goroutine.
+// Content returns a delivery's record and, for a fragmented body, the parts that precede the
+// record's own. It is safe from any goroutine.
 func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	if record = e.Record; record == nil {
 		if record, err = s.group.contents.Content(e.Loc, e.Size); err != nil {
@@ -306,40 +313,40 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	return record, parts, nil
 }
 
-// Read begins to read a stream, as a core.EffectReading says.
+// Read returns a reader of the stream that a core.EffectReading names.
 func (s *Session) Read(e *Event) Reader {
 	r := e.Reading()
 	return filter(s.group.read(r.Stream, r.Offset, r.NotBefore), r.Arguments)
 }
 
-// Grant is what the client got of what it asked for; the zero Grant is an anonymous session's.
+// Grant returns the session's effective settings and state. An anonymous session's is zero.
 func (s *Session) Grant() Grant { return s.grant }
 
-// Answered says that the client has answered the close of its connection: it is alive. That counts where the session was
-// taken from it, so that two processes that fight for one are told to stop.
+// Answered reports that the client replied to the close of its connection, and so is alive. After a
+// takeover this lets the state machine stop two processes that compete for one session.
 func (s *Session) Answered() {
 	if s.takenOver.CompareAndSwap(true, false) {
-		// Not to be told is harmless: this node is not registered, so this was no fight.
+		// An error is harmless: this node is not registered, so the takeover was no conflict.
 		_ = s.group.submitter.Submit(entry.Append(nil, &entry.Answered{Ref: s.ref(0)}), 1)
 	}
 }
 
-// End closes the session in good order; Detach says that its connection is lost. No events come afterwards.
+// End closes the session cleanly. No events follow.
 func (s *Session) End() { s.leave(&entry.End{}) }
 
-// Detach says that the session's connection is lost.
+// Detach reports that the session's connection is lost. No events follow.
 func (s *Session) Detach() { s.leave(&entry.Detach{}) }
 
 func (s *Session) leave(cmd entry.Addressed) {
 	s.releaseWithheld(func(uint16) bool { return true })
 	registration, ok := s.group.forget(s)
-	s.pause.set(false) // no effect reaches it any more
+	s.pause.set(false) // no effect will reach it to end the pause
 	if !ok {
 		return
 	}
 	defer s.release()
 	s.Do(cmd)
-	if s.Flush() != nil { // what was encoded is lost; that the session is over must not be
+	if s.Flush() != nil { // the other commands are lost, but the end of the attachment must not be
 		go s.group.insist(registration, entry.Append(nil, cmd))
 	}
 }

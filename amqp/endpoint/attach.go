@@ -14,7 +14,7 @@ import (
 
 var errLogin = errors.New("malformed login")
 
-// certificate is what the client has proved to be its own, nil for none.
+// certificate returns the client's verified certificate, or nil.
 func (c *Conn) certificate() *x509.Certificate {
 	secured, ok := c.nc.(interface{ ConnectionState() tls.ConnectionState })
 	if !ok {
@@ -27,12 +27,13 @@ func (c *Conn) certificate() *x509.Certificate {
 	return chains[0][0]
 }
 
-// Certified says whether the client has shown a certificate that was found good.
+// Certified reports whether the client can log in with a verified certificate.
 func (c *Conn) Certified() bool { return c.opts.Certified != nil && c.certificate() != nil }
 
-// Login checks credentials and answers the user's name. Refusals come after a fixed delay, whatever was wrong; a
-// *session.Error, which says that nobody can be judged now (Options.Authenticate), is none. The client is not charged
-// for the time that its judges take: many may log in at once. For the reading goroutine.
+// Login authenticates the client and returns the user's name. Every refusal takes the same fixed
+// delay. A *session.Error means that authentication is unavailable (Options.Authenticate), and is
+// returned at once. The time spent does not count towards the handshake timeout, because many
+// clients may log in together. Only the reading goroutine may call it.
 func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	name, err, begun := "", errLogin, time.Now()
 	if with.External {
@@ -61,15 +62,16 @@ func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoin
 	return s, err
 }
 
-// Join attaches e, a part of the connection, to a session of its own. Whoever asks for it detaches it. For the reading goroutine.
+// Join attaches e, a part of the connection, to its own session, which the caller must detach. Only
+// the reading goroutine may call it.
 func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), c.opts.HandshakeTimeout)
 	defer cancel()
 	return c.attachTo(ctx, a, e)
 }
 
-// Attach attaches the connection to its session: the client has opened it. about is what listings show of the client:
-// Title, Properties and ChannelMax. For the reading goroutine.
+// Attach attaches the connection to its session when the client opens it. about has the Title,
+// Properties and ChannelMax for listings. Only the reading goroutine may call it.
 func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), c.due)
 	defer cancel()

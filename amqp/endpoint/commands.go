@@ -14,7 +14,7 @@ import (
 type Commands struct {
 	Session
 	settled settlement
-	paced   *pacing.Pacer // use pacer
+	paced   *pacing.Pacer // read it through the method pacer
 	lingers bool          // publishes may be deferred too
 }
 
@@ -40,7 +40,7 @@ func (c *Commands) Do(cmd entry.Addressed) {
 	c.Session.Do(cmd)
 }
 
-// DoLater encodes one that nobody waits for.
+// DoLater encodes a command that nobody waits for.
 func (c *Commands) DoLater(cmd entry.Addressed) {
 	c.settled.flush(c.Session)
 	c.Session.Do(cmd)
@@ -57,31 +57,31 @@ func (c *Commands) Publish(channel uint16, mandatory, fragmented bool, rec *mess
 	c.Session.Publish(channel, mandatory, fragmented, rec)
 }
 
-// PublishKnown encodes a publish that is known by an id; rec is copied.
+// PublishKnown encodes a publish with a deduplication id; rec is copied.
 func (c *Commands) PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool) {
 	c.urgent()
 	c.Session.PublishKnown(channel, fragmented, rec, id, first)
 }
 
-// Fragment encodes a piece of a big body, ahead of its Publish.
+// Fragment encodes a piece of a large body, before its Publish.
 func (c *Commands) Fragment(channel uint16, piece []byte) {
 	c.urgent()
 	c.Session.Fragment(channel, piece)
 }
 
-// FragmentOf is Fragment for a piece that lies in several places.
+// FragmentOf is Fragment for a piece that consists of several slices.
 func (c *Commands) FragmentOf(channel uint16, pieces [][]byte) {
 	c.urgent()
 	c.Session.FragmentOf(channel, pieces)
 }
 
-// urgent says that a command comes which somebody waits for, behind the settlements before it.
+// urgent encodes the pending settlements, and marks the burst as one that somebody waits for.
 func (c *Commands) urgent() {
 	c.settled.flush(c.Session)
 	c.pacer().Urgent()
 }
 
-// Settle encodes the fate of deliveries. The client gets credit for them: Credited says how much.
+// Settle acknowledges, requeues or rejects deliveries. Credited reports the credit that this frees.
 func (c *Commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
 	if o != entry.Accepted {
 		c.pacer().Urgent() // another consumer may be waiting for the message
@@ -89,15 +89,16 @@ func (c *Commands) Settle(channel uint16, o entry.Outcome, multiple bool, first,
 	c.settled.add(c.Session, settlement{channel: channel, outcome: o, first: first, last: last}, multiple)
 }
 
-// Credited says of how many deliveries a settlement was, about, and how many the client was ever sent to settle.
+// Credited records about how many deliveries a settlement covered, and how many the client was ever
+// sent to settle.
 func (c *Commands) Credited(o entry.Outcome, settled, delivered uint64) {
 	c.pacer().Settled(o, settled, delivered)
 }
 
-// Prefetch says how many unsettled deliveries a client asks for at most, 0 for any number.
+// Prefetch records the client's prefetch count; 0 is unlimited.
 func (c *Commands) Prefetch(n uint64) { c.pacer().Prefetch(n) }
 
-// Flush hands on what was encoded: at once, or later where nobody waits for it.
+// Flush submits the encoded commands, as deferrable if nobody waits for them.
 func (c *Commands) Flush() error {
 	c.settled.flush(c.Session)
 	if !c.pacer().EndBurst(time.Now()) {
@@ -106,13 +107,13 @@ func (c *Commands) Flush() error {
 	return c.Session.Flush()
 }
 
-// End closes the session in good order, behind all that was encoded.
+// End closes the session cleanly, after all encoded commands.
 func (c *Commands) End() {
 	c.settled.flush(c.Session)
 	c.Session.End()
 }
 
-// settlement is a run of deliveries with consecutive tags (5, 6, 7), kept back to be encoded as one.
+// settlement is a pending run of deliveries with consecutive tags, to be encoded as one command.
 type settlement struct {
 	pending     bool
 	channel     uint16
@@ -120,7 +121,7 @@ type settlement struct {
 	first, last uint64
 }
 
-// add takes one more.
+// add extends the run with next, or encodes the run and starts another.
 func (x *settlement) add(s Session, next settlement, multiple bool) {
 	same := x.pending && x.channel == next.channel && x.outcome == next.outcome
 	if same && !multiple && x.last != 0 && next.first == x.last+1 {
@@ -136,7 +137,7 @@ func (x *settlement) add(s Session, next settlement, multiple bool) {
 	x.pending = true
 }
 
-// flush encodes what is kept back. Whatever else is encoded comes after it.
+// flush encodes the pending run. It must be called before any other command is encoded.
 func (x *settlement) flush(s Session) {
 	if x.pending {
 		x.pending = false

@@ -8,42 +8,42 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Bounds of what waits for a slow socket.
+// Limits on the data that waits for a slow socket.
 const (
-	// recordsKeptBytes is how many bytes of delivered records an outbox keeps in memory. Further ones are let go of and
-	// read again when their turn comes: they are live in the machine until they are settled or written.
+	// recordsKeptBytes limits the delivered records in an outbox. Further ones are dropped and
+	// reread when they are sent; the state machine keeps them until they are settled or written.
 	recordsKeptBytes = 4 << 20
-	// answersBytes is how much besides deliveries (answers, returns) may wait before the client is not read any more.
-	// Deliveries do not count: not to read the client's acks because it is slow to take deliveries would wedge both.
+	// answersBytes limits waiting replies and returns; beyond it the client is not read. Deliveries
+	// do not count, because not reading a slow consumer's acks would deadlock.
 	answersBytes = 8 << 20
-	// eventBytes stands for what an event takes beside its record.
+	// eventBytes estimates the size of an event without its record.
 	eventBytes = 256
 )
 
-// Notice is a frame that no event asks for, in its place among the events: ahead of event number At.
+// Notice is a frame that the endpoint itself originates. It is sent before the event with index At.
 type Notice struct {
 	At    int
-	Frame any // the protocol's own: its Sender encodes it when its turn comes
+	Frame any // specific to the protocol, whose Sender encodes it
 }
 
-// Outbox is what waits to be written to one connection. Safe from any goroutine.
+// Outbox queues the events and notices for one connection. It is safe from any goroutine.
 type Outbox struct {
-	wake    chan struct{} // one slot: there is something for the writer
-	resting atomic.Bool   // there is no writer: who has something for it begins one
+	wake    chan struct{} // capacity 1: the writer has work
+	resting atomic.Bool   // no writer runs; signal starts one
 	writer  func()
 
 	mu      sync.Mutex
-	drained sync.Cond // answers was reduced, or the outbox closed
+	drained sync.Cond // signalled when answers falls or the outbox closes
 	closed  bool
-	last    bool // nothing comes any more
+	last    bool // nothing more will be queued
 
 	events  []session.Event
 	notices []Notice
 	records int // bytes of delivered records kept
-	answers int // bytes of all else
+	answers int // bytes of all other events and notices
 }
 
-// NewOutbox makes an empty one.
+// NewOutbox returns an empty Outbox.
 func NewOutbox() *Outbox {
 	o := &Outbox{wake: make(chan struct{}, 1)}
 	o.drained.L = &o.mu
@@ -57,7 +57,8 @@ func (o *Outbox) signal() {
 	}
 }
 
-// rest lets the writer go, unless there is something for it. What it leaves behind is the next one's from then on.
+// rest reports whether the writer must exit. If it must, it may not touch the connection again,
+// because another writer may already be running.
 func (o *Outbox) rest() bool {
 	o.mu.Lock()
 	if len(o.events)+len(o.notices) == 0 {
@@ -67,7 +68,7 @@ func (o *Outbox) rest() bool {
 	o.resting.Store(true)
 	select {
 	case <-o.wake:
-		o.hint() // for whoever is the writer now: if not this one, then one that somebody has begun meanwhile
+		o.hint() // for this writer, or for one that was started meanwhile
 		return !o.resting.CompareAndSwap(true, false)
 	default:
 		return true
@@ -81,7 +82,7 @@ func (o *Outbox) hint() {
 	}
 }
 
-// Push takes over what the machine told. It never blocks.
+// Push queues a copy of the events. It never blocks.
 func (o *Outbox) Push(events []session.Event) {
 	if o.add(events) {
 		o.signal()
@@ -114,7 +115,7 @@ func (o *Outbox) account(e *session.Event) {
 	}
 }
 
-// Notify queues a frame of the endpoint's own behind all that waits. It never blocks.
+// Notify queues a frame of the endpoint's own after all queued events. It never blocks.
 func (o *Outbox) Notify(frame any) {
 	o.mu.Lock()
 	if !o.closed {
@@ -125,14 +126,14 @@ func (o *Outbox) Notify(frame any) {
 	o.signal()
 }
 
-// Bounds of the slices that an outbox keeps between bursts.
+// Capacities of the slices that an outbox keeps between bursts.
 const (
-	eventsKept  = 2048 // what the usual prefetch of 1,000 grows to
+	eventsKept  = 2048 // enough for the usual prefetch of 1,000
 	noticesKept = 64
 )
 
-// Take hands over all that waits, in exchange for slices whose contents are no longer needed. last says that no more
-// will come.
+// Take returns everything that is queued, and reuses the slices that it is given. last reports that
+// nothing more will come.
 func (o *Outbox) Take(events []session.Event, notices []Notice) (_ []session.Event, _ []Notice, last bool) {
 	events, notices = emptied(events, eventsKept), emptied(notices, noticesKept)
 	o.mu.Lock()
@@ -152,7 +153,7 @@ func emptied[T any](s []T, kept int) []T {
 	return s[:0]
 }
 
-// finish says that nothing comes after what waits.
+// finish records that nothing more will be queued.
 func (o *Outbox) finish() {
 	o.mu.Lock()
 	o.last = true
@@ -160,7 +161,7 @@ func (o *Outbox) finish() {
 	o.signal()
 }
 
-// await blocks while too many answers wait for the socket.
+// await blocks while too many replies wait for the socket.
 func (o *Outbox) await() {
 	o.mu.Lock()
 	for o.answers > answersBytes && !o.closed {
@@ -169,7 +170,7 @@ func (o *Outbox) await() {
 	o.mu.Unlock()
 }
 
-// close drops what waits and all that is still to come.
+// close drops everything that is queued, now or later.
 func (o *Outbox) close() {
 	o.mu.Lock()
 	o.closed = true

@@ -62,13 +62,13 @@ func (c *Conn) follow(plan pacing.Plan) {
 	}
 }
 
-// burst ends a read burst: what it asked for is handed on. While too much is kept back it waits: the client is not
-// read.
+// burst ends a read burst and submits its commands. It blocks, so that the client is not read,
+// while too many replies wait for the socket or too many frames are withheld.
 func (c *Conn) burst() {
 	receiver := c.protocol.Receiver
 	for {
 		if err := receiver.Flush(); err != nil {
-			c.Close("node takes nothing now: " + err.Error()) // where the session is gone, it may have told why before
+			c.Close("node takes nothing now: " + err.Error()) // a session that has ended may have sent its own reason first
 		}
 		if receiver.Finished() || c.Ending() {
 			c.expire()
@@ -87,17 +87,17 @@ func (c *Conn) burst() {
 	}
 }
 
-// flowChanged has the reader look who has to wait, and who need not any more. It never blocks.
+// flowChanged makes the reader check which publishers are blocked. It never blocks.
 func (c *Conn) flowChanged() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.interrupt()
 }
 
-// longAgo interrupts a read.
+// longAgo is a deadline in the past, which interrupts a read.
 var longAgo = time.Unix(1, 0)
 
-// interrupt calls the reader. The caller holds c.mu.
+// interrupt calls the reader out of its read or wait. The caller holds c.mu.
 func (c *Conn) interrupt() {
 	c.calls = true
 	_ = c.nc.SetReadDeadline(longAgo)
@@ -107,20 +107,20 @@ func (c *Conn) interrupt() {
 	}
 }
 
-// interrupted says whether a read failed because the reader is called.
+// interrupted reports whether a read failed because of interrupt.
 func (c *Conn) interrupted(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.calls && errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// answerCalls does what the reader was called for.
+// answerCalls does the work for which the reader was interrupted.
 func (c *Conn) answerCalls() {
 	c.protocol.Receiver.FlowChanged()
 	c.makeCalls()
 }
 
-// makeCalls calls what Call was given.
+// makeCalls runs the functions that were passed to Call.
 func (c *Conn) makeCalls() {
 	for _, f := range c.takeCalls() {
 		f()

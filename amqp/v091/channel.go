@@ -7,28 +7,28 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// channelState is how the client must see a channel, from what it and the endpoint have sent.
+// channelState is a channel's state as the client must see it, given the frames exchanged.
 type channelState uint8
 
 const (
 	closed  channelState = iota
-	open                 // since the client's channel.open; the machine may have failed it (shared.failed)
-	refused              // the endpoint itself sent channel.close, and has closed the channel in the machine
+	open                 // since channel.open; the state machine may have failed it (shared.failed)
+	refused              // the endpoint sent channel.close, and closed it in the state machine
 )
 
-// channel is the endpoint's own part of a channel.
+// channel is the receiver's state of a channel.
 type channel struct {
 	number     uint16
 	state      channelState
-	lastQueue  string // the queue declared last, which an empty name stands for
-	unnamed    bool   // it was declared without a name: the machine may know it under another one
+	lastQueue  string // the queue declared last; an empty queue name refers to it
+	unnamed    bool   // lastQueue is server-named; the state machine may use another name
 	replies    replies
 	acked      uint64 // highest tag settled
 	content    assembly
 	transacted bool     // tx.select was sent
-	blocked    []byte   // frames that wait
-	waits      *waiting // what for; nil: until publishers may go on
-	waited     bool     // the next method is a declaration that has waited
+	blocked    []byte   // withheld frames
+	waits      *waiting // why they are withheld; nil: publishers are blocked
+	waited     bool     // the next method is a declaration that has already waited
 }
 
 func (r *receiver) channel(number uint16) *channel {
@@ -41,8 +41,8 @@ func (r *receiver) channel(number uint16) *channel {
 	return r.channels[number]
 }
 
-// refuseChannel closes a channel for a fault that the endpoint found. What the client has sent since is discarded, in
-// the machine too: the channel is closed there at once.
+// refuseChannel closes a channel for an error that the endpoint found. It closes the channel in the
+// state machine at once, and the client's later frames on it are discarded.
 func (r *receiver) refuseChannel(number uint16, f *fault) {
 	r.log.Debug("closing a channel for its client's fault", "channel", number, "error", f)
 	ch := r.channels[number]
@@ -52,14 +52,14 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 	ch.state, ch.lastQueue = refused, ""
 }
 
-// closeChannel closes a channel in the machine, whose answer has its place behind those to what came before: the client hears
-// close-ok then, or of the fault why the endpoint closes it.
+// closeChannel closes a channel in the state machine, so that the reply follows those of earlier
+// commands. The client then gets close-ok, or channel.close with the fault if there is one.
 func (r *receiver) closeChannel(number uint16, f *fault) {
 	r.shared.closes.expect(number, f)
 	r.session.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: number}, Reply: true})
 }
 
-// channelFrame takes a frame of an open connection's channel.
+// channelFrame handles a frame of any channel but 0, on an open connection.
 func (r *receiver) channelFrame(f *wire.Frame) *fault {
 	var ch *channel
 	if int(f.Channel) < len(r.channels) {
@@ -84,8 +84,8 @@ func (r *receiver) channelFrame(f *wire.Frame) *fault {
 	}
 }
 
-// closedChannelFrame takes a frame of a channel that is not open: the one that opens it. A late close-ok may follow a
-// close that crossed ours.
+// closedChannelFrame handles a frame of a closed channel. Only channel.open is valid, and a late
+// close-ok after both sides closed at once.
 func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	id, args, ok := wire.SplitMethod(f.Payload)
 	if f.Type == wire.FrameMethod && !ok {
@@ -113,7 +113,7 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	return nil
 }
 
-// refusedChannelFrame discards all but the client's answer to channel.close, or its own close that crossed it.
+// refusedChannelFrame discards all frames except the client's close-ok, or its own channel.close.
 func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
 	id := frameMethod(f)
 	if id == wire.IDChannelOpen {
@@ -125,7 +125,7 @@ func (r *receiver) refusedChannelFrame(ch *channel, f *wire.Frame) *fault {
 	switch {
 	case id == wire.IDChannelClose:
 		r.closeChannel(ch.number, nil)
-	case ch.state != refused: // the machine holds the failed channel until it hears of the client
+	case ch.state != refused: // the state machine keeps a failed channel until it is closed
 		r.session.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: ch.number}})
 	}
 	r.shut(ch)
@@ -142,8 +142,8 @@ func (r *receiver) shut(ch *channel) {
 	r.shared.Channels.Add(-1)
 }
 
-// methodFrame takes a method of an open channel. Publishes and acknowledgements have a path of their own: through the
-// Method interface they would be allocated.
+// methodFrame handles a method of an open channel. Publishes and acknowledgements bypass the Method
+// interface, which would allocate.
 func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 	id, args, ok := wire.SplitMethod(payload)
 	if !ok {
@@ -173,7 +173,7 @@ func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 	return r.method(ch, m)
 }
 
-// method takes the methods that a command, or a word of the endpoint's, answers.
+// method handles all other methods, by a command or by a direct reply.
 func (r *receiver) method(ch *channel, m wire.Method) *fault {
 	ref := entry.Ref{Channel: ch.number}
 	switch m := m.(type) {
@@ -203,7 +203,7 @@ func (r *receiver) method(ch *channel, m wire.Method) *fault {
 			return refuse(core.CodeNotImplemented, m.ID(), "active=false")
 		}
 		r.answer(ch, &wire.ChannelFlowOk{Active: true})
-	case *wire.ChannelFlowOk, *wire.BasicCancelOk: // answers that need none
+	case *wire.ChannelFlowOk, *wire.BasicCancelOk: // replies need no reply
 	case *wire.AccessRequest:
 		r.answer(ch, &wire.AccessRequestOk{Ticket: 1})
 	case *wire.TxSelect:
@@ -230,7 +230,7 @@ func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint6
 		}
 	}
 	if multiple && tag == 0 && r.grant.Named {
-		// What was sent on a connection before, and not again on this one, is not meant.
+		// Exclude deliveries of an earlier connection that were not resent on this one.
 		if tag = r.shared.tags.highest(ch.number); tag == 0 {
 			return
 		}
@@ -271,7 +271,7 @@ func (r *receiver) recover(ref entry.Ref, id wire.ID, requeue, noWait bool) *fau
 	if !requeue && !r.grant.KeepInFlight {
 		return refuse(core.CodeNotImplemented, id, "requeue=false")
 	}
-	if r.readers.Any() { // nothing of a stream comes again
+	if r.readers.Any() { // a stream's messages are never redelivered
 		r.readers.Settle(ref.Channel, 0, true, false)
 	}
 	r.session.Do(&entry.Recover{Ref: ref, Requeue: requeue, NoWait: noWait})

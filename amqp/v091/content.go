@@ -9,17 +9,17 @@ import (
 
 const (
 	classBasic = 60
-	// fragmentBytes is the largest body, or piece of one, that goes in one command.
+	// fragmentBytes is the largest body, or piece of one, in a single command.
 	fragmentBytes = 512 << 10
-	// assemblies is how many messages of the largest size the unfinished ones of a connection may come to.
+	// assemblies limits a connection's incomplete messages, in multiples of the maximum size.
 	assemblies = 4
-	// emptyFramesMax is how many body frames without a body one message may have: they make no headway.
+	// emptyFramesMax limits the empty body frames of one message, which make no progress.
 	emptyFramesMax = 16
-	// namesKeptBytes is how much scratch a channel keeps between messages.
+	// namesKeptBytes limits the scratch space that a channel keeps between messages.
 	namesKeptBytes = 4 << 10
 )
 
-// assemblyState is what a message under way waits for.
+// assemblyState is the frame that an incomplete message needs next.
 type assemblyState uint8
 
 const (
@@ -28,21 +28,21 @@ const (
 	awaitBody
 )
 
-// assembly is a message under way on one channel.
+// assembly is the incomplete message of one channel.
 type assembly struct {
 	state      assemblyState
 	mandatory  bool
 	fragmented bool
 	empties    uint8
-	exchange   uint8  // octets of names
-	key        uint8  // octets of names behind the exchange
-	names      []byte // exchange, routing key and properties: they outlive the socket's buffer
+	exchange   uint8  // length of the exchange in names
+	key        uint8  // length of the routing key in names
+	names      []byte // exchange, routing key and properties, copied from the read buffer
 	size       uint64 // of the whole body
-	received   uint64 // of it
-	body       []byte // what was received and not handed on
+	received   uint64 // bytes of the body so far
+	body       []byte // received and not yet encoded as a fragment
 }
 
-// expects refuses a frame for which the message should be in another state; the texts are RabbitMQ's.
+// expects returns a fault unless the message is in state due. The texts are RabbitMQ's.
 func (a *assembly) expects(due assemblyState) *fault {
 	if a.state == due {
 		return nil
@@ -59,13 +59,13 @@ func (a *assembly) expects(due assemblyState) *fault {
 	return f
 }
 
-// budget bounds what the unfinished messages of one connection hold, in bytes received (not announced).
+// budget counts the received, not the announced, bytes of a connection's incomplete messages.
 type budget struct {
 	bytes uint64
-	spare []byte // a body buffer for the next message in pieces
+	spare []byte // a body buffer for the next message of several frames
 }
 
-// drop lets go of a message under way.
+// drop releases an incomplete message.
 func (b *budget) drop(a *assembly) {
 	b.bytes -= a.received
 	if cap(a.body) > cap(b.spare) {
@@ -96,7 +96,7 @@ func (r *receiver) beginPublish(ch *channel, args []byte) *fault {
 	return nil
 }
 
-// headerFrame takes a content header: everything about the message is judged before its body is taken.
+// headerFrame handles a content header. It validates the message before any of its body is read.
 func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 	const id = wire.IDBasicPublish
 	a := &ch.content
@@ -136,7 +136,7 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 	return nil
 }
 
-// checkProperties judges the properties that make promises: who published, and for how long.
+// checkProperties validates the properties that the broker acts on: user id and expiration.
 func (r *receiver) checkProperties(b []byte) *fault {
 	flags := message.Property(uint16(b[0])<<8 | uint16(b[1]))
 	if flags&(message.PropUserID|message.PropExpiration) == 0 {
@@ -148,7 +148,7 @@ func (r *receiver) checkProperties(b []byte) *fault {
 	return nil
 }
 
-// bodyFrame takes a piece of a body. One that completes a message is used where it lies.
+// bodyFrame handles a piece of a body. A body in a single frame is published without buffering.
 func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 	const id = wire.IDBasicPublish
 	a := &ch.content
@@ -172,7 +172,7 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 	return r.gather(ch, piece)
 }
 
-// gather keeps a piece of a body until the message is complete or the pieces fill a fragment.
+// gather buffers a piece of a body until the message is complete or a fragment is full.
 func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	a := &ch.content
 	n := uint64(len(piece))
@@ -198,7 +198,7 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	return nil
 }
 
-// received counts n more octets of a body.
+// received counts n more bytes of a body.
 func (r *receiver) received(a *assembly, n uint64) {
 	r.content.bytes += n
 	a.received += n
@@ -208,7 +208,7 @@ func (r *receiver) received(a *assembly, n uint64) {
 func (r *receiver) finishPublish(ch *channel, body []byte) {
 	a := &ch.content
 	key := int(a.exchange) + int(a.key)
-	rec := &r.record // field by field: a literal would be made aside and copied
+	rec := &r.record // set field by field: a literal would be built and then copied
 	rec.Form, rec.BodySize, rec.Body = message.FormAMQP091, a.size, body
 	rec.Exchange, rec.RoutingKey, rec.Properties = a.names[:a.exchange], a.names[a.exchange:key], a.names[key:]
 	r.session.Publish(ch.number, a.mandatory, a.fragmented, rec)

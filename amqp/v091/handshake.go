@@ -16,13 +16,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Header is the protocol header of AMQP 0-9-1, and what a server answers to any other.
+// Header is the protocol header of AMQP 0-9-1, and the server's reply to an unsupported one.
 const Header = "AMQP\x00\x00\x09\x01"
 
-// HeaderOld is the header of 0-9, which clients of older make send; 0-9-1 serves them.
+// HeaderOld is the header of AMQP 0-9, which older clients send. They are served as 0-9-1.
 const HeaderOld = "AMQP\x01\x01\x00\x09"
 
-// Start opens the handshake, after the client's protocol header.
+// Start begins the handshake, after the client's protocol header.
 func (r *receiver) Start() {
 	r.out.Notify(&wire.ConnectionStart{
 		VersionMajor: 0, VersionMinor: 9,
@@ -51,7 +51,8 @@ func (r *receiver) serverProperties() message.Table {
 	}
 }
 
-// handshake takes a frame before the connection is open: the one method that is due, or connection.close.
+// handshake handles a frame before the connection is open. Only the next method of the handshake
+// and connection.close are valid.
 func (r *receiver) handshake(f *wire.Frame) *fault {
 	if f.Type != wire.FrameMethod {
 		return refuse(core.CodeUnexpectedFrame, 0, "type %d in connection state %s", f.Type, r.phase)
@@ -92,7 +93,7 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	if err == nil {
 		r.user, err = r.world.Login(credentials)
 	} else {
-		_, _ = r.world.Login(sasl.Credentials{}) // the same delay, and a line in the log
+		_, _ = r.world.Login(sasl.Credentials{}) // for the same delay and log line as any failure
 	}
 	if !errors.As(err, &r.unjudged) && err != nil {
 		return r.loginRefused(m, err)
@@ -104,7 +105,8 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	return nil
 }
 
-// loginRefused says so to a client that can hear it. Others learn it from the closed socket, as the specification has it.
+// loginRefused sends the refusal if the client supports authentication_failure_close. Other clients
+// see the socket closed, as the specification requires.
 func (r *receiver) loginRefused(m *wire.ConnectionStartOk, err error) *fault {
 	r.log.Warn("login refused", "mechanism", m.Mechanism, "reason", err)
 	if !r.client.authenticationFailureClose {
@@ -117,7 +119,7 @@ func (r *receiver) loginRefused(m *wire.ConnectionStartOk, err error) *fault {
 	}
 }
 
-// describe reads the client's properties.
+// describe parses the client's properties.
 func (r *receiver) describe(properties []byte) *fault {
 	if fault := checkTable(wire.IDConnectionStartOk, properties); fault != nil {
 		return fault
@@ -144,7 +146,7 @@ func (r *receiver) describe(properties []byte) *fault {
 	return nil
 }
 
-// shownMax bounds what is kept of a client's properties for listings.
+// shownMax limits the bytes of client properties that are kept for listings.
 const shownMax = 4096
 
 // shown returns a field table of as many of the properties as fit, and whether it omits any.
@@ -161,7 +163,7 @@ func shown(properties message.Table) (table []byte, omitted bool) {
 	return message.AppendTable(nil, fitting), len(fitting) < len(properties)
 }
 
-// tuneOk settles the limits. 0 is no limit of the client's own: ours holds.
+// tuneOk fixes the negotiated limits. Where the client sends 0, the broker's limit applies.
 func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	const lower, higher = "negotiated %s = %d is lower than the minimum allowed value (%d)", "negotiated %s = %d is higher than the maximum allowed value (%d)"
 	frameMax, channelMax := r.proposal.frameMax, r.proposal.channelMax
@@ -182,8 +184,8 @@ func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	return nil
 }
 
-// open attaches the connection. Where a named session is refused, the client hears that behind open-ok: many hide the reason
-// of a connection that does not open.
+// open attaches the connection. The refusal of a named session is sent after open-ok, because many
+// libraries hide why a connection failed to open.
 func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	if r.unjudged != nil {
 		return refusal(r.unjudged, m.ID())
@@ -213,7 +215,7 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	return nil
 }
 
-// joinHosts is the addresses as one short string: as many as fit.
+// joinHosts joins as many addresses as fit into a short string.
 func joinHosts(hosts []string) string {
 	var b strings.Builder
 	for _, h := range hosts {

@@ -13,53 +13,55 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// outChannel is what the sender keeps of a channel.
+// outChannel is the sender's state of a channel.
 type outChannel struct {
-	// muted says that channel.close was sent: all that follows belongs to the channel before it, until the machine has
-	// opened it anew.
+	// muted is set once channel.close has been sent. The channel's events are then dropped until
+	// the state machine reopens it.
 	muted     bool
 	confirmed uint64 // the number of the last publish confirmed since the channel was opened
-	highest   uint64 // tag sent to a named session
+	highest   uint64 // highest tag sent to a named session
 	sent      uint64 // highest tag of a queue's delivery
-	pending   uint32 // confirms not encoded yet: one basic.ack for a run of them
+	pending   uint32 // confirms not yet encoded; one basic.ack covers them all
 }
 
-// socket is what a sender writes to.
+// socket is the destination of a sender.
 type socket interface {
 	io.Writer
 	io.ReaderFrom
 }
 
-// sender is the machine that frames come out of. It belongs to one goroutine.
+// sender encodes events and notices as frames. It belongs to the writing goroutine.
 type sender struct {
 	log      *slog.Logger
 	shared   *shared
 	session  func() endpoint.Session
 	hosts    func() []string
-	announce func(queue string, properties, body []byte) // sends a message of the broker's own
+	announce func(queue string, properties, body []byte) // publishes the broker's own message
 	w        socket
 
 	buf []byte
-	err error // of the writer
-	// ahead is buf up to aheadEnd with big bodies in their places, of aheadBodies octets.
+	err error // the first write error
+	// ahead is buf[:aheadEnd] interleaved with large bodies, which total aheadBodies bytes. They
+	// are written from the log's memory, without a copy.
 	ahead                 net.Buffers
 	aheadEnd, aheadBodies int
 
 	channels []outChannel // by number
 	dirty    []uint16     // channels with pending confirms
-	advanced []uint16     // channels of a named session whose highest tag was not told to the receiver
+	advanced []uint16     // channels of a named session whose highest tag the receiver lacks
 	reports  endpoint.Reports
 	traced   endpoint.Traced
 	readers  *endpoint.Readers
 	grant    *session.Grant
-	toSettle uint64 // deliveries encoded that the client is to settle
+	toSettle uint64 // deliveries encoded that the client must settle
 	closed   bool   // connection.close or close-ok was the last frame
 
-	*outgoing // nil until there is content to send, and at rest
+	*outgoing // nil before the first message, and while the connection is idle
 	ack       wire.BasicAck
 }
 
-// outgoing is scratch for a message that is being sent. Its views keep the whole entry that the message lies in.
+// outgoing is scratch space for the message being sent. Its slices keep the message's whole log
+// entry in memory.
 type outgoing struct {
 	record message.Record
 	head   wire.BasicDeliver
@@ -80,7 +82,7 @@ func (s *sender) channel(number uint16) *outChannel {
 	return &s.channels[number]
 }
 
-// Send encodes what an outbox held, in order, and writes it out.
+// Send encodes events and notices in order, and writes them.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	if s.grant == nil {
 		s.grant = s.shared.grant.Load()
@@ -101,7 +103,7 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	return s.err
 }
 
-// tellTags tells the receiver of the deliveries that are encoded, before the client can settle them.
+// tellTags shares the highest encoded tags with the receiver, before the client can settle them.
 func (s *sender) tellTags() {
 	if len(s.advanced) > 0 {
 		s.shared.tags.advance(s.channels, s.advanced)
@@ -109,7 +111,7 @@ func (s *sender) tellTags() {
 	}
 }
 
-// write hands what is encoded to the socket.
+// write writes the encoded frames to the socket.
 func (s *sender) write() {
 	s.tellTags()
 	if s.ahead != nil {
@@ -129,16 +131,16 @@ func (s *sender) room() {
 	}
 }
 
-// Rest lets go of the buffer and of the last message.
+// Rest releases the buffer and the last message.
 func (s *sender) Rest() { s.buf, s.outgoing = nil, nil }
 
-// Closed says that a close was sent.
+// Closed reports whether connection.close or close-ok was sent.
 func (s *sender) Closed() bool { return s.closed }
 
-// Report tells the machine of deliveries that were written.
+// Report reports written deliveries to the state machine.
 func (s *sender) Report(all bool) (left bool) { return s.reports.Tell(all, s.session()) }
 
-// Heartbeat sends one.
+// Heartbeat sends a heartbeat frame.
 func (s *sender) Heartbeat() error {
 	if !s.closed {
 		s.buf = wire.AppendHeartbeat(s.buf)
@@ -147,7 +149,7 @@ func (s *sender) Heartbeat() error {
 	return s.err
 }
 
-// method appends a method frame, behind the confirms of its channel that came before it.
+// method appends a method frame, after the pending confirms of its channel.
 func (s *sender) method(channel uint16, m wire.Method) {
 	s.confirm(channel)
 	s.buf = wire.AppendMethod(s.buf, channel, m)
@@ -180,7 +182,7 @@ func (s *sender) closeChannel(number uint16, m wire.Method) {
 	s.reports.Drop(number)
 }
 
-// event sends what the machine told.
+// event encodes an event of the state machine.
 func (s *sender) event(e *session.Event) {
 	if s.closed {
 		return
@@ -224,7 +226,7 @@ func (s *sender) event(e *session.Event) {
 	}
 }
 
-// confirm encodes the pending confirms of a channel. Callers go on to encode something that must not overtake them.
+// confirm encodes a channel's pending confirms, so that the next frame cannot overtake them.
 func (s *sender) confirm(number uint16) {
 	if int(number) >= len(s.channels) {
 		return
@@ -246,7 +248,7 @@ func (s *sender) confirmAll() {
 	s.dirty = s.dirty[:0]
 }
 
-// refused closes the channel, or with a hard code the connection.
+// refused closes the channel, or the connection if the code is a hard error.
 func (s *sender) refused(e *session.Event) {
 	f := &fault{code: e.Code, text: e.Text, id: methodOf[e.Command]}
 	if e.Command == entry.KindSettle {

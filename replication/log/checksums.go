@@ -13,10 +13,10 @@ func appendEachSum(sums []uint32, data []byte) []uint32 {
 	return sums
 }
 
-// Whoever applies an entry wants the CRC32C of all its data. The writer has just summed a long one chunk by chunk, and that of the whole
-// follows from those without a second look at the bytes.
+// The store needs the CRC32C of each entry's data. The writer has just summed a large entry chunk
+// by chunk, and derives the total without reading the bytes again. DESIGN.md has the gain.
 
-// summed is the checksum of a long entry that was written lately.
+// summed is the checksum of a recently written large entry.
 type summed struct {
 	position
 	crc uint32
@@ -25,7 +25,8 @@ type summed struct {
 // summedMax is how many of them a group remembers.
 const summedMax = 128
 
-// Checksum is the CRC32C of an entry's data, where the log happens to know it: of a long one, soon after it was written. Safe from any goroutine.
+// Checksum returns the CRC32C of an entry's data, if the entry is larger than a chunk and was
+// written recently. It is safe from any goroutine.
 func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -33,7 +34,7 @@ func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 	return s.crc, s.position == position{index, term}
 }
 
-// overChunk has, for each bit of a checksum, what one more chunk makes of it. A CRC is linear.
+// overChunk has the effect of one more chunk on each bit of a checksum. A CRC is linear.
 var overChunk = sync.OnceValue(func() (bits *[32]uint32) {
 	bits, zeros := new([32]uint32), make([]byte, chunkBytes)
 	for i := range bits {

@@ -5,31 +5,33 @@ import (
 	"time"
 )
 
-// A goroutine keeps its processor through a short system call. To hand it over wakes a thread, which pays only where others have work.
+// A goroutine keeps its processor during a short system call. Releasing it wakes a thread, which
+// pays only if other goroutines have work.
 const (
-	// busySyncBytes in one sync say that they have.
+	// A sync of busySyncBytes indicates that they have.
 	busySyncBytes = 128 << 10
-	// syncLoadParts: a process with one processor does not stand still in syncs for more than this part of its time.
+	// A process with one processor spends at most 1/syncLoadParts of its time blocked in syncs.
 	syncLoadParts = 3
-	// syncLoadMemory is over how many syncs that is judged, about.
+	// syncLoadMemory is about the number of syncs that the averages cover.
 	syncLoadMemory = 8
 )
 
 func soleProcessor() bool { return runtime.GOMAXPROCS(0) == 1 }
 
-// syncLoad is how much of its time the writer has lately spent in syncs.
+// syncLoad measures the share of its time that the writer has recently spent in syncs.
 type syncLoad struct {
 	ended         time.Time     // the last sync
-	syncing, idle time.Duration // means: of a sync, and of the time before it
+	syncing, idle time.Duration // moving averages of a sync and of the time before it
 }
 
 func (d *syncLoad) synced(begun time.Time, took time.Duration) {
 	d.syncing += (took - d.syncing) / syncLoadMemory
-	d.idle += (min(begun.Sub(d.ended), syncLoadMemory*took) - d.idle) / syncLoadMemory // a long pause says no more than a short one
+	d.idle += (min(begun.Sub(d.ended), syncLoadMemory*took) - d.idle) / syncLoadMemory // one long pause must not dominate
 	d.ended = begun.Add(took)
 }
 
-// handsOver says whether a sync of so many bytes is to leave its processor to other goroutines; sole, that they have no other.
+// handsOver reports whether a sync of this size should release its processor. sole is true if the
+// process has only one.
 func (d *syncLoad) handsOver(bytes int64, sole bool) bool {
 	return bytes >= busySyncBytes || sole && syncLoadParts*d.syncing > d.syncing+d.idle
 }

@@ -12,34 +12,35 @@ import (
 )
 
 const (
-	batchBytesMax  = 8 << 20 // of one write, but for its last record
-	tailRangesMax  = 2048    // at a trickle an entry in memory takes several times its data
+	batchBytesMax  = 8 << 20 // of one write, not counting its last record
+	tailRangesMax  = 2048    // a tiny cached entry takes several times its data in memory
 	segmentIDLimit = 1<<32 - 1
 )
 
-// op is one queued request to the writer. What of it is encoded is taken out, so that the rest can be queued again.
+// op is one queued request to the writer. Each part is cleared once it is encoded, so that the rest
+// can be queued again.
 type op struct {
 	group    *Group // nil for a flush
 	snapshot position
 	truncate position
 	hard     *raftpb.HardState
 	entries  []*raftpb.Entry
-	bytes    int // of the records of entries, about
+	bytes    int // approximate size of the entries' records
 	sync     bool
-	wake     bool // the writer is not woken for what may wait
+	wake     bool // false if the op may wait for another
 	done     func()
 	result   chan<- error // of a flush
 }
 
-// mark is an entry in the writer's buffer and where it will be.
+// mark is the future location of an entry that is in the writer's buffer.
 type mark struct {
 	group *Group
 	index uint64
 	slot  slot
-	whole uint32 // as the buffer's
+	whole uint32 // checksum of all its data, if that is several chunks
 }
 
-// tailRange is a run of entries in the tail cache, oldest first in the writer's queue of them.
+// tailRange is a run of entries in the tail cache. The writer queues them oldest first.
 type tailRange struct {
 	group *Group
 	last  uint64
@@ -51,8 +52,8 @@ type writer struct {
 	log      *Log
 	current  *segment
 	next     uint64 // number of the next segment
-	offset   int64  // after what is written
-	durable  int64  // up to here the current segment is synced
+	offset   int64  // end of the written data
+	durable  int64  // end of the synced data
 	chain    uint32 // crc of the last record, in the buffer or written
 	number   uint64 // of writes
 	syncLoad syncLoad
@@ -72,7 +73,7 @@ func (w *writer) run() {
 			break
 		}
 		if soleProcessor() {
-			runtime.Gosched() // entries for peers and confirms of the last sync must not wait for this one
+			runtime.Gosched() // let entries for peers and earlier confirms leave before this sync
 		}
 		if !w.round(ops) {
 			return
@@ -87,7 +88,8 @@ func (w *writer) run() {
 	}
 }
 
-// round writes ops, syncs if any needs it and runs their dones. It is false after a failure, when nothing is acknowledged.
+// round writes ops, syncs if any of them needs it, and runs their callbacks. It returns false after
+// a failure, and then acknowledges nothing.
 func (w *writer) round(ops []op) bool {
 	n := 0
 	var full error
@@ -117,7 +119,7 @@ func (w *writer) round(ops []op) bool {
 	return true
 }
 
-// finish writes the buffer, syncs if one of ops needs it and runs the dones.
+// finish writes the buffer, syncs if any of ops needs it, and runs their callbacks.
 func (w *writer) finish(ops []op) error {
 	if err := w.flush(); err != nil {
 		return err
@@ -143,7 +145,8 @@ func (w *writer) finish(ops []op) error {
 	return nil
 }
 
-// markDurable publishes the truncation points that a sync has made durable: those of the ops' groups, or all for a flush.
+// markDurable publishes the truncation points that a sync has made durable: those of the ops'
+// groups, or of all groups for a flush.
 func (w *writer) markDurable(ops []op) {
 	for i := range ops {
 		if g := ops[i].group; g != nil {
@@ -156,7 +159,8 @@ func (w *writer) markDurable(ops []op) {
 	}
 }
 
-// encode puts an op's records into the buffer, beginning a new segment where the current one is full.
+// encode appends an op's records to the buffer, and starts a new segment if the current one is
+// full.
 func (w *writer) encode(o *op) error {
 	if o.group == nil {
 		return nil
@@ -190,7 +194,7 @@ func (w *writer) encode(o *op) error {
 	return nil
 }
 
-// truncate follows a truncation in what is written.
+// truncate applies a truncation to the written state.
 func (s *groupState) truncate(p position) {
 	if p.index > s.truncated.index {
 		s.truncated = p
@@ -228,16 +232,16 @@ func (w *writer) entry(g *Group, e *raftpb.Entry) error {
 	return nil
 }
 
-// record puts a record into the buffer, in the next segment where the current one is full.
+// record appends a record to the buffer, in a new segment if the current one is full.
 func (w *writer) record(h *recordHeader, data []byte) error {
 	err := w.makeRoom(recordBytes(len(data)))
 	if err != nil && !(waits(err) && h.kind == KindTruncate) {
-		return err // on a full disk a truncation makes its segment longer: it is what will make room
+		return err // on a full disk a truncation extends its segment, because it frees space
 	}
 	return w.put(h, data)
 }
 
-// put puts a record into the buffer, after a barrier if it is the first of its write.
+// put appends a record to the buffer, after a barrier if it is the first of its write.
 func (w *writer) put(h *recordHeader, data []byte) error {
 	if w.buf.bytes >= batchBytesMax {
 		if err := w.flush(); err != nil {
@@ -253,8 +257,8 @@ func (w *writer) put(h *recordHeader, data []byte) error {
 	return nil
 }
 
-// makeRoom sees to it that a record of n bytes may follow in the current segment: it seals that one and begins the next if
-// n does not fit and something else is in it.
+// makeRoom ensures that a record of n bytes may follow. It starts a new segment if the record does
+// not fit and the current segment is not empty.
 func (w *writer) makeRoom(n int) error {
 	if w.current.own {
 		at := w.offset + int64(w.buf.bytes)
@@ -269,7 +273,7 @@ func (w *writer) makeRoom(n int) error {
 	return w.roll()
 }
 
-// barrier begins a write. The last one of a log that is closed says so by its term.
+// barrier starts a write. term is barrierClosed for the last write before a clean close.
 func (w *writer) barrier(term uint64) {
 	w.number++
 	seg := w.current.header
@@ -280,7 +284,7 @@ func (w *writer) barrier(term uint64) {
 	w.chain = h.chain
 }
 
-// roll seals the current segment, all of it on disk, and begins the next.
+// roll syncs and seals the current segment, and starts the next.
 func (w *writer) roll() error {
 	spare, err := w.log.takeSpare()
 	if err != nil {
@@ -300,7 +304,7 @@ func (w *writer) roll() error {
 	return nil
 }
 
-// end writes and syncs what is left of the current segment.
+// end writes and syncs the rest of the current segment.
 func (w *writer) end() error {
 	if w.current == nil {
 		return nil // the log is new
@@ -314,7 +318,7 @@ func (w *writer) end() error {
 	return w.sync()
 }
 
-// begin begins the next segment in a file that has no segment's name yet.
+// begin starts the next segment in a spare file, which keeps its name for now.
 func (w *writer) begin(s spare) error {
 	if w.next > segmentIDLimit {
 		return fmt.Errorf("log: segment numbers are used up")
@@ -339,8 +343,8 @@ func (w *writer) begin(s spare) error {
 	return nil
 }
 
-// name gives the current segment's file, a spare one, its name, once what is in it is on disk. That seals the one
-// before: until then it may not be dropped.
+// name syncs the current segment's file and renames it from spare to segment. That seals the
+// previous segment, which may not be dropped before.
 func (w *writer) name(spare uint64) error {
 	s := w.current
 	if err := s.file.Sync(); err != nil {
@@ -383,7 +387,7 @@ func (w *writer) flush() error {
 	return nil
 }
 
-// publish tells the index where the entries of the write are.
+// publish records the locations of the written entries in the index.
 func (w *writer) publish() {
 	s := w.current
 	w.log.segmentsMu.Lock()
@@ -406,7 +410,7 @@ func (w *writer) publish() {
 	w.marks = w.marks[:0]
 }
 
-// evict brings the tail cache under its bounds, oldest entries first.
+// evict shrinks the tail cache to its limits, oldest entries first.
 func (w *writer) evict() {
 	n := 0
 	for ; n < len(w.tail) && (w.log.stats.tail.Load() > w.log.o.TailBytes || len(w.tail)-n > tailRangesMax); n++ {
@@ -434,8 +438,8 @@ func (w *writer) sync() error {
 	return nil
 }
 
-// farewell syncs everything and ends with a barrier that vouches for it, so that damage after a clean end is told from a
-// torn write, and the next Open has nothing to write again.
+// farewell syncs everything and appends a closing barrier. After it, corruption cannot be mistaken
+// for a torn write, and the next Open has no tail to rewrite.
 func (w *writer) farewell() error {
 	if err := w.sync(); err != nil {
 		return err
