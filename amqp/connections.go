@@ -172,7 +172,7 @@ func (s *Server) Close(ctx context.Context, reason string) error {
 	if n == 0 {
 		return nil
 	}
-	return fmt.Errorf("close AMQP clients: %d did not answer in time and were cut off", n)
+	return fmt.Errorf("close AMQP clients: %d did not reply in time and were disconnected", n)
 }
 
 func (s *Server) shut(text string) {

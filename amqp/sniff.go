@@ -46,7 +46,7 @@ func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 			return protocols[at].speak, c.SetDeadline(time.Time{})
 		}
 		if err != nil {
-			return nil, fmt.Errorf("after %d octets of the protocol header: %w", n, err)
+			return nil, fmt.Errorf("after %d bytes of the protocol header: %w", n, err)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func TestClientsManageWhatTheyUse(t *testing.T) {
 		{"PUT", "/queues/a%20b", object{}, "409", "inequivalent arg 'x-max-length'"},
 		{"PUT", "/queues/other", object{"arguments": object{"x-max-length": "many"}}, "400", "x-max-length"},
 		{"PUT", "/queues/amq.mine", object{}, "403", "reserved prefix"},
-		{"PUT", "/queues/", object{}, "400", "names nothing"},
+		{"PUT", "/queues/", object{}, "400", "has an empty name"},
 		{"GET", "/queues/a%20b", nil, "200", "replicas:[one]"},
 		{"PUT", "/exchanges/x", object{"type": "topic"}, "204", "<nil>"},
 		{"PUT", "/exchanges/x", object{"type": "fanout"}, "409", "inequivalent arg 'type'"},
@@ -88,7 +88,7 @@ func TestClientsManageWhatTheyUse(t *testing.T) {
 		{"DELETE", "/bindings/src=x;dstq=a%20b;key=k.%23;args=", nil, "204", "<nil>"},
 		{"DELETE", "/queues/a%20b/messages", nil, "200", fmt.Sprint(count(0))},
 		{"DELETE", "/queues/none/messages", nil, "404", "no queue 'none'"},
-		{"PATCH", "/queues/a%20b", nil, "404", "there is no PATCH /queues/a%20b"},
+		{"PATCH", "/queues/a%20b", nil, "404", "no such operation: PATCH /queues/a%20b"},
 	} {
 		status, answer := m.ask(x.method, x.path, x.body)
 		if status != x.status || !strings.Contains(fmt.Sprint(answer), x.says) {

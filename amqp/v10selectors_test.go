@@ -117,5 +117,5 @@ func TestASelectorThatCannotHaveEffectIsRefused(t *testing.T) {
 	c.subscribes(0, "n >", 0)
 	refused("amqp:invalid-field", "character 4")
 	c.subscribes(0, int32(5), 0)
-	refused("amqp:invalid-field", "no string")
+	refused("amqp:invalid-field", "must be a string")
 }

@@ -15,7 +15,7 @@ import (
 const heartbeatTicks = 2
 
 // ErrUnregistered is Submit's answer while the node may not speak in the group: its clients are to be closed.
-var ErrUnregistered = errors.New("node is not registered in the group")
+var ErrUnregistered = errors.New("node cannot write to the Raft group: it has no quorum, is starting, or is a standby")
 
 // ErrReadOnly is what Submit's error wraps while the disk is full or no file can be opened: nothing is taken until the
 // log goes on.
@@ -150,7 +150,7 @@ func (o *Options) Validate() error {
 		fault("replication: node id %d is not allowed", o.NodeID)
 	}
 	if o.Dir == "" {
-		fault("replication: no folder given")
+		fault("replication: no directory given")
 	}
 	if o.Fatal == nil {
 		fault("replication: no Fatal function given")
@@ -160,26 +160,26 @@ func (o *Options) Validate() error {
 	}
 	for _, id := range o.Groups {
 		if o.Machines[id] == nil {
-			fault("replication: group %d has no machine", id)
+			fault("replication: group %d has no state machine", id)
 		}
 	}
 	if _, ok := o.Peers[o.NodeID]; !ok && !o.Join {
 		fault("replication: this node (%d) is not among the first members", o.NodeID)
 	}
 	if (o.Image == nil) != (o.ImageDir == "") {
-		fault("replication: images need both a folder and what makes them")
+		fault("replication: images need both a directory and a function that creates them")
 	}
 	if o.HoldSilence < 0 || o.HoldDiskPercent < 0 || o.HoldDiskPercent > 100 {
-		fault("replication: a hold of %v up to %d %% of the volume makes no sense", o.HoldSilence, o.HoldDiskPercent)
+		fault("replication: log retention of %v up to %d %% of the volume is not valid", o.HoldSilence, o.HoldDiskPercent)
 	}
 	if o.ElectionTicks <= heartbeatTicks {
-		fault("replication: an election after %d ticks is not above the heartbeat's %d", o.ElectionTicks, heartbeatTicks)
+		fault("replication: the election timeout of %d ticks must exceed the heartbeat's %d", o.ElectionTicks, heartbeatTicks)
 	}
 	if len(o.Peers) > 1 && o.Listen == "" {
 		fault("replication: no peer address to listen on, but there are peers")
 	}
 	if c := o.Codec; c.AppendHeader == nil || c.AppendBatch == nil || c.NodeUp == nil || c.NodeDown == nil || c.LeaderUp == nil || c.Tick == nil || c.Hash == nil {
-		fault("replication: the codec is not whole")
+		fault("replication: the codec is incomplete")
 	}
 	return errors.Join(faults...)
 }

@@ -35,7 +35,7 @@ func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, e
 	case a := <-answers:
 		return a, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("node %d does not answer: %w", peer, ctx.Err())
+		return nil, fmt.Errorf("node %d does not respond: %w", peer, ctx.Err())
 	case <-n.ctx.Done():
 		return nil, errStopped
 	}
@@ -47,7 +47,7 @@ type asking struct {
 	answers chan []byte // holds one
 }
 
-var errTooManyAsks = errors.New("a peer asks too much at once")
+var errTooManyAsks = errors.New("a peer has too many concurrent requests")
 
 // takeAsk answers a peer's question, in a goroutine of its own: an answer may take its time.
 func (n *Node) takeAsk(from uint64, payload []byte) error {
@@ -61,7 +61,7 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 	select {
 	case n.answering <- struct{}{}:
 	default:
-		n.logger.Warn("a question is not answered", "peer", from, "error", errTooManyAsks)
+		n.logger.Warn("cannot answer a peer's request", "peer", from, "error", errTooManyAsks)
 		return nil
 	}
 	n.wait.Go(func() {
@@ -69,7 +69,7 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 		defer func() { <-n.answering }()
 		answer := n.opts.Answer(from, q.text)
 		if len(answer) > answerBytesMax {
-			n.logger.Warn("an answer is too long to be sent", "peer", from, "bytes", len(answer))
+			n.logger.Warn("the response to a peer's request is too large", "peer", from, "bytes", len(answer))
 			return
 		}
 		n.net.Send(from, transport.Frame{Kind: transport.Tell, Payload: numbered{q.number, answer}.encode()})

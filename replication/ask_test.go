@@ -35,7 +35,7 @@ func TestANodeAnswersWhatItsPeersAsk(t *testing.T) {
 	}
 	for _, question := range []string{late, tooLong} {
 		short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-		if _, err := ms[1].node.Ask(short, 2, []byte(question)); err == nil || !strings.Contains(err.Error(), "does not answer") {
+		if _, err := ms[1].node.Ask(short, 2, []byte(question)); err == nil || !strings.Contains(err.Error(), "does not respond") {
 			t.Errorf("%s: %v, want an error that says so", question, err)
 		}
 		cancel()

@@ -79,8 +79,8 @@ func (n *Node) ask(ctx context.Context, g *Group, q request) error {
 
 var (
 	errStopped  = errors.New("the node is stopping")
-	errNoLeader = errors.New("the group has no leader at present")
-	errNoAnswer = errors.New("the group's leader does not answer")
+	errNoLeader = errors.New("the Raft group has no leader: check that a majority of the nodes is running")
+	errNoAnswer = errors.New("the Raft group's leader does not respond")
 )
 
 func (n *Node) askOnce(ctx context.Context, g *Group, q request) (err error, retry bool) {

@@ -40,7 +40,7 @@ func (g *Group) Committed(ctx context.Context) (uint64, error) {
 	case index := <-answer:
 		return index, nil
 	case <-ctx.Done():
-		return 0, fmt.Errorf("group %d: no majority has said what is committed: %w", g.id, ctx.Err())
+		return 0, fmt.Errorf("group %d: no quorum confirmed the commit index: %w", g.id, ctx.Err())
 	}
 }
 

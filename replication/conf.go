@@ -118,7 +118,7 @@ func decodeMembership(b []byte) (membership, error) {
 		return m, nil
 	}
 	if b[0] != confVersion {
-		return m, fmt.Errorf("a membership of format %d, and up to %d is read here: start a newer version", b[0], confVersion)
+		return m, fmt.Errorf("the membership has format %d, and this version reads up to %d: start a newer version", b[0], confVersion)
 	}
 	r := reader{b: b[1:]}
 	for _, ids := range []*[]uint64{&m.raft.Voters, &m.raft.Learners, &m.raft.VotersOutgoing, &m.raft.LearnersNext, &m.removed} {
@@ -133,7 +133,7 @@ func decodeMembership(b []byte) (membership, error) {
 		m.addresses[id] = string(r.bytes())
 	}
 	if r.failed || len(r.b) != 0 {
-		return m, errors.New("membership is damaged")
+		return m, errors.New("membership is corrupt")
 	}
 	return m, nil
 }

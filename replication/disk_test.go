@@ -167,7 +167,7 @@ func TestADiskThatNeverAnswersEndsTheProcess(t *testing.T) {
 	m.mustSubmit(0, 1)
 	select {
 	case err := <-fatal:
-		if !strings.Contains(err.Error(), "has not answered") || !strings.Contains(err.Error(), m.opts.Dir) {
+		if !strings.Contains(err.Error(), "has not completed") || !strings.Contains(err.Error(), m.opts.Dir) {
 			t.Errorf("fatal: %v", err)
 		}
 	case <-within(t).Done():

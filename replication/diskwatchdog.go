@@ -36,11 +36,11 @@ func (n *Node) beat() {
 	lasted := time.Duration(max(now, before)) * n.opts.TickInterval
 	switch {
 	case now == 2*t:
-		n.logger.Error("the disk does not answer: if the others go on without it, this node leads nothing and lets its clients go", "folder", n.opts.Dir)
+		n.logger.Error("the disk does not respond: if the other nodes have a quorum, this node gives up leadership and disconnects its clients", "directory", n.opts.Dir)
 	case now == 0 && before >= 2*t:
-		n.logger.Warn("the disk answers again", "folder", n.opts.Dir, "after", lasted)
+		n.logger.Warn("the disk responds again", "directory", n.opts.Dir, "after", lasted)
 	case now > 0 && lasted >= n.opts.DiskSilence:
-		n.fatal(fmt.Errorf("the disk with %s has not answered a write for %v: look after the disk, and start the node again", n.opts.Dir, lasted))
+		n.fatal(fmt.Errorf("the disk with %s has not completed a write for %v: check the disk, then restart the node", n.opts.Dir, lasted))
 	}
 }
 
@@ -56,7 +56,7 @@ func (g *Group) tickDisk() {
 	if g.lead != nil {
 		g.giveWay()
 	} else if silent >= 2*t && g.me.incarnation != 0 {
-		g.unregister(fmt.Sprintf("the node's disk has not answered for %v", 2*g.env.electionTime()), ErrUnregistered)
+		g.unregister(fmt.Sprintf("the node's disk has not responded for %v", 2*g.env.electionTime()), ErrUnregistered)
 		g.askRegistration()
 	}
 }

@@ -41,7 +41,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	case err := <-done:
 		if err != nil {
 			e.unpin()
-			return nil, fmt.Errorf("group %d: cut a snapshot: %w", g.id, err)
+			return nil, fmt.Errorf("group %d: take a snapshot: %w", g.id, err)
 		}
 		return e, nil
 	case <-ctx.Done():

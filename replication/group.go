@@ -121,7 +121,7 @@ func (g *Group) recover() error {
 	applied, _ := g.machine.Applied()
 	last, err := g.log.LastIndex()
 	if err != nil || last < applied {
-		return fmt.Errorf("the log ends at entry %d, the state at %d: the data folder is not whole (%w)", last, applied, errOrDamage(err))
+		return fmt.Errorf("the log ends at entry %d, the state at %d: the data directory is incomplete; replace this node or restore a backup (%w)", last, applied, errOrDamage(err))
 	}
 	g.blank = last <= firstIndex
 	g.clock.observe(g.machine.Stamp(), g.env.mono())
@@ -395,7 +395,7 @@ func (g *Group) tickElection() {
 	g.standAt = 0
 	if g.leader == 0 && g.role != raft.StateLeader {
 		if err := g.raw.Campaign(); err != nil {
-			g.logger.Debug("cannot stand for election", "error", err)
+			g.logger.Debug("cannot start an election", "error", err)
 		}
 	}
 }

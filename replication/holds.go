@@ -106,11 +106,11 @@ func (h *holds) load() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read the standbys' holds: %w", err)
+		return fmt.Errorf("read the standbys' log retention: %w", err)
 	}
 	list := map[string]*hold{}
-	if err := json.Unmarshal(b, &list); err != nil {
-		return fmt.Errorf("the standbys' holds in %s are forgotten: %w", h.path, err)
+	if json.Unmarshal(b, &list) != nil {
+		return fmt.Errorf("the standbys' log retention in %s is corrupt and is discarded", h.path)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -141,13 +141,13 @@ func (h *holds) save(last bool) error {
 	b, err := json.Marshal(h.list)
 	h.mu.Unlock()
 	if err != nil {
-		return fmt.Errorf("encode the standbys' holds: %w", err)
+		return fmt.Errorf("encode the standbys' log retention: %w", err)
 	}
 	if err := durable.Replace(h.fs, h.path, b); err != nil {
 		h.mu.Lock()
 		h.dirty = true
 		h.mu.Unlock()
-		return fmt.Errorf("save the standbys' holds: %w", err)
+		return fmt.Errorf("save the standbys' log retention: %w", err)
 	}
 	return nil
 }
@@ -257,7 +257,7 @@ func (h *holds) needs(group, last uint64) bool {
 func (h *holds) lasts(x *hold) bool {
 	x.loosened = ""
 	if idle := h.now().Sub(x.Seen); idle > h.silent && h.now().Sub(x.recalled) > holdGrace {
-		x.loosened = fmt.Sprintf("silent for more than %v", h.silent)
+		x.loosened = fmt.Sprintf("unreachable for more than %v", h.silent)
 	} else if h.look(); h.full != "" {
 		x.loosened = h.full
 	}
@@ -279,7 +279,7 @@ func (h *holds) look() {
 	limit := size / 100 * uint64(h.fill)
 	h.left = max(0, int64(limit)-int64(u.UsedBytes))
 	if u.UsedBytes >= limit && h.fill < 100 {
-		h.full = fmt.Sprintf("the volume is %d %% full, and may be %d %%", u.UsedBytes*100/size, h.fill)
+		h.full = fmt.Sprintf("the volume is %d %% full, and the limit is %d %%", u.UsedBytes*100/size, h.fill)
 	}
 }
 
@@ -310,7 +310,7 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 		}
 		if group, ok := x.missingFrom(firsts); ok {
 			r.State, r.Holding = HoldLost, false
-			r.Reason = strings.TrimPrefix(fmt.Sprintf("%s; what it needs next of group %d is gone: it needs a new seed", x.loosened, group), "; ")
+			r.Reason = strings.TrimPrefix(fmt.Sprintf("%s; its next entries of group %d were removed from the log: it needs a new initial snapshot", x.loosened, group), "; ")
 		}
 		r.Held = heldBytes(segments, x.After)
 		list = append(list, r)

@@ -16,7 +16,7 @@ func TestAnEvictedHoldIsLogged(t *testing.T) {
 		r.clock = r.clock.Add(time.Second)
 		r.note(fmt.Sprint("standby-", i), 0, 1, 1)
 	}
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `held: 16" subject=standby-0`) {
+	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `retained log: 16" subject=standby-0`) {
 		t.Errorf("the log has %q, want one warning that names the limit and standby-0", got)
 	}
 }

@@ -82,7 +82,7 @@ func TestAHoldEndsWithSilence(t *testing.T) {
 	if r.pass(time.Second); r.needs(1, 200) {
 		t.Error("the hold outlasts its silence")
 	}
-	if h := r.one(2); h.Holding || !strings.Contains(h.Reason, "silent") || h.Silent != 3601 {
+	if h := r.one(2); h.Holding || !strings.Contains(h.Reason, "unreachable") || h.Silent != 3601 {
 		t.Errorf("hold %+v", h)
 	}
 	if r.note("standby", 0, 1, 100); !r.needs(1, 200) {
@@ -122,7 +122,7 @@ func TestAHoldsStates(t *testing.T) {
 	if h := r.one(101); h.State != HoldExtended {
 		t.Errorf("the next entry is the log's first: %+v", h)
 	}
-	if h := r.one(102); h.State != HoldLost || h.Holding || !strings.Contains(h.Reason, "group 1 is gone: it needs a new seed") {
+	if h := r.one(102); h.State != HoldLost || h.Holding || !strings.Contains(h.Reason, "group 1 were removed from the log: it needs a new initial snapshot") {
 		t.Errorf("the next entry is gone: %+v", h)
 	}
 }

@@ -88,7 +88,7 @@ func (x *images) load() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look for images: %w", err)
+		return fmt.Errorf("list the rewind images: %w", err)
 	}
 	whole := map[string]bool{}
 	for _, name := range names {
@@ -123,7 +123,7 @@ func (x *images) read(name string) (i image, err error) {
 func (x *images) keep(i image) error {
 	b, err := json.Marshal(i)
 	if err != nil {
-		return fmt.Errorf("encode an image's record: %w", err)
+		return fmt.Errorf("encode a rewind image's record: %w", err)
 	}
 	if err := durable.Replace(x.fs, x.path(i.Number)+imageSuffix, b); err != nil {
 		return err
@@ -199,7 +199,7 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 	f.at, f.followed = n.holds.reached(n.opts.Groups)
 	drop, more := x.plan(f)
 	for range drop {
-		n.warn("an image could not be removed", x.drop())
+		n.warn("cannot remove a rewind image", x.drop())
 	}
 	// The log is longer by what is written between images.
 	early := n.mono()-x.tried < n.opts.ImageInterval && written-x.written < imageEvery*uint64(n.opts.CheckpointBytes)
@@ -207,7 +207,7 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 		return
 	}
 	x.tried, x.written = n.mono(), written
-	n.warn("no image was made of the state: this node may not be wound back, should its standby be promoted", k.makeImage(ctx))
+	n.warn("cannot create a rewind image: after a failover this node may need an initial snapshot", k.makeImage(ctx))
 }
 
 func (n *Node) warn(what string, err error) {
@@ -216,7 +216,7 @@ func (n *Node) warn(what string, err error) {
 	}
 }
 
-var errBusyCheckpoint = errors.New("no checkpoint came to what had been applied")
+var errBusyCheckpoint = errors.New("no checkpoint reached the applied index")
 
 // makeImage makes the next image: the first of the state that is on disk, another of one at or after what is applied now.
 func (k *keeper) makeImage(ctx context.Context) error {

@@ -175,9 +175,9 @@ func (g *Group) tickLead() {
 		}
 		if n.downAt == 0 || g.ticks-n.downAt > uint64(g.env.opts.ElectionTicks) {
 			n.downAt = g.ticks
-			reason := "it is silent"
+			reason := "unreachable"
 			if !g.members.member(id) {
-				reason = "it is no member any more"
+				reason = "no longer a member"
 			}
 			g.logger.Warn("declaring a node down", "node", id, "reason", reason)
 			l.control = append(l.control, g.env.opts.Codec.NodeDown(id, n.incarnation)...)

@@ -23,8 +23,8 @@ const (
 var (
 	errNotLeader   = errors.New("this node does not lead the group")
 	errCatchingUp  = errors.New("the learner is still catching up: try again later")
-	errUnfinished  = errors.New("the change was not carried out in time: is a majority of the voters up?")
-	errLostLeading = errors.New("the group's leader changed meanwhile")
+	errUnfinished  = errors.New("the membership change timed out: check that a majority of the voters is running")
+	errLostLeading = errors.New("the Raft group's leader changed during the request: try again")
 )
 
 // waiter is a change that was asked of this leader. answer is called once.
@@ -82,11 +82,11 @@ func (g *Group) admissible(q request) error {
 			return errors.New("a node needs an id above 0 and a peer address")
 		}
 		if m.member(q.node) {
-			return fmt.Errorf("node %d is a member already, at %s: remove it first", q.node, m.addresses[q.node])
+			return fmt.Errorf("node %d is already a member, at %s: remove it first", q.node, m.addresses[q.node])
 		}
 	case verbPromote:
 		if !m.learner(q.node) {
-			return fmt.Errorf("node %d is no learner of the cluster: add it first", q.node)
+			return fmt.Errorf("node %d is not a learner of the cluster: add it first", q.node)
 		}
 		return g.caughtUp(q.node)
 	case verbRemove:
@@ -101,14 +101,14 @@ func (g *Group) admissible(q request) error {
 			return fmt.Errorf("node %d is not a voter of the cluster", q.node)
 		}
 		if silent := g.env.silence(q.node); silent > g.env.electionTime() {
-			return fmt.Errorf("node %d cannot lead: nothing has come from it for %v", q.node, silent.Round(time.Millisecond))
+			return fmt.Errorf("node %d cannot lead: it has been unreachable for %v", q.node, silent.Round(time.Millisecond))
 		}
 	case verbReaddress:
 		if !slices.Equal(m.raft.GetVoters(), []uint64{q.node}) {
 			return fmt.Errorf("node %d is not the only voter: its address cannot be changed", q.node)
 		}
 	default:
-		return fmt.Errorf("unknown change %d: asked by a newer understudy", q.verb)
+		return fmt.Errorf("unknown membership change %d from a newer version: upgrade this node", q.verb)
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func (g *Group) proposeChange(w *waiter) {
 		Context: []byte(w.address),
 	}
 	if err := g.raw.ProposeConfChange(c); err != nil {
-		g.logger.Info("a membership change has to wait", "error", err)
+		g.logger.Info("membership change postponed", "error", err)
 	}
 }
 
@@ -167,7 +167,7 @@ func (g *Group) tickWaiters() {
 	for _, w := range g.waiters {
 		switch age := g.ticks - w.since; {
 		case w.verb == verbTransfer && age > t: // not asked again: raft drops proposals meanwhile
-			w.answer(fmt.Errorf("node %d did not take the leadership over in time", w.node), false)
+			w.answer(fmt.Errorf("the leadership transfer to node %d timed out", w.node), false)
 			continue
 		case age > 4*t:
 			w.answer(errUnfinished, true)

@@ -87,8 +87,8 @@ func TestMembershipChangesThatMakeNoSenseAreRefused(t *testing.T) {
 	}{
 		{"remove the last voter", "last voter", one.node.RemoveMember(ctx, 1)},
 		{"remove a stranger", "not a member", one.node.RemoveMember(ctx, 9)},
-		{"promote a stranger", "no learner", one.node.PromoteMember(ctx, 9)},
-		{"add a member at another address", "member already", one.node.AddMember(ctx, 1, "127.0.0.1:2")},
+		{"promote a stranger", "not a learner", one.node.PromoteMember(ctx, 9)},
+		{"add a member at another address", "already a member", one.node.AddMember(ctx, 1, "127.0.0.1:2")},
 		{"add node 0", "id above 0", one.node.AddMember(ctx, 0, "127.0.0.1:2")},
 		{"transfer to a stranger", "not a voter", one.node.TransferLeader(ctx, 0, 9)},
 		{"transfer an unknown group", "no group 7", one.node.TransferLeader(ctx, 7, 1)},

@@ -78,10 +78,10 @@ func Start(o Options) (*Node, error) {
 	}
 	n.log = l
 	if err := n.holds.load(); err != nil {
-		n.logger.Error("a standby may need a new seed", "error", err)
+		n.logger.Error("log retention is lost: a standby may need a new initial snapshot", "error", err)
 	}
 	if err := n.images.load(); err != nil {
-		n.logger.Error("this node cannot be wound back, should its standby be promoted", "error", err)
+		n.logger.Error("cannot load the rewind images: after a failover this node may need an initial snapshot", "error", err)
 	}
 	if err := n.open(); err != nil {
 		n.cancel()
@@ -255,11 +255,11 @@ func (n *Node) readOnly() error {
 func (n *Node) diskFull(err error) {
 	if err == nil {
 		n.full.Store(nil)
-		n.logger.Warn("the log goes on: this node takes everything again")
+		n.logger.Warn("the log is writable again: this node accepts writes")
 		return
 	}
 	n.full.Store(new(err.Error()))
-	n.logger.Error("the log has to wait: this node takes nothing until it goes on", "error", err)
+	n.logger.Error("the log cannot be written: this node is read-only until disk space or file descriptors are freed", "error", err)
 	n.tell(event{kind: eventCall, call: (*Group).giveWay})
 }
 

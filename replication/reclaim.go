@@ -142,7 +142,7 @@ func (k *keeper) round(ctx context.Context) {
 	}
 	k.reclaim(ctx)
 	if err := k.n.holds.save(false); err != nil {
-		k.n.logger.Warn("a restart may cost a standby its hold on the log", "error", err)
+		k.n.logger.Warn("cannot save log retention: after a restart a standby may need a new initial snapshot", "error", err)
 	}
 	if k.n.mono()-k.balanced > balanceTicks*k.n.opts.TickInterval {
 		k.balanced = k.n.mono()
@@ -207,7 +207,7 @@ func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	if !worthEvacuating(uses, extent, k.n.opts.LogBytesMax) {
 		return false
 	}
-	k.n.logger.Info("moving live content out of a log segment", "segment", segments[0].ID, "messages", oldest.references, "bytes", oldest.live)
+	k.n.logger.Info("moving live messages out of a log segment", "segment", segments[0].ID, "messages", oldest.references, "bytes", oldest.live)
 	return k.n.evacuate(ctx, segments[0])
 }
 
@@ -314,7 +314,7 @@ func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 		select {
 		case err := <-done:
 			if err != nil {
-				n.logger.Error("cannot move live content out of the log", "group", r.Group, "segment", s.ID, "error", err)
+				n.logger.Error("cannot move live messages out of the log", "group", r.Group, "segment", s.ID, "error", err)
 				return false
 			}
 		case <-ctx.Done():

@@ -15,7 +15,7 @@ func SoloMembership(conf []byte, id uint64, address string) ([]byte, error) {
 		return nil, err
 	}
 	if !m.member(id) {
-		return nil, fmt.Errorf("node %d is no member of the group", id)
+		return nil, fmt.Errorf("node %d is not a member of the group", id)
 	}
 	solo := membership{
 		raft:      &pb.ConfState{Voters: []uint64{id}, AutoLeave: new(false)},

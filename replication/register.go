@@ -35,7 +35,7 @@ func nonce() uint64 {
 func (g *Group) tickRegistration() {
 	t := g.env.opts.ElectionTicks
 	if g.contact > 2*t && g.me.incarnation != 0 {
-		g.unregister(fmt.Sprintf("group %d has had no leader for %v", g.id, 2*g.env.electionTime()), ErrUnregistered)
+		g.unregister(fmt.Sprintf("group %d has had no leader for %v: this node cannot reach a quorum", g.id, 2*g.env.electionTime()), ErrUnregistered)
 	}
 	if g.me.incarnation == 0 && g.ticks-g.me.askedAt >= uint64(t) {
 		g.askRegistration()
@@ -69,7 +69,7 @@ func (g *Group) registered(r *report) {
 		}
 	case g.me.incarnation == 0:
 	case me.nonce == 0:
-		g.unregister("this node was silent too long and was declared down", ErrUnregistered)
+		g.unregister("this node was unreachable for too long and was declared down", ErrUnregistered)
 		g.askRegistration()
 	case me.nonce != g.me.nonce:
 		g.unregister("another process has registered under this node's id", ErrUnregistered)

@@ -91,7 +91,7 @@ func (g *Group) reviewRetained(followers []progress) {
 			delete(g.snapshots.retained, id)
 		default:
 			if why := g.tooMuch(r); why != "" {
-				g.logger.Warn("the log is not kept any longer for a follower that needs a snapshot",
+				g.logger.Warn("no longer retaining the log for a follower that needs a snapshot",
 					"node", id, "index", r.index, "reason", why)
 				g.pause(g.ticks - r.began)
 				g.endRetention(id, r)
@@ -112,9 +112,9 @@ func (g *Group) tooMuch(r *retention) string {
 	lag, elections := g.env.opts.FollowerLagBytes, uint64(g.env.opts.ElectionTicks)
 	switch {
 	case g.ticks-r.tick > retentionElections*elections:
-		return fmt.Sprintf("it has made no progress for %d election times", retentionElections)
+		return fmt.Sprintf("it has made no progress for %d election timeouts", retentionElections)
 	case g.appended.after(max(r.index, r.match)) > retentionLags*lag+r.seen:
-		return "it takes less than is written"
+		return "it receives more slowly than the log grows"
 	case g.env.written()-r.written > lag && g.env.pressed():
 		return "the volume is too full"
 	}

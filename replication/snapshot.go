@@ -95,7 +95,7 @@ func (g *Group) cut() {
 func (g *Group) wasCut(snap Snapshot, err error, unpin func()) {
 	g.snapshots.cutting = false
 	if err != nil {
-		g.logger.Error("cannot cut a snapshot", "error", err)
+		g.logger.Error("cannot take a snapshot", "error", err)
 		unpin()
 		return
 	}
@@ -137,7 +137,7 @@ func (g *Group) streamed(to uint64, r *retention, err error) {
 	if err != nil {
 		status = raft.SnapshotFailure
 		g.pause(0) // a cut costs a checkpoint, and what was in the way may stay for a while
-		g.logger.Warn("a snapshot did not get through", "to", to, "index", r.index, "error", err)
+		g.logger.Warn("snapshot transfer failed", "to", to, "index", r.index, "error", err)
 	}
 	g.raw.ReportSnapshot(to, status)
 }

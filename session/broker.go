@@ -387,7 +387,7 @@ func (g *group) takesNothing(s *Session, why error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.sessions[s.id] == s {
-		s.disconnect(core.CodeConnectionForced, "node takes nothing for the vhost: "+why.Error())
+		s.disconnect(core.CodeConnectionForced, "node cannot accept commands for the vhost: "+why.Error())
 	}
 }
 

@@ -194,7 +194,7 @@ func TestASessionIsAttachedWhileItsConnectionGoesOn(t *testing.T) {
 		"its client is told to go":         func(_ *fakeGroup, _ *Broker, _ *Session, e *fakeEndpoint) { e.ending = true },
 		"it is lost":                       func(_ *fakeGroup, _ *Broker, s *Session, _ *fakeEndpoint) { s.Detach() },
 		"the node is no longer registered": func(_ *fakeGroup, b *Broker, _ *Session, _ *fakeEndpoint) { b.Unregistered(1, "no leader") },
-		"the node takes nothing for it": func(f *fakeGroup, _ *Broker, s *Session, _ *fakeEndpoint) {
+		"the node cannot accept commands for it": func(f *fakeGroup, _ *Broker, s *Session, _ *fakeEndpoint) {
 			f.err = errors.New("the disk is full")
 			s.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: 1}})
 			_ = s.Flush()
@@ -285,7 +285,7 @@ func TestAClientIsToldThatTheGroupTakesNothing(t *testing.T) {
 	f.err = errors.New("the disk is full")
 	s.Do(&entry.Qos{})
 	_ = s.Flush()
-	if e.closed == nil || e.closed.Code != core.CodeConnectionForced || e.closed.Text != "node takes nothing for the vhost: the disk is full" {
+	if e.closed == nil || e.closed.Code != core.CodeConnectionForced || e.closed.Text != "node cannot accept commands for the vhost: the disk is full" {
 		t.Fatalf("closed with %v", e.closed)
 	}
 	e.closed = nil

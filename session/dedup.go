@@ -73,7 +73,7 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 	case d.bridge && len(d.id) > 0:
 		d.publisher = append(d.publisher, entry.PublisherOrdered...)
 	case len(d.publisher) > 0 != d.numbered:
-		d.wrong = fmt.Sprintf("%s and %s need each other", headerPublisher, headerSequence)
+		d.wrong = fmt.Sprintf("%s and %s must be set together", headerPublisher, headerSequence)
 	case d.byMessage && len(d.id) == 0 && !d.numbered:
 		if p, err := message.ParseProperties(rec.Properties); err == nil {
 			d.id = append(d.id, p.MessageID...)
@@ -124,7 +124,7 @@ func (d *recogniser) take(key, value []byte) bool {
 	if string(key) == headerQueue {
 		name, ok := message.Value(value).(string)
 		if !ok || name == "" || len(name) > 255 {
-			d.fail("%s must be a queue's name", headerQueue)
+			d.fail("%s must be a queue name", headerQueue)
 		}
 		d.queue = append(d.queue[:0], name...)
 		return true

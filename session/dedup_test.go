@@ -77,8 +77,8 @@ func TestRecogniserRefusesWhatIsNoID(t *testing.T) {
 		"a sequence in words":       {properties("x-pub-name", "p", "x-pub-seq", "one"), "x-pub-seq must be a whole number from 1 to 9223372036854775807"},
 		"a long name":               {properties("x-pub-name", strings.Repeat("p", 129), "x-pub-seq", int64(1)), "x-pub-name must be text of 1 to 128 bytes"},
 		"a name that is no text":    {properties("x-pub-name", int32(1), "x-pub-seq", int64(1)), "x-pub-name must be text of 1 to 128 bytes"},
-		"a name without a sequence": {properties("x-pub-name", "p"), "x-pub-name and x-pub-seq need each other"},
-		"a sequence without a name": {properties("x-pub-seq", int64(1)), "x-pub-name and x-pub-seq need each other"},
+		"a name without a sequence": {properties("x-pub-name", "p"), "x-pub-name and x-pub-seq must be set together"},
+		"a sequence without a name": {properties("x-pub-seq", int64(1)), "x-pub-name and x-pub-seq must be set together"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newRecogniser(&Request{})

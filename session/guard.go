@@ -150,7 +150,7 @@ func Announces[T ~string | ~[]byte](exchange T) bool {
 }
 
 func ownExchange(name string) string {
-	return fmt.Sprintf("exchange '%s' is the broker's own: nobody else publishes to it", name)
+	return fmt.Sprintf("exchange '%s' is reserved: only the broker publishes to it", name)
 }
 
 // MayPublish returns "", or why a user may not publish a message. Topic permissions apply to the

@@ -33,5 +33,5 @@ func (b *Broker) awaitLevel(ctx context.Context, group, level uint64) error {
 }
 
 func notYet(why string) error {
-	return &Error{Code: core.CodeConnectionForced, Text: "this protocol is not served yet: " + why}
+	return &Error{Code: core.CodeConnectionForced, Text: "this protocol is not available yet: " + why}
 }

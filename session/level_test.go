@@ -16,7 +16,7 @@ func TestAnEndpointWaitsForTheFeatureLevelThatItNeeds(t *testing.T) {
 	}{
 		"it is there":             {0, "node 2 is older", ""},
 		"it is about to be there": {time.Second, "", ""},
-		"a member is older":       {time.Hour, "node 2 is older", "not served yet: node 2 is older"},
+		"a member is older":       {time.Hour, "node 2 is older", "not available yet: node 2 is older"},
 		"nobody raises it":        {time.Hour, "", "the cluster's upgrade is not finished"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -114,7 +114,7 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	}
 	what, limit := keyID, SessionIDMax
 	if !own {
-		what, limit = "the connection's name (by policy its session's id)", connectionNameMax
+		what, limit = "the connection name (which a policy uses as the session id)", connectionNameMax
 	}
 	if err := printable(what, id, 1, limit); err != nil {
 		return Request{}, err
@@ -185,7 +185,7 @@ func (w wishes) take(properties message.Table, key, canonical string) error {
 	}
 	text, ok := textOf(value)
 	if !ok {
-		return fmt.Errorf("%s is neither text, an integer nor a boolean", key)
+		return fmt.Errorf("%s must be text, an integer or a boolean", key)
 	}
 	w[canonical] = text
 	return nil
@@ -303,7 +303,7 @@ func (r *Request) readFree(w wishes) error {
 func printable(what, text string, minimum, limit int) error {
 	switch {
 	case len(text) < minimum:
-		return fmt.Errorf("%s is empty: it takes %d to %d printable bytes; leave it out to go without a session", what, minimum, limit)
+		return fmt.Errorf("%s is empty: it needs %d to %d printable bytes; omit it to connect without a named session", what, minimum, limit)
 	case len(text) > limit:
 		return fmt.Errorf("%s has %d bytes, at most %d are allowed", what, len(text), limit)
 	}

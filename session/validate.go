@@ -122,7 +122,7 @@ func checkQueue(x *entry.QueueDeclare) *Error {
 	}
 	switch {
 	case x.Name == "":
-		return invalid("queue name is empty without its line ends: choose another name")
+		return invalid("queue name is empty once line breaks are removed: choose another name")
 	case x.Generated && !x.Exclusive && strings.HasPrefix(x.Name, replyTo):
 		text := fmt.Sprintf("queue name '%s' has the prefix of direct reply-to: choose another name", x.Name)
 		return &Error{Code: core.CodeAccessRefused, Text: text}

@@ -210,7 +210,7 @@ func readMaps(headers message.Table, h *amqp10.Head, p *message.Properties) (mes
 		case key == keyCopies:
 			copies, ok := texts(pair.Value)
 			if !ok {
-				return nil, fmt.Errorf("the annotation %s is no list of strings", keyCopies)
+				return nil, fmt.Errorf("the annotation %s must be a list of strings", keyCopies)
 			}
 			headers = append(headers, message.Field{Key: "CC", Value: copies})
 		case key == keyExchange, key == keyRoutingKey, key == keyDeaths, strings.HasPrefix(key, basicPrefix), !strings.HasPrefix(key, "x-"):

@@ -57,7 +57,7 @@ func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoin
 	a.Connection = c.name
 	s, err := c.opts.Attach(ctx, a, e)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = &session.Error{Code: core.CodeConnectionForced, Text: "vhost " + a.Vhost + " has no leader that answers"}
+		err = &session.Error{Code: core.CodeConnectionForced, Text: "vhost " + a.Vhost + " is unavailable: its Raft leader does not respond; retry or connect to another node"}
 	}
 	return s, err
 }

@@ -167,7 +167,7 @@ func (c *Conn) leave(err error) {
 	for _, f := range c.takeCalls() {
 		c.contained(f)
 	}
-	c.log.Debug("connection over", "error", err)
+	c.log.Debug("connection closed", "error", err)
 }
 
 // end closes the socket and stops both goroutines.

@@ -338,8 +338,8 @@ func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
 }
 
 func TestAClientThatGoesWithoutAWordIsLoggedAndNoOther(t *testing.T) {
-	const gone = `a client is gone without closing its connection" connection="pipe -> pipe" user=guest error=EOF`
-	const cut = `nothing came of it for two of its heartbeats" connection="pipe -> pipe" user=guest heartbeat=5s`
+	const gone = `client disconnected without closing its connection" connection="pipe -> pipe" user=guest error=EOF`
+	const cut = `the client missed two heartbeats" connection="pipe -> pipe" user=guest heartbeat=5s`
 	for name, c := range map[string]struct {
 		goes func(x *toy)
 		want string // in the one line; "" for none
@@ -385,7 +385,7 @@ func TestARefusedAttachIsTheClientsToHear(t *testing.T) {
 		<-x.served
 		var e *session.Error
 		took := time.Since(began)
-		const text = "vhost v has no leader that answers"
+		const text = "vhost v is unavailable: its Raft leader does not respond; retry or connect to another node"
 		if !errors.As(refusal, &e) || e.Text != text || took != x.opts.HandshakeTimeout {
 			t.Errorf("after %v: %v", time.Since(began), refusal)
 		}

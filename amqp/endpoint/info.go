@@ -81,12 +81,12 @@ func (c *Conn) noteLoss(err error) {
 	switch {
 	case !c.attached || c.protocol.Receiver.Finished():
 	case broken != nil:
-		log.Info("a client is gone without closing its connection", "error", broken)
+		log.Info("client disconnected without closing its connection", "error", broken)
 	case c.Ending():
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		interval := time.Duration(c.silence.Load())
-		log.Info("a client is cut: nothing came of it for two of its heartbeats", "heartbeat", interval.String())
+		log.Info("closing a connection: the client missed two heartbeats", "heartbeat", interval.String())
 	default:
-		log.Info("a client is gone without closing its connection", "error", err)
+		log.Info("client disconnected without closing its connection", "error", err)
 	}
 }

@@ -68,7 +68,7 @@ func (c *Conn) burst() {
 	receiver := c.protocol.Receiver
 	for {
 		if err := receiver.Flush(); err != nil {
-			c.Close("node takes nothing now: " + err.Error()) // a session that has ended may have sent its own reason first
+			c.Close("node cannot accept commands: " + err.Error()) // a session that has ended may have sent its own reason first
 		}
 		if receiver.Finished() || c.Ending() {
 			c.expire()

@@ -117,7 +117,7 @@ func (c *Conn) rest() bool {
 func (c *Conn) readOn() error {
 	events, more, failed, err := c.readers.Next()
 	if err != nil {
-		c.log.Error("cannot read a stream: its consumer is cancelled", "channel", failed.Channel, "consumer", failed.Name, "error", err)
+		c.log.Error("cannot read a stream; cancelling its consumer", "channel", failed.Channel, "consumer", failed.Name, "error", err)
 		events = []session.Event{*failed}
 		c.Call(func() {
 			s := c.Session()

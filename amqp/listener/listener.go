@@ -65,7 +65,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 // network and of a firewall, too). It answers false if the listener is closed meanwhile.
 func (l *Listener) wait(err error) bool {
 	if before, tell := l.failed.tell(time.Now()); tell {
-		l.o.Logger.Warn("cannot accept a connection; trying again", "error", err, "failures_before", before)
+		l.o.Logger.Warn("cannot accept a connection; retrying", "error", err, "failures_before", before)
 	}
 	select {
 	case <-time.After(backoff):
@@ -85,7 +85,7 @@ func (l *Listener) full() bool {
 		return false
 	}
 	if before, tell := l.crowded.tell(time.Now()); tell {
-		l.o.Logger.Warn("a connection is refused: the limit of open files has no room for more; raise it (ulimit -n, or LimitNOFILE= of a systemd service)",
+		l.o.Logger.Warn("connection refused: the open file limit is reached; raise it (ulimit -n, or LimitNOFILE= of a systemd service)",
 			"connections_max", limit, "open_files_max", FilesMax(), "refused_before", before)
 	}
 	return true

@@ -56,11 +56,11 @@ func Parse(mechanism string, response []byte, certified bool) (Credentials, erro
 func plain(b []byte) (Credentials, error) {
 	parts := bytes.Split(b, []byte{0})
 	if len(parts) != 3 {
-		return Credentials{}, fmt.Errorf("%w: PLAIN with %d parts, wanted 3", ErrResponse, len(parts))
+		return Credentials{}, fmt.Errorf("%w: PLAIN has %d parts, expected 3", ErrResponse, len(parts))
 	}
 	c := Credentials{User: string(parts[1]), Password: string(parts[2])}
 	if z := string(parts[0]); z != "" && z != c.User {
-		return Credentials{}, fmt.Errorf("%w: PLAIN with an authorization identity of its own", ErrResponse)
+		return Credentials{}, fmt.Errorf("%w: PLAIN has an authorization identity that differs from the user", ErrResponse)
 	}
 	return c, nil
 }

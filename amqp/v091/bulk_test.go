@@ -72,12 +72,12 @@ func TestBigFramesKeepEveryBound(t *testing.T) {
 		return slices.Concat(frame(c, &wire.BasicPublish{}), header(c, 6*size+1), bytes.Repeat(wire.AppendBody(nil, c, make([]byte, size)), frames))
 	}
 	for text, in := range map[string][]byte{
-		"where the content header announced": begun(1, 7),
-		"unfinished messages":                slices.Concat(begun(1, 6), begun(2, 6), begun(3, 6), begun(4, 6), begun(5, 1)),
-		"expected method frame":              wire.AppendBody(nil, 1, make([]byte, size)),
-		"expected content body":              wire.AppendHeader(begun(1, 1), 1, classBasic, 1, make([]byte, size)),
-		"CHANNEL_ERROR":                      wire.AppendBody(nil, 900, make([]byte, size)),
-		"FRAME_ERROR":                        wire.AppendBody(begun(1, 1), 1, make([]byte, 2*size)),
+		"but the content header announced": begun(1, 7),
+		"incomplete messages":              slices.Concat(begun(1, 6), begun(2, 6), begun(3, 6), begun(4, 6), begun(5, 1)),
+		"expected method frame":            wire.AppendBody(nil, 1, make([]byte, size)),
+		"expected content body":            wire.AppendHeader(begun(1, 1), 1, classBasic, 1, make([]byte, size)),
+		"CHANNEL_ERROR":                    wire.AppendBody(nil, 900, make([]byte, size)),
+		"FRAME_ERROR":                      wire.AppendBody(begun(1, 1), 1, make([]byte, 2*size)),
 	} {
 		g := opened(t, 1, 2, 3, 4, 5)
 		g.opts.MaxMessageBytes = 6*size + 1

@@ -44,7 +44,7 @@ func (r *receiver) channel(number uint16) *channel {
 // refuseChannel closes a channel for an error that the endpoint found. It closes the channel in the
 // state machine at once, and the client's later frames on it are discarded.
 func (r *receiver) refuseChannel(number uint16, f *fault) {
-	r.log.Debug("closing a channel for its client's fault", "channel", number, "error", f)
+	r.log.Debug("closing a channel after a client error", "channel", number, "error", f)
 	ch := r.channels[number]
 	r.content.drop(&ch.content)
 	r.closeChannel(number, f)

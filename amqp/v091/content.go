@@ -111,7 +111,7 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 		return refuse(core.CodeUnexpectedFrame, id, "expected content header for class %d, got one for class %d instead", classBasic, h.Class)
 	}
 	if h.Weight != 0 {
-		return refuse(core.CodeFrameError, id, "content header with weight %d, wanted 0", h.Weight)
+		return refuse(core.CodeFrameError, id, "content header with weight %d, expected 0", h.Weight)
 	}
 	if err := message.CheckProperties(h.Properties); err != nil {
 		return refuse(core.CodeSyntaxError, id, "content header: %v", err)
@@ -157,7 +157,7 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 	}
 	n := uint64(len(piece))
 	if n > a.size-a.received {
-		return refuse(core.CodeFrameError, id, "body of %d octets where the content header announced %d", a.received+n, a.size)
+		return refuse(core.CodeFrameError, id, "body has %d bytes, but the content header announced %d", a.received+n, a.size)
 	}
 	if n == 0 {
 		if a.empties++; a.empties > emptyFramesMax {
@@ -177,7 +177,7 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	a := &ch.content
 	n := uint64(len(piece))
 	if limit := assemblies * r.opts.MaxMessageBytes; r.content.bytes+n > limit {
-		return refuse(core.CodeResourceError, wire.IDBasicPublish, "unfinished messages of this connection exceed %d bytes", limit)
+		return refuse(core.CodeResourceError, wire.IDBasicPublish, "incomplete messages of this connection exceed %d bytes", limit)
 	}
 	r.received(a, n)
 	if a.body == nil {

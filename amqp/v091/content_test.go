@@ -81,7 +81,7 @@ func TestContentFaultsCloseTheConnection(t *testing.T) {
 		{"13 header of another class", [][]byte{method, wire.AppendHeader(nil, 1, 50, 1, []byte{0, 0})}, "ReplyCode=505"},
 		{"13 weight", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})}, "ReplyCode=501"},
 		{"cut header", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 0})}, "ReplyCode=502"},
-		{"15 body beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xxxx")}, `ReplyCode=501 ReplyText="FRAME_ERROR - body of 4 octets where the content header announced 3"`},
+		{"15 body beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xxxx")}, `ReplyCode=501 ReplyText="FRAME_ERROR - body has 4 bytes, but the content header announced 3"`},
 		{"15 second body frame beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xx"), bodyOf(1, "xx")}, "ReplyCode=501"},
 		{"17 empty body frames for ever", append([][]byte{method, header(1, 3)}, slicesRepeat(bodyOf(1, ""), 17)...), "ReplyCode=501"},
 		{"18 method that interrupts content, before the header", [][]byte{method, frame(1, &wire.BasicGet{Queue: "q"})}, "ReplyCode=505"},
@@ -175,7 +175,7 @@ func Test16_UnfinishedMessagesHaveABudgetOfBytesReceived(t *testing.T) {
 	}
 	g.session.forget()
 	got := g.in(bodyOf(1, "y"))
-	if len(got) != 1 || !strings.Contains(got[0], `ReplyCode=506 ReplyText="RESOURCE_ERROR - unfinished messages of this connection exceed 1000 bytes"`) {
+	if len(got) != 1 || !strings.Contains(got[0], `ReplyCode=506 ReplyText="RESOURCE_ERROR - incomplete messages of this connection exceed 1000 bytes"`) {
 		t.Errorf("%q", got)
 	}
 }

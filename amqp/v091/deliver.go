@@ -108,7 +108,7 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 	}
 	s.traced.Logger(s.log, e).Error("cannot read a message", "channel", e.Channel, "number", e.Number, "error", err)
 	s.shared.Closing.Store(true)
-	f := &fault{code: core.CodeInternalError, text: fmt.Sprintf("cannot read message %d: the log of the node says why", e.Number)}
+	f := &fault{code: core.CodeInternalError, text: fmt.Sprintf("cannot read message %d: see the node's log", e.Number)}
 	s.notice(connectionClose(f))
 	return nil, false
 }

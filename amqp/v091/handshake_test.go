@@ -121,7 +121,7 @@ func TestHandshakeFaultsCloseTheConnection(t *testing.T) {
 		{"57 queue.declare before open", slices.Concat(toOpen, frame(1, &wire.QueueDeclare{Queue: "q"})), "COMMAND_INVALID - unexpected method in connection state opening"},
 		{"57 content before login", bodyOf(1, "x"), "ReplyCode=505"},
 		{"method frame of nothing", raw(1, 0, nil), "ReplyCode=501"},
-		{"cut arguments", raw(1, 0, []byte{0, 10, 0, 11, 0, 0, 0, 9}), "SYNTAX_ERROR - connection.start-ok: arguments are cut short"},
+		{"cut arguments", raw(1, 0, []byte{0, 10, 0, 11, 0, 0, 0, 9}), "SYNTAX_ERROR - connection.start-ok: arguments are truncated"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newRig(t)

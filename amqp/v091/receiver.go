@@ -206,7 +206,7 @@ func (r *receiver) refused(channel uint16, f *fault) {
 		return
 	}
 	if r.session != nil {
-		r.log.Info("closing a connection for its client's fault", "user", r.user, "error", f)
+		r.log.Info("closing a connection after a client error", "user", r.user, "error", f)
 	}
 	r.shared.Closing.Store(true)
 	r.out.Notify(connectionClose(f))
@@ -249,7 +249,7 @@ func heartbeat(f *wire.Frame) *fault {
 		return refuse(core.CodeUnexpectedFrame, 0, "heartbeat on channel %d", f.Channel)
 	}
 	if len(f.Payload) > 0 {
-		return refuse(core.CodeFrameError, 0, "heartbeat with a payload of %d octets", len(f.Payload))
+		return refuse(core.CodeFrameError, 0, "heartbeat with a payload of %d bytes", len(f.Payload))
 	}
 	return nil
 }
@@ -320,7 +320,7 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 // closedByClient ends the session in good order. What this connection sent is ahead of the end in the log, and what
 // any connection of this node sends from now on is behind it.
 func (r *receiver) closedByClient(m *wire.ConnectionClose) {
-	r.log.Debug("client closes", "code", m.ReplyCode, "text", m.ReplyText)
+	r.log.Debug("client closed the connection", "code", m.ReplyCode, "text", m.ReplyText)
 	if r.session != nil {
 		if r.readers.Any() { // a session that is kept goes on from there
 			r.readers.Report(true, r.session)

@@ -194,7 +194,7 @@ func TestUnreadableMessageClosesTheConnection(t *testing.T) {
 	g := opened(t, 1)
 	e := delivery(1, 1, "x")
 	e.Record = nil
-	want(t, "frames", g.tell(e, confirmed(1, 1)), `0 ConnectionClose ReplyCode=541 ReplyText="INTERNAL_ERROR - cannot read message 1: the log of the node says why"`)
+	want(t, "frames", g.tell(e, confirmed(1, 1)), `0 ConnectionClose ReplyCode=541 ReplyText="INTERNAL_ERROR - cannot read message 1: see the node's log"`)
 }
 
 func TestTheLogNamesTheTraceOfAnUnreadableMessage(t *testing.T) {

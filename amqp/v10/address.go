@@ -49,7 +49,7 @@ func targetOf(address string) (place, *fault) {
 		exchange, key, _ := strings.Cut(rest, "/")
 		p := place{exchange: unescape(exchange), key: unescape(key)}
 		if p.exchange == "" {
-			return p, refuse(invalidField, "address %q names no exchange; the default exchange is reached by /queues/NAME", address)
+			return p, refuse(invalidField, "address %q names no exchange; use /queues/NAME instead of the default exchange", address)
 		}
 		return p, nil
 	case "exchange":
@@ -96,13 +96,13 @@ func queueAt(address, kind, rest string) (place, *fault) {
 	case "amq":
 		name, ok := strings.CutPrefix(rest, "queue/")
 		if !ok {
-			return p, refuse(invalidField, "address %q names nothing here", address)
+			return p, refuse(invalidField, "address %q is not valid: use /queues/NAME or /exchanges/NAME/KEY", address)
 		}
 		p.queue = unescape(name)
 	case "":
 		p.queue, p.declare = address, true
 	default:
-		return p, refuse(invalidField, "address %q names nothing here; queues are reached by /queues/NAME, exchanges by /exchanges/NAME/KEY", address)
+		return p, refuse(invalidField, "address %q is not valid: use /queues/NAME or /exchanges/NAME/KEY", address)
 	}
 	if p.queue == "" {
 		return p, refuse(invalidField, "address %q names no queue", address)
@@ -142,7 +142,7 @@ func textOf(b []byte) (string, *fault) {
 	}
 	text, ok := amqp10.Text(value)
 	if !ok {
-		return "", refuse(invalidField, "an address is no string")
+		return "", refuse(invalidField, "an address must be a string")
 	}
 	return text, nil
 }

@@ -56,7 +56,7 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 	case x.Handle > handleMax:
 		return refuse(framingError, "handle %d is above handle-max (%d)", x.Handle, handleMax)
 	case s.links[x.Handle] != nil:
-		return refuse(handleInUse, "handle %d has a link already", x.Handle)
+		return refuse(handleInUse, "handle %d is already in use", x.Handle)
 	}
 	delete(s.gone, x.Handle)
 	r.steal(x)
@@ -132,7 +132,7 @@ func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 		return readCoordinator(x.Target, answer)
 	}
 	if x.Target == nil {
-		return refuse(invalidField, "a sender without a target")
+		return refuse(invalidField, "a sending link needs a target")
 	}
 	var target wire.Target
 	if err := wire.Decode(x.Target, &target); err != nil {

@@ -47,7 +47,7 @@ func (r *receiver) reserve(l *inLink, name string) *fault {
 		return refuse(limitExceeded, "the attach frames of a connection's links may total %d bytes: use shorter names and filters, or another connection", attachedBytesMax)
 	}
 	if l.channel = r.channels.take(name); l.channel == 0 {
-		return refuse(limitExceeded, "a connection has %d links at most", channelsMax)
+		return refuse(limitExceeded, "a connection may have at most %d links: detach some, or use another connection", channelsMax)
 	}
 	return nil
 }

@@ -158,7 +158,7 @@ func (b *browsing) load(e *session.Event) (wanted bool, err error) {
 func (b *browsing) cannotRead(number uint64, err error) {
 	if b.dropPage(); b.unreadable == number {
 		b.s.log.Error("cannot read a message", "channel", b.l.channel, "number", number, "error", err)
-		b.s.refuse(b.l, refuse(internalError, "cannot read message %d: the node's log says why", number))
+		b.s.refuse(b.l, refuse(internalError, "cannot read message %d: see the node's log", number))
 	}
 	b.unreadable = number
 }

@@ -81,7 +81,7 @@ func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *f
 		l.asks = append(l.asks, argument...)
 		return string(name), nil
 	case slices.ContainsFunc(expressions, func(d any) bool { return d == x.Descriptor }):
-		return "", refuse(notImplemented, "there are no filter expressions: on a topic use a JMS selector; on a stream publish with the annotation x-stream-filter-value, and ask for rabbitmq:stream-filter")
+		return "", refuse(notImplemented, "filter expressions are not implemented: on a topic use a JMS selector; on a stream publish with the annotation x-stream-filter-value, and use rabbitmq:stream-filter")
 	}
 	return "", refuse(notImplemented, "it is not implemented: the filters are JMS selectors, no-local and those of streams")
 }
@@ -91,7 +91,7 @@ func (l *inLink) readSelector(value any) *fault {
 	text, isText := value.(string)
 	switch {
 	case !isText:
-		return refuse(invalidField, "a selector that is no string")
+		return refuse(invalidField, "a selector must be a string")
 	case text == "":
 		return nil
 	case l.at.exchange == "" && !l.browses:

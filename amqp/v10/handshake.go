@@ -51,7 +51,7 @@ func (r *receiver) Start() {
 // login takes sasl-init.
 func (r *receiver) login(code wire.Code, list []byte) *fault {
 	if code != wire.CodeInit {
-		return refuse(notAllowed, "%v where sasl-init is due", code)
+		return refuse(notAllowed, "expected sasl-init, got %v", code)
 	}
 	var x wire.Init
 	if err := wire.DecodeList(list, &x); err != nil {
@@ -83,7 +83,7 @@ func (r *receiver) login(code wire.Code, list []byte) *fault {
 // header takes the protocol header behind a login.
 func (r *receiver) header(b []byte) *fault {
 	if string(b) != Header {
-		return refuse(framingError, "protocol header %q behind the login, wanted %q", b, Header)
+		return refuse(framingError, "protocol header %q after the login, expected %q", b, Header)
 	}
 	r.phase = awaitOpen
 	r.out.Notify(rawNotice(Header))
@@ -93,7 +93,7 @@ func (r *receiver) header(b []byte) *fault {
 // open attaches the connection.
 func (r *receiver) open(code wire.Code, list []byte) *fault {
 	if code != wire.CodeOpen {
-		return refuse(notAllowed, "%v where open is due", code)
+		return refuse(notAllowed, "expected open, got %v", code)
 	}
 	var x wire.Open
 	if err := wire.DecodeList(list, &x); err != nil {
@@ -102,7 +102,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	if r.user == "" {
 		name, err := r.world.Login(anonymous)
 		if err != nil {
-			return refuse(unauthorized, "a login is needed here: %v", err)
+			return refuse(unauthorized, "authentication is required (use SASL): %v", err)
 		}
 		r.user = name
 	}

@@ -75,7 +75,7 @@ func outcomeOf(state []byte) (how outcome, terminal bool, f *fault) {
 		how, f := modified(list)
 		return how, f == nil, f
 	}
-	return outcome{}, false, refuse(notImplemented, "the state %v of a delivery", code)
+	return outcome{}, false, refuse(notImplemented, "the delivery state %v is not implemented", code)
 }
 
 // modified reads an outcome by which a client says more.
@@ -102,7 +102,7 @@ func modified(list []byte) (how outcome, f *fault) {
 	said, _ := value.(amqp10.Map)
 	for _, p := range said {
 		if key, _ := amqp10.Text(p.Key); !strings.HasPrefix(key, "x-") {
-			return how, refuse(invalidField, "the annotation %q of a modified message: keys begin with 'x-'", key)
+			return how, refuse(invalidField, "the annotation %q of a modified outcome must begin with 'x-'", key)
 		}
 	}
 	table := convert.Table(said)

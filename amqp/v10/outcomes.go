@@ -23,7 +23,7 @@ func (r *rejection) by(queue string) []byte {
 	if r.state != nil && r.queue == queue {
 		return r.state
 	}
-	e := wire.Error{Condition: preconditionFailed, Description: "too old to tell whether it was sent before"}
+	e := wire.Error{Condition: preconditionFailed, Description: "the message is older than the deduplication window, so it may be a duplicate"}
 	if queue != "" {
 		e = wire.Error{Condition: limitExceeded, Description: fmt.Sprintf("queue '%s' exceeded maximum length", queue), Info: amqp10.Map{
 			{Key: amqp10.Symbol("queue"), Value: queue}, {Key: amqp10.Symbol("reason"), Value: amqp10.Symbol("maxlen")},

@@ -86,7 +86,7 @@ func (r *receiver) Input(b []byte) (n int) {
 		case size == 0 && len(b)-n < 4:
 			return n
 		case size > limit || size < len(Header):
-			r.refuse(refuse(framingError, "a frame of %d octets; from 8 to %d are taken", size, limit))
+			r.refuse(refuse(framingError, "a frame has %d bytes; 8 to %d are allowed", size, limit))
 			r.phase = finished // what follows cannot be read
 		case size > len(b)-n:
 			return n
@@ -151,7 +151,7 @@ func (r *receiver) refuse(f *fault) {
 	if r.phase == closing {
 		return
 	}
-	r.log.Info("closing a connection for its client's fault", "user", r.user, "error", f)
+	r.log.Info("closing a connection after a client error", "user", r.user, "error", f)
 	r.shared.Closing.Store(true)
 	if r.phase < awaitOpen {
 		r.phase = finished // there is no way to say it

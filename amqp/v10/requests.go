@@ -39,12 +39,12 @@ type request struct {
 func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte) *fault {
 	to := r.attached.byName[linkName{l.name, false}]
 	if to == nil || to.session != s || !to.at.management {
-		return refuse(preconditionFailed, "a request on link %q, and no link of that name receives from %s", l.name, managementAddress)
+		return refuse(preconditionFailed, "a request on link %q needs a link of the same name that receives from %s", l.name, managementAddress)
 	}
 	f := amqp10.FieldsOf(h.Properties)
 	id, _, path, method := f.Next(), f.Next(), f.Next(), f.Next()
 	if id == nil {
-		return refuse(invalidField, "a request without a message-id")
+		return refuse(invalidField, "a request needs a message-id")
 	}
 	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look}
 	in.Path, _ = textOf(path)

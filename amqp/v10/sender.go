@@ -227,7 +227,7 @@ func (s *sender) event(e *session.Event) {
 // cancelled is why a link's consumer has ended.
 func cancelled(l *outLink, e *session.Event) *fault {
 	if e.Code == core.CodeInternalError {
-		return refuse(internalError, "the stream of link %q cannot be read: the node's log says why", l.name)
+		return refuse(internalError, "the stream of link %q cannot be read: see the node's log", l.name)
 	}
 	return refuse(resourceDeleted, "queue of link %q was deleted", l.name)
 }

@@ -37,7 +37,7 @@ func (r *receiver) sessionFrame(channel uint16, code wire.Code, list, payload []
 		return r.begin(channel, list)
 	}
 	if s == nil {
-		return refuse(notAllowed, "%v on channel %d, where no session is", code, channel)
+		return refuse(notAllowed, "%v on channel %d, which has no session", code, channel)
 	}
 	if code == wire.CodeEnd {
 		r.endedByClient(s)
@@ -77,7 +77,7 @@ func (r *receiver) linkFrame(s *inSession, code wire.Code, list, payload []byte)
 	case wire.CodeDetach:
 		return r.detachedByClient(s, list)
 	}
-	return refuse(notAllowed, "%v in a session", code)
+	return refuse(notAllowed, "%v is not valid within a session", code)
 }
 
 func (r *receiver) begin(channel uint16, list []byte) *fault {
@@ -89,7 +89,7 @@ func (r *receiver) begin(channel uint16, list []byte) *fault {
 	case channel > channelMax:
 		return refuse(framingError, "channel %d is above channel-max (%d)", channel, channelMax)
 	case r.sessions[channel] != nil:
-		return refuse(notAllowed, "channel %d has a session already", channel)
+		return refuse(notAllowed, "channel %d already has a session", channel)
 	}
 	s := &inSession{counts: &counts{}, channel: channel, links: map[uint32]*inLink{}, gone: map[uint32]bool{},
 		defaults: map[uint16]outcome{}, incoming: x.NextOutgoingID, renewed: x.NextOutgoingID}
@@ -101,7 +101,7 @@ func (r *receiver) begin(channel uint16, list []byte) *fault {
 
 // end ends a session for its client's fault.
 func (r *receiver) end(s *inSession, f *fault) {
-	r.log.Info("ending a session for its client's fault", "user", r.user, "channel", s.channel, "error", f)
+	r.log.Info("ending a session after a client error", "user", r.user, "channel", s.channel, "error", f)
 	r.dropLinks(s)
 	s.ended = true
 	r.out.Notify(endNotice{s.channel, f})

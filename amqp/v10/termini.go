@@ -170,7 +170,7 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 		return l.resumes(held, answer, r.roomForMap())
 	}
 	if x.IncompleteUnsettled {
-		return refuse(limitExceeded, "an unsettled map that is not complete: what else the receiver has would come twice")
+		return refuse(limitExceeded, "an incomplete unsettled map is not supported, because it would duplicate deliveries: raise max-frame-size")
 	}
 	return l.reconcile(held)
 }

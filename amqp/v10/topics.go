@@ -46,7 +46,7 @@ func toTopic(annotations []byte) bool {
 func (r *receiver) checkTemporary(name string) *fault {
 	if name != r.temporary {
 		if _, ok := r.opts.Look.Queue(r.vhost, name); !ok {
-			return refuse(notFound, "no temporary topic '%.255s': it has ended with the link that made it", name)
+			return refuse(notFound, "no temporary topic '%.255s': it was deleted with the link that created it", name)
 		}
 	}
 	r.temporary = name

@@ -75,7 +75,7 @@ func (r *receiver) control(l *inLink, body []byte) *fault {
 func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	channel := r.channels.take("transaction")
 	if channel == 0 {
-		return refuse(limitExceeded, "a connection has %d links and transactions at most", channelsMax)
+		return refuse(limitExceeded, "a connection may have at most %d links and transactions", channelsMax)
 	}
 	r.declared++
 	id := binary.BigEndian.AppendUint32(nil, r.declared)

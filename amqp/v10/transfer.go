@@ -77,7 +77,7 @@ func (r *receiver) forget(a *assembly) {
 func (r *receiver) abandon(l *inLink, state []byte) {
 	a := &l.message
 	if ref := (entry.Ref{Channel: l.channel}); a.in != nil && (a.pieces || state != nil) {
-		a.in.spoilt = "a message of it was refused or aborted"
+		a.in.spoilt = "one of its messages was refused or aborted"
 	} else if a.pieces {
 		r.session.Do(&entry.ChannelClose{Ref: ref})
 		r.session.Do(&entry.ChannelOpen{Ref: ref})
@@ -90,7 +90,7 @@ func (r *receiver) abandon(l *inLink, state []byte) {
 // transfer takes a frame with a message, or a part of one.
 func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fault {
 	if s.incoming-s.told.Load() >= 2*windowFrames { // some clients count only roughly
-		return refuse(windowViolation, "a transfer beyond the window of %d", windowFrames)
+		return refuse(windowViolation, "a transfer exceeds the session's window of %d", windowFrames)
 	}
 	s.incoming++
 	if s.incoming-s.renewed >= windowFrames/2 {
@@ -104,7 +104,7 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 	case l == nil:
 		return refuse(unattachedHandle, "transfer on link %d, which is not attached", x.Handle)
 	case !l.publisher:
-		return refuse(notAllowed, "transfer on link %d, on which the client receives", x.Handle)
+		return refuse(notAllowed, "transfer on link %d, which the client attached as a receiver", x.Handle)
 	case r.takeAlike(l, x, payload):
 		return nil
 	}
@@ -122,7 +122,7 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 			return f
 		}
 	} else if x.DeliveryID.Set && x.DeliveryID.Value != a.id {
-		return refuse(notAllowed, "transfer of delivery %d in the midst of delivery %d", x.DeliveryID.Value, a.id)
+		return refuse(notAllowed, "transfer of delivery %d before delivery %d is complete", x.DeliveryID.Value, a.id)
 	}
 	a.settled = a.settled || x.Settled
 	switch {
@@ -133,7 +133,7 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 		return refuse(invalidField, "settled is %v on a link of snd-settle-mode %d", a.settled, l.mode)
 	}
 	if a.octets += uint64(len(payload)); a.octets > r.largest(l) {
-		return refuse(messageSize, "a message is larger than the largest that is taken (%d octets)", r.largest(l))
+		return refuse(messageSize, "a message exceeds the maximum size of %d bytes", r.largest(l))
 	}
 	if a.sum != nil {
 		_, _ = a.sum.Write(payload) // never fails
@@ -142,7 +142,7 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	if x.More || len(a.rest) > 0 || len(payload) > fragmentBytes {
 		a.rest = append(a.rest, payload...)
 		if r.account(a); r.gathered > gatheredMax {
-			return refuse(limitExceeded, "unfinished messages of this connection exceed %d octets", gatheredMax)
+			return refuse(limitExceeded, "incomplete messages of this connection exceed %d bytes", gatheredMax)
 		}
 		rest = a.rest
 	}
@@ -161,11 +161,11 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	case !x.DeliveryID.Set:
 		return refuse(invalidField, "the first transfer of a message has no delivery-id")
 	case len(x.DeliveryTag) > tagMax:
-		return refuse(invalidField, "a delivery-tag of %d octets; %d are taken at most", len(x.DeliveryTag), tagMax)
+		return refuse(invalidField, "a delivery-tag has %d bytes, at most %d are allowed", len(x.DeliveryTag), tagMax)
 	case x.MessageFormat.Value != 0:
 		return refuse(notImplemented, "message-format %#x is not implemented: send each message by itself, in format 0", x.MessageFormat.Value)
 	case l.received.Add(1) > l.granted.Load():
-		return refuse(transferLimit, "a transfer without credit")
+		return refuse(transferLimit, "a transfer exceeds the link's credit")
 	}
 	t, _, f := r.inTransaction(x.State)
 	l.message = assembly{under: true, id: x.DeliveryID.Value, in: t, resumed: x.Resume}
@@ -305,7 +305,7 @@ func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 	case f != nil:
 		return at, refuse(preconditionFailed, "'to' of a message: %s", f.text)
 	case address == "":
-		return at, refuse(preconditionFailed, "a message without 'to' on a link without a target")
+		return at, refuse(preconditionFailed, "a message on a link without a target needs a 'to' address")
 	case at.exchange != "" && at.exchange != r.exchange && !r.opts.Look.Exchange(r.vhost, at.exchange):
 		return at, refuse(notFound, "no exchange '%s' in vhost '%s'", at.exchange, r.vhost)
 	}
@@ -324,7 +324,7 @@ func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bo
 	if user != nil {
 		name, _ := amqp10.Parse(user)
 		if b, _ := name.(amqp10.Binary); string(b) != r.user && !r.session.Impersonates() {
-			return false, refuse(unauthorized, "user-id '%s' of a message from user '%s'", b, r.user)
+			return false, refuse(unauthorized, "the message's user-id is '%s', but the authenticated user is '%s'", b, r.user)
 		}
 	}
 	at := &l.at
@@ -345,7 +345,7 @@ func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bo
 		key, _ = textOf(subject)
 	}
 	if len(exchange) > 255 || len(key) > 255 {
-		return false, refuse(invalidField, "an exchange's name and a routing key have 255 octets at most")
+		return false, refuse(invalidField, "an exchange name or routing key may have at most 255 bytes")
 	}
 	r.names = append(append(r.names[:0], exchange...), key...)
 	r.record.Exchange, r.record.RoutingKey = r.names[:len(exchange)], r.names[len(exchange):]

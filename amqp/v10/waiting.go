@@ -44,7 +44,7 @@ func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	}
 	s.enqueue(l, question, e)
 	if question != nil && s.answers > answersMax {
-		s.refuse(l, refuse(limitExceeded, "%d questions about credit wait for the client's window", answersMax))
+		s.refuse(l, refuse(limitExceeded, "%d replies to flow frames wait for the client's session window: open the window", answersMax))
 		return
 	}
 	s.pump(x)

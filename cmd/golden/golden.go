@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-var write = flag.Bool("golden", false, "add what is new to the golden files")
+var write = flag.Bool("golden", false, "add new samples to the golden files")
 
 // Check fails the test unless file says what a format looks like now. With -golden it writes what is new there.
 func Check(t testing.TB, file, now string) {
@@ -25,8 +25,8 @@ func Check(t testing.TB, file, now string) {
 		t.Fatal(err)
 	}
 	if line, gone := Missing(string(before), now); gone {
-		t.Fatalf("%s: this is no more what a format looks like, but it lies on disks and comes from other versions:\n%s\n"+
-			"Go on with it under its number, and give a new number to what is new: interop/upgrade/DESIGN.md says how.", file, line)
+		t.Fatalf("%s: a format has changed, but data directories and other versions still use this form:\n%s\n"+
+			"Keep it under its number, and give the new form a new number: see interop/upgrade/DESIGN.md.", file, line)
 	}
 	if now == string(before) {
 		return

@@ -93,7 +93,7 @@ func (h *Held) add(dir string, port int) error {
 		return nil // another process has just removed the directory: the next port creates it again
 	}
 	if err != nil {
-		return fmt.Errorf("the lock of a port: %w", err)
+		return fmt.Errorf("open a port's lock file: %w", err)
 	}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = lock.Close()

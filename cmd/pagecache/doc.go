@@ -5,7 +5,7 @@
 // disk as the next process finds it after a kill -9, Evict drops clean pages from the cache, and
 // Cut returns the disk after a power loss.
 //
-//	disk := pagecache.New(seed)
+//	disk := pagecache.New(1)
 //	disk.FailWith(func(op errorfs.Op) error { ... })
 //	... a process that ends ...
 //	disk = disk.Restart()  // the next process

@@ -12,8 +12,8 @@
 // SyncTo. Each block of 512 or 4,096 bytes written since may instead hold the result of any of
 // those writes. A file that has grown has its old length or ends with such a block; lost blocks in
 // between are zero. Each directory independently has its entries as of its last sync, or as of any
-// later change including all earlier ones. A synced file whose name was not synced is gone. The
-// seed determines what is kept.
+// later change including all earlier ones. A synced file whose name was not synced is gone. A
+// random seed determines what is kept.
 //
 // Not guaranteed: ordering between directories, or between names and contents, which some real file
 // systems keep. Files changed directly (os.WriteFile) count as synced; a file created through FS

@@ -174,7 +174,7 @@ func (f *file) note(at int64, length int) error {
 	binary.LittleEndian.PutUint32(n.buf[16:], uint32(length))
 	binary.LittleEndian.PutUint32(n.buf[20:], uint32(was))
 	if _, err := f.File.ReadAt(n.buf[noteBytes:], at); err != nil && was > 0 {
-		return fmt.Errorf("powercut: reading what is overwritten: %w", err)
+		return fmt.Errorf("powercut: reading the bytes to be overwritten: %w", err)
 	}
 	if _, err := n.record.Write(n.buf); err != nil {
 		return fmt.Errorf("powercut: %w", err)

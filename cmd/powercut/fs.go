@@ -116,7 +116,7 @@ func (s *FS) Link(from, to string) error {
 
 func (s *FS) Rename(from, to string) error {
 	if filepath.Dir(from) != filepath.Dir(to) {
-		return fmt.Errorf("powercut: rename %s to %s: %w between folders", from, to, errors.ErrUnsupported)
+		return fmt.Errorf("powercut: rename %s to %s: %w between directories", from, to, errors.ErrUnsupported)
 	}
 	s.names.Lock()
 	defer s.names.Unlock()

@@ -54,7 +54,7 @@ func remarks(s *Span) string {
 		list = append(list, "attempt "+n)
 	}
 	if len(s.Links) > 0 {
-		list = append(list, "after the one before")
+		list = append(list, "follows the previous attempt")
 	}
 	if s.Error != "" {
 		list = append(list, s.Error)

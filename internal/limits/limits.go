@@ -79,7 +79,7 @@ var (
 	}
 	Holds = &Limit{
 		Name: "standbys and backups with retained log", Value: "16",
-		Effect: "Log is no longer held for the longest silent one, which may need a new seed.",
+		Effect: "Log retention ended for the one that was unreachable longest. It may need a new initial snapshot.",
 		Remedy: "Run fewer standbys and backups, and keep their names when they restart.",
 	}
 	Logins = &Limit{

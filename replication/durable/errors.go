@@ -38,11 +38,11 @@ func OutOfFiles(err error) error {
 	case errors.Is(err, syscall.EMFILE):
 		var limit syscall.Rlimit
 		if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
-			return fmt.Errorf("this process may not open more files (LimitNOFILE, ulimit -n): %w", err)
+			return fmt.Errorf("this process has reached its open file limit (LimitNOFILE, ulimit -n): %w", err)
 		}
-		return fmt.Errorf("this process may have %d files open, and has (LimitNOFILE, ulimit -n): %w", limit.Cur, err)
+		return fmt.Errorf("this process has reached its limit of %d open files (LimitNOFILE, ulimit -n): %w", limit.Cur, err)
 	case errors.Is(err, syscall.ENFILE):
-		return fmt.Errorf("the system may not open more files (fs.file-max): %w", err)
+		return fmt.Errorf("the system has reached its open file limit (fs.file-max): %w", err)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func (l *Log) refill() {
 	case waits(err):
 		l.setFull(err)
 	default:
-		l.o.Logger.Warn("no spare log file could be made", "error", err)
+		l.o.Logger.Warn("cannot create a spare log file", "error", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

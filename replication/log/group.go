@@ -104,14 +104,14 @@ func (g *Group) admit(entries []*raftpb.Entry, o *op) error {
 		return nil
 	}
 	if first, last := entries[0].GetIndex(), g.index.last(); first > last+1 {
-		return fmt.Errorf("log: group %d: entry %d appended after %d: a gap", g.id, first, last)
+		return fmt.Errorf("log: group %d: appending entry %d after %d would leave a gap", g.id, first, last)
 	} else if first <= last {
 		g.verified.clear()
 	}
 	next := entries[0].GetIndex()
 	for _, e := range entries {
 		if e.GetIndex() != next || len(e.Data) > dataBytesMax {
-			return fmt.Errorf("log: group %d: entry %d of %d bytes appended where %d was due", g.id, e.GetIndex(), len(e.Data), next)
+			return fmt.Errorf("log: group %d: entry %d of %d bytes is too large or out of order, expected entry %d", g.id, e.GetIndex(), len(e.Data), next)
 		}
 		g.index.put(next, makeSlot(e.GetTerm(), e.GetType(), len(e.Data)))
 		g.index.tail = append(g.index.tail, e)

@@ -96,7 +96,7 @@ func (h *header) encode() []byte {
 // headerSize answers how many bytes the header takes whose first headerFixedBytes are b. available bounds it: the file's size.
 func headerSize(b []byte, available int64) (int64, error) {
 	if string(b[8:16]) != headerMagic {
-		return 0, fmt.Errorf("it does not begin as a segment of this log does")
+		return 0, fmt.Errorf("it is not a log segment")
 	}
 	if v := binary.LittleEndian.Uint32(b[4:]); v != formatVersion {
 		return 0, fmt.Errorf("it has format version %d, this program reads %d", v, formatVersion)

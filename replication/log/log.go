@@ -89,10 +89,10 @@ func load(o Options) (*Log, *writer, error) {
 		l.dir, err = o.FS.OpenDir(o.Dir)
 	}
 	if err != nil {
-		return nil, nil, fmt.Errorf("log: the folder %s: %w", o.Dir, err)
+		return nil, nil, fmt.Errorf("log: directory %s: %w", o.Dir, err)
 	}
 	if l.lock, err = o.FS.Lock(l.path(lockName)); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("log: the folder %s is in use by another process (stop that one first): %w",
+		return nil, nil, errors.Join(fmt.Errorf("log: directory %s is in use by another process (stop that one first): %w",
 			o.Dir, err), l.dir.Close())
 	}
 	w, err := l.recover()

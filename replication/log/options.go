@@ -64,7 +64,7 @@ func (o *Options) EnsureDefaults() {
 func (o *Options) Validate() error {
 	var faults []error
 	if o.Dir == "" {
-		faults = append(faults, errors.New("log: no folder given"))
+		faults = append(faults, errors.New("log: no directory given"))
 	}
 	if o.SegmentBytes < 64<<10 || o.SegmentBytes > 1<<30 {
 		faults = append(faults, fmt.Errorf("log: segment size %d is outside 64 KiB to 1 GiB", o.SegmentBytes))
@@ -116,7 +116,7 @@ var ErrClosed = errors.New("log is closed")
 var ErrNeeded = errors.New("segment is still needed")
 
 // ErrBounds is returned by Bytes for a piece that lies outside its entry's data.
-var ErrBounds = errors.New("piece lies outside the entry")
+var ErrBounds = errors.New("range is outside the entry")
 
 // DamageError says where synced bytes are not what was written.
 type DamageError struct {
@@ -126,6 +126,6 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("log: %s is damaged at offset %d: %s; restore this node from its peers, the file is left as it is",
+	return fmt.Sprintf("log: %s is damaged at offset %d: %s; the file was not changed; replace this node or restore a backup",
 		e.File, e.Offset, e.Reason)
 }

@@ -30,7 +30,7 @@ func (g *Group) Bytes(index uint64, offset, size int) ([]byte, error) {
 	}
 	if n := s.bytes(); offset < 0 || size < 0 || offset > n || size > n-offset {
 		g.mu.Unlock()
-		return nil, fmt.Errorf("log: group %d entry %d has %d bytes, asked for %d at %d: %w", g.id, index, n, size, offset, ErrBounds)
+		return nil, fmt.Errorf("log: group %d entry %d has %d bytes, cannot read %d at %d: %w", g.id, index, n, size, offset, ErrBounds)
 	}
 	if e := g.index.entry(index); e != nil {
 		g.mu.Unlock()

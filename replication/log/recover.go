@@ -185,7 +185,7 @@ func walk(s *scanner, end seal, sealed bool, visit func(record) error) error {
 		}
 	}
 	if s.offset != end.end || s.chain != end.chain {
-		return &DamageError{File: s.path, Offset: s.offset, Reason: "it does not end as it was sealed"}
+		return &DamageError{File: s.path, Offset: s.offset, Reason: "its end differs from the one recorded when it was sealed"}
 	}
 	return nil
 }
@@ -197,7 +197,7 @@ func (s *scanner) endOrDamage(reason string) error {
 		return err
 	}
 	if at != 0 {
-		return &DamageError{File: s.path, Offset: s.offset, Reason: fmt.Sprintf("%s, and a later write at %d says that it was synced", reason, at)}
+		return &DamageError{File: s.path, Offset: s.offset, Reason: fmt.Sprintf("%s, although a later write at %d shows that it was synced", reason, at)}
 	}
 	return nil
 }
@@ -247,7 +247,7 @@ func (l *Log) settleGroups() error {
 	for _, g := range l.allGroups() {
 		if x := &g.index; x.base > x.truncated.index+1 {
 			return &DamageError{File: l.o.Dir, Offset: 0, Reason: fmt.Sprintf(
-				"entries %d to %d of group %d are missing: a segment's file is gone", x.truncated.index+1, x.base-1, g.id)}
+				"entries %d to %d of group %d are missing: a segment file was removed", x.truncated.index+1, x.base-1, g.id)}
 		}
 		if last := g.index.lastPosition().index; g.hard != nil && g.hard.GetCommit() > last {
 			g.hard = makeHardState(g.hard.GetTerm(), g.hard.GetVote(), last)

@@ -64,7 +64,7 @@ func (w *writer) again(s *scanner) error {
 	at := s.offset
 	r, err := s.next()
 	if err != nil {
-		return fmt.Errorf("log: %s reads otherwise at %d than a moment ago: %w", s.path, at, err)
+		return fmt.Errorf("log: %s changed at offset %d between two reads; check the disk: %w", s.path, at, err)
 	}
 	if r.kind == KindBarrier {
 		return nil
@@ -74,7 +74,7 @@ func (w *writer) again(s *scanner) error {
 		return err
 	}
 	if dataChecksum(data) != r.dataCRC {
-		return fmt.Errorf("log: %s reads otherwise at %d than a moment ago", s.path, at)
+		return fmt.Errorf("log: %s changed at offset %d between two reads; check the disk", s.path, at)
 	}
 	h := r.recordHeader
 	if err := w.put(&h, data); err != nil {

@@ -81,7 +81,7 @@ func (s *scanner) readHeader(id uint64) error {
 		return damage(err.Error())
 	}
 	if s.header.id != id {
-		return damage(fmt.Sprintf("it says that it is segment %d", s.header.id))
+		return damage(fmt.Sprintf("its header belongs to segment %d", s.header.id))
 	}
 	s.offset, s.chain = s.header.bytes, s.header.chain
 	return nil
@@ -116,7 +116,7 @@ func (s *scanner) next() (record, error) {
 	case !ok:
 		return r, &badRecord{"the record's checksum is wrong"}
 	case h.generation != s.header.generation():
-		return r, &badRecord{"the record is of an older use of the file"}
+		return r, &badRecord{"the record is from an earlier use of the file"}
 	case int64(payloadBytes(int(h.size))) > s.limit-r.offset:
 		return r, &badRecord{"the record is longer than the file"}
 	}
@@ -157,7 +157,7 @@ func (s *scanner) checkData(r *record) error {
 				return err
 			}
 			if want != sum {
-				return &badRecord{"the checksum of a piece of the record's data is wrong"}
+				return &badRecord{"the checksum of a chunk of the record's data is wrong"}
 			}
 			crc = addChunk(crc, sum)
 		}
@@ -202,7 +202,7 @@ func (s *scanner) checkShape(r *record) error {
 	case KindBarrier:
 		b := r.barrier
 		if r.size != barrierDataBytes || b.nonce != s.header.nonce || b.offset != s.offset || b.durable > s.offset {
-			return &badRecord{"the barrier belongs elsewhere"}
+			return &badRecord{"the barrier belongs to another file or offset"}
 		}
 		if b.chain != s.chain {
 			return &badRecord{"the barrier does not follow the record before it"}

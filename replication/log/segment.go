@@ -99,7 +99,7 @@ func (l *Log) Segments() []SegmentInfo {
 
 func (l *Log) syncDir() error {
 	if err := l.dir.Sync(); err != nil {
-		return fmt.Errorf("log: fsync of the folder %s: %w", l.o.Dir, durable.OfSync(err))
+		return fmt.Errorf("log: fsync of directory %s: %w", l.o.Dir, durable.OfSync(err))
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 	} else if durable.IsFull(err) {
 		err = fmt.Errorf("%w: %w", ErrFull, err)
 	}
-	return spare{}, fmt.Errorf("log: making %s: %w", name, err)
+	return spare{}, fmt.Errorf("log: creating %s: %w", name, err)
 }
 
 // reserve allocates a file's space, so that writes into it cannot fail for want of room and an fdatasync has no new size to record.
@@ -219,7 +219,7 @@ func (l *Log) settle(s SegmentInfo) error {
 	}
 	for i, r := range s.Groups {
 		if !l.Group(r.Group).settled(r, points[i]) { // a full disk: not everything queued was written
-			return fmt.Errorf("log: segment %d holds entries of group %d whose end is not on disk yet: %w", s.ID, r.Group, ErrNeeded)
+			return fmt.Errorf("log: segment %d holds entries of group %d whose truncation is not on disk yet: %w", s.ID, r.Group, ErrNeeded)
 		}
 	}
 	return nil
@@ -282,6 +282,6 @@ func (l *Log) fitSpares(written int64) {
 	l.spares = l.spares[1:]
 	l.sparesMu.Unlock()
 	if err := errors.Join(l.o.FS.Remove(l.sparePath(s.number)), s.file.Close()); err != nil {
-		l.o.Logger.Warn("a spare log file stays until the next start", "error", err)
+		l.o.Logger.Warn("cannot remove a spare log file; the next start removes it", "error", err)
 	}
 }

@@ -321,7 +321,7 @@ func (w *writer) end() error {
 // begin starts the next segment in a spare file, which keeps its name for now.
 func (w *writer) begin(s spare) error {
 	if w.next > segmentIDLimit {
-		return fmt.Errorf("log: segment numbers are used up")
+		return fmt.Errorf("log: segment numbers are exhausted; replace this node")
 	}
 	h := &header{id: w.next, nonce: newNonce(), seals: w.log.seals()}
 	for _, g := range w.log.allGroups() {
@@ -359,7 +359,7 @@ func (w *writer) name(spare uint64) error {
 		return err
 	}
 	w.durable = w.offset
-	w.log.o.Logger.Debug("log segment begun", "segment", s.id)
+	w.log.o.Logger.Debug("log segment started", "segment", s.id)
 	w.log.segmentsMu.Lock()
 	defer w.log.segmentsMu.Unlock()
 	if n := len(w.log.segments); n > 0 {

@@ -12,7 +12,7 @@ import (
 )
 
 // errCrowded is told where more connect than the node has room for.
-var errCrowded = errors.New("as many connections are open as the limit of open files has room for; raise it (ulimit -n, or LimitNOFILE= of a systemd service)")
+var errCrowded = errors.New("the open file limit is reached; raise it (ulimit -n, or LimitNOFILE= of a systemd service)")
 
 func (t *Transport) accept() {
 	for {
@@ -34,7 +34,7 @@ func (t *Transport) accept() {
 		case t.slots <- struct{}{}:
 		default:
 			if unsaid, say := t.knocking(0).tell(errCrowded, time.Now()); say {
-				t.opts.Logger.Warn("a peer's connection is refused", "error", errCrowded, "remote", conn.RemoteAddr(), "failures_before", unsaid)
+				t.opts.Logger.Warn("peer connection refused", "error", errCrowded, "remote", conn.RemoteAddr(), "failures_before", unsaid)
 			}
 			_ = conn.Close()
 			continue
@@ -60,7 +60,7 @@ func (t *Transport) incoming(conn net.Conn) {
 		}
 	}
 	if hungUp(err) && fr != nil {
-		t.opts.Logger.Debug("a peer has hung up", "peer", h.From)
+		t.opts.Logger.Debug("peer disconnected", "peer", h.From)
 		if h.role == roleUrgent && t.opts.HungUp != nil && t.ctx.Err() == nil {
 			t.opts.HungUp(h.From)
 		}
@@ -70,7 +70,7 @@ func (t *Transport) incoming(conn net.Conn) {
 		return
 	}
 	if unsaid, say := t.knocking(h.From).tell(err, time.Now()); say {
-		t.opts.Logger.Warn("a peer's connection ends", "peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", unsaid)
+		t.opts.Logger.Warn("peer connection closed", "peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", unsaid)
 	}
 }
 

@@ -85,7 +85,7 @@ func TestPeerThatComesBackIsToldOf(t *testing.T) {
 	c := newEnd(2)
 	c.opts.Listen = address
 	c.start(t)
-	eventually(t, "the return is told", func() bool { return strings.Contains(a.logged(), "connected to a peer again") })
+	eventually(t, "the return is told", func() bool { return strings.Contains(a.logged(), "reconnected to a peer") })
 }
 
 func TestCausesThatAlwaysDifferAreToldAFewTimesOnly(t *testing.T) {
@@ -138,7 +138,7 @@ func TestRefusedPeerIsToldOfOnceWhereItKnocks(t *testing.T) {
 		}
 	})
 	eventually(t, "some attempts", func() bool { return knocks.Load() > 6 })
-	if n := strings.Count(b.logged(), "a peer's connection ends"); n != 1 {
+	if n := strings.Count(b.logged(), "peer connection closed"); n != 1 {
 		t.Errorf("told %d times of %d attempts:\n%s", n, knocks.Load(), b.logged())
 	}
 }

@@ -42,7 +42,7 @@ type Hello struct {
 var ErrRefused = errors.New("refused")
 
 // errPeerRefuses is wrapped by a peer's refusal of this node's hello.
-var errPeerRefuses = errors.New("the peer says")
+var errPeerRefuses = errors.New("the peer reports")
 
 func (h *Hello) encode() []byte {
 	b := []byte{Version, byte(h.role), 0}
@@ -58,19 +58,19 @@ func (h *Hello) encode() []byte {
 
 func decodeHello(b []byte) (Hello, error) {
 	if len(b) == 0 {
-		return Hello{}, fmt.Errorf("%w: an empty hello", ErrRefused)
+		return Hello{}, fmt.Errorf("%w: empty handshake", ErrRefused)
 	}
 	if b[0] != Version {
-		return Hello{}, fmt.Errorf("%w: the peer says hello in version %d, this node in %d: start a release on both, all of which understand each other",
+		return Hello{}, fmt.Errorf("%w: the peer uses protocol version %d, this node %d: run released versions on both, which are all compatible",
 			ErrRefused, b[0], Version)
 	}
 	if len(b) < 20 {
-		return Hello{}, fmt.Errorf("%w: a short hello", ErrRefused)
+		return Hello{}, fmt.Errorf("%w: truncated handshake", ErrRefused)
 	}
 	h := Hello{role: role(b[1]), Fresh: b[2] != 0, From: binary.BigEndian.Uint64(b[3:]), To: binary.BigEndian.Uint64(b[11:])}
 	n, w := binary.Uvarint(b[19:])
 	if w <= 0 || n > uint64(len(b)-19-w) || h.role > roleStream {
-		return Hello{}, fmt.Errorf("%w: a malformed hello", ErrRefused)
+		return Hello{}, fmt.Errorf("%w: malformed handshake", ErrRefused)
 	}
 	rest := b[19+w:]
 	h.Cluster, h.Address = string(rest[:n]), string(rest[n:])
@@ -81,13 +81,13 @@ func decodeHello(b []byte) (Hello, error) {
 // the other's word. What members and data have to do with it is Admit's to say.
 func (t *Transport) validate(h *Hello) error {
 	if h.To != t.opts.Self {
-		return fmt.Errorf("%w: this is node %d, the peer (node %d) looked for node %d: check the members' addresses", ErrRefused, t.opts.Self, h.From, h.To)
+		return fmt.Errorf("%w: this is node %d, but the peer (node %d) expected node %d: check the members' addresses", ErrRefused, t.opts.Self, h.From, h.To)
 	}
 	if h.From == t.opts.Self || h.From == 0 {
-		return fmt.Errorf("%w: the peer calls itself node %d, as this node does: give each node an id of its own", ErrRefused, h.From)
+		return fmt.Errorf("%w: the peer has node id %d, as this node does: give each node a unique id", ErrRefused, h.From)
 	}
 	if own := t.opts.ClusterID(); own != "" && h.Cluster != "" && own != h.Cluster {
-		return fmt.Errorf("%w: node %d is of cluster %s, this node of cluster %s", ErrRefused, h.From, h.Cluster, own)
+		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s", ErrRefused, h.From, h.Cluster, own)
 	}
 	if err := t.opts.Admit(*h); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
@@ -110,7 +110,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 	fr.limit = helloBytes
 	f, err := fr.next()
 	if err != nil {
-		return nil, fmt.Errorf("no welcome: %w", err)
+		return nil, fmt.Errorf("no reply to the handshake: %w", err)
 	}
 	switch f.Kind {
 	case kindHello: // its welcome: the peer is judged as it has judged us
@@ -128,7 +128,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 	case kindRefusal:
 		return nil, fmt.Errorf("%w: %s", errPeerRefuses, f.Payload)
 	}
-	return nil, fmt.Errorf("no welcome: %w", errUnexpected)
+	return nil, fmt.Errorf("no reply to the handshake: %w", errUnexpected)
 }
 
 // hello is this node's.

@@ -161,7 +161,7 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader) error 
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	p.set(true)
 	if p.errorLog.connected() {
-		p.t.opts.Logger.Info("connected to a peer again", "peer", p.to)
+		p.t.opts.Logger.Info("reconnected to a peer", "peer", p.to)
 	}
 	err := panics.Try(p.t.opts.Logger, panics.Peer, func() error {
 		if p.role == roleBulk {

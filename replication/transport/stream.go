@@ -42,10 +42,10 @@ func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte,
 	}
 	f, err := fr.next()
 	if err != nil {
-		return fmt.Errorf("a snapshot's answer: %w", err)
+		return fmt.Errorf("read the reply to a snapshot: %w", err)
 	}
 	if f.Kind != kindTaken {
-		return fmt.Errorf("the receiver of a snapshot says: %s", f.Payload)
+		return fmt.Errorf("the receiver of a snapshot reports: %s", f.Payload)
 	}
 	return nil
 }

@@ -196,7 +196,7 @@ func TestHelloRefusalsAreLoggedOnBothSides(t *testing.T) {
 		name, want string
 		change     func(a, b *end)
 	}{
-		{"another cluster", "of cluster c1, this node of cluster c2", func(_, b *end) { b.opts.ClusterID = func() string { return "c2" } }},
+		{"another cluster", "to cluster c1, this node to cluster c2", func(_, b *end) { b.opts.ClusterID = func() string { return "c2" } }},
 		{"another node", "this is node 3", func(_, b *end) { b.opts.Self = 3 }},
 		{"no member", "node 1 is a stranger", func(_, b *end) {
 			b.opts.Admit = func(h Hello) error { return errors.New("node 1 is a stranger") }

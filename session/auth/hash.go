@@ -121,7 +121,7 @@ func CheckHash(hash, algorithm string) error {
 	} else if algorithm == AlgorithmSlow {
 		size = slowHeadBytes + slowKeyBytes
 	} else {
-		return fmt.Errorf("hashing algorithm %.64q is not known; use one of %s", algorithm,
+		return fmt.Errorf("unknown hashing algorithm %.64q; use one of %s", algorithm,
 			strings.Join([]string{AlgorithmSHA256, AlgorithmSHA512, AlgorithmMD5}, ", "))
 	}
 	if hash == "" {

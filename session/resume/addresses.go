@@ -72,7 +72,7 @@ func certify(t *tls.Config, u amqp.URI) error {
 			return fmt.Errorf("cacertfile: %w", err)
 		}
 		if t.RootCAs = x509.NewCertPool(); !t.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("cacertfile: %s holds no certificate in PEM", u.CACertFile)
+			return fmt.Errorf("cacertfile: %s contains no PEM certificate", u.CACertFile)
 		}
 	}
 	if u.CertFile != "" && u.KeyFile != "" {

@@ -53,7 +53,7 @@ func (s *Session) connect(ctx context.Context) (*attachment, error) {
 				return a, nil
 			}
 			if ctx.Err() != nil {
-				return nil, fmt.Errorf("%w (the last attempt: %w)", ctx.Err(), err)
+				return nil, fmt.Errorf("%w (last attempt: %w)", ctx.Err(), err)
 			}
 			if err := fatal(err); err != nil {
 				return nil, err
@@ -63,7 +63,7 @@ func (s *Session) connect(ctx context.Context) (*attachment, error) {
 		select {
 		case <-time.After(pause + rand.N(pause)):
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w (the last attempt: %w)", ctx.Err(), last)
+			return nil, fmt.Errorf("%w (last attempt: %w)", ctx.Err(), last)
 		}
 		pause = min(2*pause, pauseMax)
 	}
@@ -184,7 +184,7 @@ func (s *Session) settleIn(a *attachment) (how EventKind, err error) {
 func (s *Session) compare(now status) (EventKind, error) {
 	switch {
 	case now.generation < s.generation:
-		return 0, fmt.Errorf("this cluster is of generation %d and another one was promoted in its place (%d)", now.generation, s.generation)
+		return 0, fmt.Errorf("this cluster (generation %d) is a former primary: its standby was promoted (generation %d)", now.generation, s.generation)
 	case now.generation > s.generation && s.address != "":
 		return Promoted, nil
 	case now.new:
@@ -197,10 +197,10 @@ func (s *Session) compare(now status) (EventKind, error) {
 func ask(ch *amqp.Channel) (status, error) {
 	d, ok, err := ch.Get("amq.session", true)
 	if err == nil && !ok {
-		err = errors.New("there is none")
+		err = errors.New("the broker returned no status")
 	}
 	if err != nil {
-		return status{}, fmt.Errorf("ask for the session's state: %w", err)
+		return status{}, fmt.Errorf("read the session's status: %w", err)
 	}
 	generation, _ := d.Headers["x-session-generation"].(int64)
 	return status{new: d.Headers["x-session-state"] == "new", generation: generation}, nil

@@ -24,10 +24,10 @@ type Method interface {
 }
 
 // ErrTruncated says that arguments end before their last field.
-var ErrTruncated = errors.New("arguments are cut short")
+var ErrTruncated = errors.New("arguments are truncated")
 
 // ErrTrailing says that octets follow the last argument.
-var ErrTrailing = errors.New("octets follow the last argument")
+var ErrTrailing = errors.New("unexpected bytes after the last argument")
 
 // SplitMethod reads the ids at the start of a method frame's payload.
 func SplitMethod(payload []byte) (id ID, args []byte, ok bool) {

@@ -16,7 +16,7 @@ type fields map[string]any
 func fieldsOf(body any) (fields, error) {
 	m, ok := body.(amqp10.Map)
 	if !ok && body != nil {
-		return nil, errors.New("it is no map")
+		return nil, errors.New("it must be a map")
 	}
 	f := fields{}
 	for _, p := range m {

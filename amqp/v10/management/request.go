@@ -38,7 +38,7 @@ func Begin(r *Request) (Response, *Step) {
 	for i, p := range parts {
 		text, err := url.PathUnescape(p)
 		if err != nil {
-			return wrong("path '%s' is not percent-encoded: %v", r.Path, err)
+			return wrong("path '%s' has invalid percent-encoding: write %% as %%25", r.Path)
 		}
 		if parts[0] != "bindings" { // whose names are encoded a second time
 			parts[i] = text
@@ -48,12 +48,12 @@ func Begin(r *Request) (Response, *Step) {
 		if x.method == r.Method && x.kind == parts[0] && x.parts == len(parts) && (x.last == "" || x.last == parts[len(parts)-1]) {
 			name := parts[min(1, len(parts)-1)]
 			if name == "" {
-				return wrong("%s %s names nothing", r.Method, path)
+				return wrong("%s %s has an empty name", r.Method, path)
 			}
 			return x.begin(r, name, query)
 		}
 	}
-	return Response{404, "there is no " + r.Method + " " + path}, nil
+	return Response{404, "no such operation: " + r.Method + " " + path}, nil
 }
 
 // routes are what can be asked for: GET /queues/Q and so on.

@@ -30,7 +30,7 @@ func Split(b []byte) (code Code, list, rest []byte, err error) {
 		return code, b[:n], b[n:], nil
 	}
 	if _, _, err = amqp10.Next(b); err == nil {
-		err = fmt.Errorf("%w: %v is no list", amqp10.ErrMalformed, code)
+		err = fmt.Errorf("%w: %v must be a list", amqp10.ErrMalformed, code)
 	}
 	return code, nil, nil, err
 }
@@ -50,7 +50,7 @@ func listBytes(b []byte) int {
 
 func descriptor(b []byte) (Code, []byte, error) {
 	if len(b) == 0 || b[0] != 0 {
-		return 0, nil, fmt.Errorf("%w: no descriptor where a composite value is due", amqp10.ErrMalformed)
+		return 0, nil, fmt.Errorf("%w: expected the descriptor of a composite value", amqp10.ErrMalformed)
 	}
 	first, rest, err := amqp10.Next(b[1:])
 	if err != nil {
@@ -77,7 +77,7 @@ func Is(b []byte, code Code) bool {
 func Decode(b []byte, x Composite) error {
 	code, list, _, err := Split(b)
 	if err == nil && code != x.Code() {
-		err = fmt.Errorf("%w: %v where %v is due", amqp10.ErrMalformed, code, x.Code())
+		err = fmt.Errorf("%w: got %v, expected %v", amqp10.ErrMalformed, code, x.Code())
 	}
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func readFields(list []byte, x Composite) error {
 		f.next("", false)
 	}
 	if f.err == nil && len(f.b) > 0 {
-		f.err = fmt.Errorf("%w: %v has %d octets behind its last field", amqp10.ErrMalformed, f.code, len(f.b))
+		f.err = fmt.Errorf("%w: %v has %d bytes after its last field", amqp10.ErrMalformed, f.code, len(f.b))
 	}
 	return f.err
 }
@@ -212,7 +212,7 @@ func (f *fields) next(name string, required bool) []byte {
 }
 
 func (f *fields) wrong(name string) {
-	f.err = fmt.Errorf("%w: %s of %v is of another type", amqp10.ErrMalformed, name, f.code)
+	f.err = fmt.Errorf("%w: %s of %v has the wrong type", amqp10.ErrMalformed, name, f.code)
 }
 
 // integer reads an unsigned integer of at most so many octets; other is its value where it is missing.

@@ -35,11 +35,11 @@ func FrameBytes(b []byte) int {
 // ReadFrame reads a frame of which b is exactly the octets.
 func ReadFrame(b []byte) (Frame, error) {
 	if len(b) < headerBytes {
-		return Frame{}, fmt.Errorf("%w: a frame of %d octets", ErrFraming, len(b))
+		return Frame{}, fmt.Errorf("%w: a frame of %d bytes", ErrFraming, len(b))
 	}
 	offset := 4 * int(b[4])
 	if offset < headerBytes || offset > len(b) {
-		return Frame{}, fmt.Errorf("%w: the data of a frame of %d octets begins at %d", ErrFraming, len(b), offset)
+		return Frame{}, fmt.Errorf("%w: a frame of %d bytes has its data at offset %d", ErrFraming, len(b), offset)
 	}
 	if b[5] > TypeSASL {
 		return Frame{}, fmt.Errorf("%w: a frame of type %d", ErrFraming, b[5])

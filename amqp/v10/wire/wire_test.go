@@ -130,11 +130,11 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 		b     []byte
 		names string
 	}{
-		{&Attach{}, Append(nil, &Flow{}), "flow where attach is due"},
+		{&Attach{}, Append(nil, &Flow{}), "got flow, expected attach"},
 		{&Attach{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeAttach), Value: amqp10.List{"l"}}), "attach lacks handle"},
-		{&Attach{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeAttach), Value: amqp10.List{"l", "h"}}), "handle of attach is of another type"},
-		{&Close{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeClose), Value: "x"}), "close is no list"},
-		{&Close{}, []byte("\x45"), "no descriptor"},
+		{&Attach{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeAttach), Value: amqp10.List{"l", "h"}}), "handle of attach has the wrong type"},
+		{&Close{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeClose), Value: "x"}), "close must be a list"},
+		{&Close{}, []byte("\x45"), "expected the descriptor"},
 		{&Close{}, amqp10.Append(nil, amqp10.Described{Descriptor: amqp10.Symbol("no:such:list"), Value: amqp10.List{}}), "unknown descriptor"},
 	} {
 		if err := Decode(c.b, c.into); !errors.Is(err, amqp10.ErrMalformed) || !strings.Contains(err.Error(), c.names) {

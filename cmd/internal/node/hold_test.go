@@ -128,7 +128,7 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 	})
 	asking()
 	eventually(t, "the hold is lost once nobody asks any more", func() bool { return only(t, source).State == "lost" })
-	if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "silent for more than 12s") || !strings.Contains(h.Reason, "new seed") {
+	if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "unreachable for more than 12s") || !strings.Contains(h.Reason, "new initial snapshot") {
 		t.Errorf("lost: %+v", h)
 	}
 

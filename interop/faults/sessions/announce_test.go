@@ -67,6 +67,6 @@ func TestNobodyElsePublishesToTheBrokersExchanges(t *testing.T) {
 		}
 		closed := a.next("channel.close")
 		want(t, exchange, closed.Number(0), 403)
-		hasText(t, exchange, closed.Text(1), "the broker's own")
+		hasText(t, exchange, closed.Text(1), "only the broker publishes")
 	}
 }

@@ -275,5 +275,5 @@ func TestTheHelpersExampleRuns(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
-	hasText(t, "what it prints", out.String(), "attached "+c.Node(1).AMQP, "resumed ", "20000 orders published, 20000 worked off")
+	hasText(t, "what it prints", out.String(), "attached "+c.Node(1).AMQP, "resumed ", "20000 orders published, 20000 processed")
 }

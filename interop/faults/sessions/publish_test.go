@@ -102,11 +102,11 @@ func TestSequencesGoForwards(t *testing.T) {
 func TestBadSequencesAndIDsCloseTheChannel(t *testing.T) {
 	c := shared()
 	for text, headers := range map[string]table{
-		"x-pub-seq must be a whole number from 1":   {"x-pub-name": "p", "x-pub-seq": int64(math.MinInt64)}, // 2^63
-		"x-pub-seq must be a whole number":          {"x-pub-name": "p", "x-pub-seq": int64(0)},
-		"x-pub-name and x-pub-seq need each other":  {"x-pub-seq": int64(1)},
-		"x-pub-name must be text of 1 to 128 bytes": {"x-pub-name": strings.Repeat("p", 129), "x-pub-seq": int64(1)},
-		"x-dedup-id must be text of 1 to 1024":      {"x-dedup-id": strings.Repeat("i", 1025)},
+		"x-pub-seq must be a whole number from 1":       {"x-pub-name": "p", "x-pub-seq": int64(math.MinInt64)}, // 2^63
+		"x-pub-seq must be a whole number":              {"x-pub-name": "p", "x-pub-seq": int64(0)},
+		"x-pub-name and x-pub-seq must be set together": {"x-pub-seq": int64(1)},
+		"x-pub-name must be text of 1 to 128 bytes":     {"x-pub-name": strings.Repeat("p", 129), "x-pub-seq": int64(1)},
+		"x-dedup-id must be text of 1 to 1024":          {"x-dedup-id": strings.Repeat("i", 1025)},
 	} {
 		a := connect(t, c.Node(1).URL(), session(unique("s")))
 		b := rawclient.AppendCall(nil, 1, "basic.publish", "", "q")

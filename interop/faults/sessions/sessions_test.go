@@ -190,7 +190,7 @@ func TestBadSessionsAreRefusedWithAClearText(t *testing.T) {
 		"129 bytes":  {table{"x-session-id": strings.Repeat("x", 129)}, "129 bytes, at most 128"},
 		"binary":     {table{"x-session-id": "\x00\xff"}, "only printable text"},
 		"expiry":     {table{"x-session-id": "x", "x-session-expiry": "soon"}, "must be a number of seconds"},
-		"a table":    {table{"x-session-id": table{}}, "neither text"},
+		"a table":    {table{"x-session-id": table{}}, "must be text"},
 		"inflight":   {table{"x-session-id": "x", "x-session-inflight": "both"}, "must be one of redeliver, keep"},
 		"by no name": {table{"x-session-id": "x", "x-session-scope": "connection-name"}, "connection_name"},
 	} {

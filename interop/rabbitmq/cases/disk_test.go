@@ -31,7 +31,7 @@ func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	publisher.confirming()
 	room, err := n.FullDisk()
 	must(t, err)
-	const full = "connection.close 320 CONNECTION_FORCED - node takes nothing for the vhost: node is read-only: "
+	const full = "connection.close 320 CONNECTION_FORCED - node cannot accept commands for the vhost: node is read-only: "
 	confirmed, end := publisher.publishUntilRefused("before")
 	closed := strings.HasPrefix(end.String(), full) && strings.Contains(end.String(), "disk is full")
 	if !closed && end.String() != "connection.blocked low on disk" { // where the alarm was sooner than the publish

@@ -16,7 +16,7 @@ import (
 const queue = "example.orders"
 
 func main() {
-	orders := flag.Int("orders", 1000, "how many")
+	orders := flag.Int("orders", 1000, "number of orders")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -53,7 +53,7 @@ func run(ctx context.Context, urls []string, orders int) error {
 		select {
 		case d := <-c.Deliveries():
 			if want := fmt.Sprintf("order %d", n); string(d.Body) != want {
-				return fmt.Errorf("%q came, not %q: %w", d.Body, want, c.Err())
+				return fmt.Errorf("received %q, expected %q: %w", d.Body, want, c.Err())
 			}
 			if err := d.Ack(false); err != nil {
 				return err
@@ -63,7 +63,7 @@ func run(ctx context.Context, urls []string, orders int) error {
 		}
 	}
 	err = errors.Join(<-published, s.Close(ctx))
-	fmt.Printf("%d orders published, %d worked off\n", orders, orders)
+	fmt.Printf("%d orders published, %d processed\n", orders, orders)
 	return err
 }
 
