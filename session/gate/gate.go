@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Group is what the gate needs of a data group on this node; *store.Group is one.
+// Group is the gate's view of a group on this node. *store.Group implements it.
 type Group interface {
 	Applied() (index, term uint64)
 	View(f func(*core.Machine))
@@ -22,30 +22,30 @@ type Group interface {
 type Options struct {
 	Groups   map[uint64]Group // data groups
 	System   Group
-	Dispatch func(group uint64, fx *core.Effects) // where effects go; session.Broker's
-	// Leads says whether this node leads a group; Propose has a command about local facts proposed in it.
+	Dispatch func(group uint64, fx *core.Effects) // receives the effects: Broker.Dispatch
+	// Leads reports whether this node leads a group. Propose proposes a local command in it.
 	Leads   func(group uint64) bool
 	Propose func(group uint64, cmd entry.Command) error
 	Cluster func() string // this cluster's UUID
 	Now     func() time.Time
-	// Changed hears of each change of a group's gate that was applied here; may be nil.
+	// Changed is called for each change of a group's gate that this node applies; may be nil.
 	Changed func(group uint64, state entry.GateState, standby, why string)
 	// Connected reports whether a session still has its client on this node; nil means always.
 	Connected func(group, session uint64) bool
-	// Disconnect closes the connection of a session that has too much held; may be nil.
+	// Disconnect closes the connection of a session with too many held effects; may be nil.
 	Disconnect func(group, session uint64, reason string)
 }
 
-// Gate is a node's. See the package's documentation.
+// Gate holds a node's effects until a standby has their entries. See the package documentation.
 type Gate struct {
 	o      Options
 	groups map[uint64]*group
 
-	mu       sync.Mutex // guards standbys; inside a group's
+	mu       sync.Mutex // guards standbys; taken after a group's mu
 	standbys map[string]*standby
 }
 
-// standby is how far one is.
+// standby is the replication progress of one standby.
 type standby struct {
 	covered map[uint64]uint64 // by group, the system group included
 	heard   time.Time
@@ -56,28 +56,28 @@ type group struct {
 	gate *Gate
 	id   uint64
 	g    Group
-	on   atomic.Bool // a vhost has a policy: something may have to wait, or to be slowed
+	on   atomic.Bool // a vhost has a policy, so effects may have to wait
 
-	// strict is set while a vhost is in mode sync: its streams need marks.
+	// strict is set while a vhost is in mode sync, so that its streams' positions are tracked.
 	strict  atomic.Bool
 	streams horizons
 
 	mu       sync.Mutex
 	link     core.Link
 	confirms []core.Confirm
-	behind   map[string]bool             // vhosts whose standby is too far behind at present
+	behind   map[string]bool             // vhosts whose replication lag is over their limit
 	modes    map[string]core.ConfirmMode // vhosts that wait at present
 	vhosts   map[uint64]string           // cache of the sessions' vhosts
 	owners   map[uint64]string           // cache of the streams' vhosts
 	held     map[uint64]*backlog         // by session
 	released chan struct{}               // closed by the next release; nil while Await has no caller
-	samples  []sample                    // what was applied when, and is not covered
+	samples  []sample                    // when each entry that the standby lacks was applied
 	fx       core.Effects                // scratch
 	decided  decision
 }
 
-// unknownVhost is the vhost of a session or stream that the machine has already removed. It waits
-// as the strictest vhost of the group does.
+// unknownVhost is the vhost of a session or stream that the state machine has already removed. It
+// waits as the strictest vhost of the group does.
 const unknownVhost = ""
 
 // position is a point in the log of a data group and in the log of the system group.
@@ -93,7 +93,7 @@ type sample struct {
 	at    time.Time
 }
 
-// New makes a node's gate; it knows of policies and of gates that are up already.
+// New returns a node's gate, with the policies and gate states that the groups already have.
 func New(o Options) *Gate {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -118,7 +118,7 @@ func New(o Options) *Gate {
 	return x
 }
 
-// Dispatch passes on a run of effects of a group, or parts of it later. Like session.Broker's it is called from the apply
+// Dispatch passes a group's effects on, and holds those that must wait. It is called from the apply
 // goroutine.
 func (x *Gate) Dispatch(id uint64, fx *core.Effects) {
 	g := x.groups[id]
@@ -127,7 +127,7 @@ func (x *Gate) Dispatch(id uint64, fx *core.Effects) {
 		return
 	}
 	if fx.Linked {
-		g.refresh() // ahead of the run's other effects: at worst one waits that need not
+		g.refresh() // before the other effects: at worst one waits needlessly
 	}
 	if !g.on.Load() {
 		x.o.Dispatch(id, fx)
@@ -136,7 +136,8 @@ func (x *Gate) Dispatch(id uint64, fx *core.Effects) {
 	g.dispatch(fx)
 }
 
-// Covered takes a standby's word: it has a group's entries up to index for good. It says whether that is more than was known.
+// Covered records that a standby has a group's entries up to index durably. It reports whether that
+// is more than was known.
 func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	x.mu.Lock()
 	s := x.standbys[name]
@@ -162,7 +163,7 @@ func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	return true
 }
 
-// standbysMax bounds how many names are remembered, beyond those heard of lately.
+// Beyond standbysMax names, standbys that have been unreachable for silentAfter are forgotten.
 const (
 	standbysMax = 64
 	silentAfter = 2 * time.Second
@@ -190,8 +191,8 @@ func (x *Gate) Position(name string, id uint64) uint64 {
 	return 0
 }
 
-// Wants says whether anything waits for standbys in a group: positions should be told at once then. The system group's
-// count wherever one's do.
+// Wants reports whether anything in a group waits for standbys, which should then report their
+// positions without delay. For the system group that is so if it is for any data group.
 func (x *Gate) Wants(id uint64) bool {
 	if g := x.groups[id]; g != nil {
 		return g.on.Load()
@@ -211,7 +212,7 @@ func (g *group) applied() (p position) {
 	return p
 }
 
-// covered returns how far the standby that holds the gate is. g.mu is held.
+// covered returns the synchronous standby's position. g.mu is held.
 func (g *group) covered() position {
 	x := g.gate
 	x.mu.Lock()
@@ -225,14 +226,14 @@ func (g *group) covered() position {
 
 const systemGroup = 0
 
-// Refresh has the gate look at a group anew that has changed without effects: a snapshot was installed.
+// Refresh rereads a group that has changed without effects, by the installation of a snapshot.
 func (x *Gate) Refresh(id uint64) {
 	if g := x.groups[id]; g != nil {
 		g.refresh()
 	}
 }
 
-// refresh looks at the group's policies and gate anew.
+// refresh rereads the group's policies and gate state.
 func (g *group) refresh() {
 	g.mu.Lock()
 	was := g.link
@@ -243,7 +244,7 @@ func (g *group) refresh() {
 	now := g.link
 	changed := now.Confirms != was.Confirms || now.ConfirmsFor != was.ConfirmsFor
 	if changed {
-		g.decided = decision{} // it was applied, or overtaken
+		g.decided = decision{} // the decision was applied or superseded
 	}
 	g.mu.Unlock()
 	if changed {
@@ -251,8 +252,8 @@ func (g *group) refresh() {
 	}
 }
 
-// set finds out which vhosts wait: those in mode sync, and those in mode bounded while the standby
-// is too far behind. It reports whether that has changed. g.mu is held.
+// set determines which vhosts wait: those in mode sync, and those in mode bounded while the lag is
+// over their limit. It reports whether that has changed. g.mu is held.
 func (g *group) set(now time.Time) (changed bool) {
 	modes, behind := map[string]core.ConfirmMode{}, map[string]bool{}
 	for _, c := range g.confirms {
@@ -287,14 +288,14 @@ func (g *group) mode(vhost string) core.ConfirmMode {
 	return core.ConfirmSync
 }
 
-// holds says whether a standby holds the gate of a vhost.
+// holds reports whether a vhost's policy is in force, which needs a synchronous standby.
 func (g *group) holds(c *core.Confirm) bool {
 	return g.link.Role != core.RoleStandby &&
 		(g.link.Confirms == entry.GateUp || g.link.Confirms == entry.GateDegraded && c.Degrade < 0)
 }
 
-// late says whether the standby is further behind than a vhost's policy has it. Once it was, it has to come to half of that: at
-// the bound publishers would be stopped and let go at every look.
+// late reports whether the replication lag exceeds a vhost's limit. Once it has, it must fall to
+// half the limit, so that publishers are not blocked and unblocked at every check.
 func (g *group) late(c *core.Confirm, now time.Time) bool {
 	bound := time.Duration(c.MaxLag) * time.Millisecond
 	if g.behind[c.Vhost] {
@@ -337,9 +338,9 @@ func (g *group) release() {
 	}
 }
 
-// Await returns once the standby has all that this node has applied of a group by now, if the vhost
-// is in mode sync, and otherwise at once. Code that reads messages from the machine without an
-// effect calls it between reading and answering. The error is that of ctx.
+// Await blocks, for a vhost in mode sync, until the standby has everything that this node has
+// applied of the group so far. Code that reads messages from the state machine without an effect
+// calls it between reading and replying. The error is that of ctx.
 func (x *Gate) Await(ctx context.Context, id uint64, vhost string) error {
 	g := x.groups[id]
 	if g == nil || !g.strict.Load() {
