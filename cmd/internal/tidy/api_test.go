@@ -20,15 +20,15 @@ func TestSurfaceOfGoAPI(t *testing.T) {
 	surface.Check(t, "api.txt", currentAPI(t))
 }
 
-// supported is the one package that applications are meant to import.
-const supported = "session/resume"
+// supported are the packages that applications are meant to import.
+var supported = []string{"session/resume", "cmd/understudy/understudytest"}
 
 func TestPublicPackagesSayThatTheyAreNotSupported(t *testing.T) {
 	for _, f := range allSources(t) {
 		if !public(f) || !strings.HasSuffix(f.path, "/doc.go") {
 			continue
 		}
-		if says := strings.Contains(f.ast.Doc.Text(), "Not a supported API"); says == (f.dir == supported) {
+		if says := strings.Contains(f.ast.Doc.Text(), "Not a supported API"); says == slices.Contains(supported, f.dir) {
 			t.Errorf(`%s: every public package except %s says "Not a supported API"; new packages belong below an internal/`,
 				f.path, supported)
 		}
