@@ -114,7 +114,7 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"policies", "set", "p", "x", "max-length=1"}, 2, "JSON object"},
 		{[]string{"publish", "q", "x", "--amqp-url", "amqp://" + nobody + "/"}, 1, "connect"},
 		{[]string{"recover", "--data", "/no/such/folder"}, 2, "--force-new-cluster"},
-		{[]string{"dump-log", "--data", t.TempDir()}, 1, "no node's data folder"},
+		{[]string{"dump-log", "--data", t.TempDir()}, 1, "not the data directory of a node"},
 		{[]string{"backup", "run", "--to", "."}, 2, "--source: it must name"},
 		{[]string{"backup", "run", "--source", "127.0.0.1:1"}, 2, "--to must name"},
 		{[]string{"backup", "run", "--source", "127.0.0.1:1", "--to", "/no/such/folder"}, 2, "/no/such/folder does not exist: mount"},
@@ -139,7 +139,7 @@ func TestVerbsForAStoppedNodeMakeNothingWhereAPathIsMisspelled(t *testing.T) {
 		{"link", "rejoin", "--source", "127.0.0.1:1", "--link-token-file", "/no/such/file"},
 	} {
 		_, text, code := run(t, append(args, "--data", misspelled)...)
-		if code != exitFailure || !strings.Contains(text, misspelled+" is no node's data folder") {
+		if code != exitFailure || !strings.Contains(text, misspelled+" is not the data directory of a node") {
 			t.Errorf("%v: exit %d:\n%s", args, code, text)
 		}
 		if _, err := os.Stat(misspelled); !errors.Is(err, fs.ErrNotExist) {

@@ -64,7 +64,7 @@ type Dir struct {
 }
 
 // ErrNoData is returned for a directory that no node has used.
-var ErrNoData = errors.New("no node's data folder")
+var ErrNoData = errors.New("not the data directory of a node")
 
 // OpenUsed is Open for tools that work on a stopped node. For a misspelled path it creates nothing
 // and returns ErrNoData.
@@ -110,9 +110,9 @@ func lockDir(fs vfs.FS, path string, by Program) (*Dir, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = lock.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data folder %s is in use by another process: stop it, or give this one its own --data", path)
+			return nil, fmt.Errorf("data directory %s is in use by another process: stop it, or give this process its own --data", path)
 		}
-		return nil, fmt.Errorf("lock data folder %s: %w", path, err)
+		return nil, fmt.Errorf("lock data directory %s: %w", path, err)
 	}
 	return &Dir{fs: fs, path: path, lock: lock, program: by}, nil
 }
@@ -120,14 +120,14 @@ func lockDir(fs vfs.FS, path string, by Program) (*Dir, error) {
 // unusable adds the remedy to an error of the file system.
 func unusable(path string, err error) error {
 	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("data folder %s: %w (user id %d has to be able to write there: chown it, or name another folder by --data)", path, err, os.Getuid())
+		return fmt.Errorf("data directory %s: %w (user id %d needs write access: chown it, or choose another directory with --data)", path, err, os.Getuid())
 	}
-	return fmt.Errorf("data folder %s: %w (--data names another)", path, err)
+	return fmt.Errorf("data directory %s: %w (choose another with --data)", path, err)
 }
 
 func (d *Dir) read() error {
 	if _, err := d.fs.Stat(filepath.Join(d.path, restoringFile)); err == nil {
-		return fmt.Errorf("data folder %s is half restored: run understudy restore again, which begins anew there", d.path)
+		return fmt.Errorf("data directory %s is half restored: run understudy restore again, which starts over", d.path)
 	}
 	name := filepath.Join(d.path, IdentityFile)
 	b, err := d.ReadFile(IdentityFile)
@@ -136,10 +136,10 @@ func (d *Dir) read() error {
 		return d.refuseForeign()
 	}
 	if err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if err := json.Unmarshal(b, &d.identity); err != nil {
-		return fmt.Errorf("%s is damaged: %w; restore it, or replace this member with an empty --data", name, err)
+		return fmt.Errorf("%s is damaged: it is not valid JSON; restore it, or replace this member with an empty --data", name)
 	}
 	if d.identity.Format < 1 {
 		return fmt.Errorf("%s is damaged: it names no format; restore it, or replace this member with an empty --data", name)
@@ -151,7 +151,7 @@ func (d *Dir) read() error {
 func (d *Dir) refuseForeign() error {
 	for _, name := range []string{LogDir, StoreDir} {
 		if _, err := d.fs.Stat(filepath.Join(d.path, name)); err == nil {
-			return fmt.Errorf("data folder %s has a %s but no %s: restore that file, or use an empty --data", d.path, name, IdentityFile)
+			return fmt.Errorf("data directory %s has a %s but no %s: restore that file, or use an empty --data", d.path, name, IdentityFile)
 		}
 	}
 	return nil
@@ -175,11 +175,11 @@ func (d *Dir) Claim(want Identity) error {
 		return d.write(want)
 	}
 	if d.identity.NodeID != want.NodeID {
-		return fmt.Errorf("data folder %s belongs to node %d, not to node %d: start with --node-id %d or with another --data",
+		return fmt.Errorf("data directory %s belongs to node %d, not to node %d: start with --node-id %d or with another --data",
 			d.path, d.identity.NodeID, want.NodeID, d.identity.NodeID)
 	}
 	if d.identity.Groups != want.Groups {
-		return fmt.Errorf("data folder %s was made with --groups %d, which is fixed at the first start: start with it, not with %d",
+		return fmt.Errorf("data directory %s was created with --groups %d, which cannot be changed: start with that value, not with %d",
 			d.path, d.identity.Groups, want.Groups)
 	}
 	if d.identity.Version == d.program.Version {
@@ -198,7 +198,7 @@ func (d *Dir) SetClusterID(id string) error {
 		return nil
 	}
 	if d.identity.ClusterID != "" {
-		return fmt.Errorf("data folder %s belongs to cluster %s, not to cluster %s", d.path, d.identity.ClusterID, id)
+		return fmt.Errorf("data directory %s belongs to cluster %s, not to cluster %s", d.path, d.identity.ClusterID, id)
 	}
 	next := d.identity
 	next.ClusterID = id
@@ -229,10 +229,10 @@ func (d *Dir) ReplaceClusterID(id string) error {
 func (d *Dir) write(next Identity) error {
 	b, err := json.MarshalIndent(next, "", "  ")
 	if err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if err := d.Replace(IdentityFile, append(b, '\n')); err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	d.identity, d.fresh = next, false
 	return nil

@@ -80,7 +80,7 @@ func TestAnotherNodesFolderIsRefused(t *testing.T) {
 
 func TestAnotherNumberOfGroupsIsRefused(t *testing.T) {
 	err := openDir(t, claimed(t, "")).Claim(Identity{NodeID: 2, Groups: 4})
-	wantError(t, err, "--groups 3", "fixed at the first start")
+	wantError(t, err, "--groups 3", "cannot be changed")
 }
 
 func TestTheClusterIDIsLearntOnceAndNeverChanges(t *testing.T) {
@@ -148,7 +148,7 @@ func TestAFolderThatCannotBeWrittenIsNamedWithWhatHelps(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Open(nil, filepath.Join(file, "data"), tested)
-	wantError(t, err, "data folder "+file, "--data names another")
+	wantError(t, err, "data directory "+file, "choose another with --data")
 	wantError(t, unusable("/x", &os.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}), "permission denied", fmt.Sprintf("user id %d", os.Getuid()), "--data")
 }
 

@@ -50,6 +50,6 @@ func (d *Dir) newer(part, number string, written, reads uint64) error {
 	if d.identity.Version != "" {
 		by, remedy = d.identity.Version, d.identity.Version+" or later"
 	}
-	return fmt.Errorf("%sdata folder %s was written by %s (%s %d); this is %s and reads up to %d: start %s",
+	return fmt.Errorf("%sdata directory %s was written by %s (%s %d); this is %s and reads up to %d: start %s",
 		part, d.path, by, number, written, d.program.Version, reads, remedy)
 }

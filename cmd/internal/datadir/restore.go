@@ -44,7 +44,7 @@ func (d *Dir) refuseOccupied() error {
 	}
 	for _, name := range names {
 		if !slices.Contains(keptNames, name) {
-			return fmt.Errorf("data folder %s is not empty, it has %s: restore into another one (--data)", d.path, name)
+			return fmt.Errorf("data directory %s is not empty, it contains %s: restore into another directory (--data)", d.path, name)
 		}
 	}
 	return nil
@@ -56,7 +56,7 @@ func (d *Dir) HasRoom(snapshotBytes uint64) error {
 	limit := 2 * snapshotBytes // as files, and in the store
 	u, err := d.fs.GetDiskUsage(d.path)
 	if err == nil && u.AvailBytes < limit {
-		return fmt.Errorf("data folder %s has room for %d MiB, and the snapshots take %d: make room, or name another folder (--data)",
+		return fmt.Errorf("data directory %s has room for %d MiB, but the snapshots need %d MiB: free some space, or choose another directory (--data)",
 			d.path, u.AvailBytes>>20, limit>>20)
 	}
 	return nil // an unknown size does not count as full
@@ -75,7 +75,7 @@ func (d *Dir) UndoRestore() error {
 		err = fs.RemoveAll(filepath.Join(path, restoringFile))
 	}
 	if err != nil {
-		return fmt.Errorf("what a restore has left in %s: %w", path, err)
+		return fmt.Errorf("cannot remove the files of the unfinished restore in %s: %w", path, err)
 	}
 	return nil
 }

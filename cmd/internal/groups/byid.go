@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -135,4 +136,27 @@ func (s *Set) Await(ctx context.Context, id uint64, holds func() bool) error {
 		return err
 	}
 	return g.Await(ctx, holds)
+}
+
+// NotServing returns the reason why a group has no leader here, or has not registered this node.
+func (s *Set) NotServing(id uint64) error {
+	status := s.Status(id)
+	_, local := s.Local(id)
+	reachable := 0
+	for _, voter := range status.Voters {
+		if voter == s.self || s.node.Reachable(voter) {
+			reachable++
+		}
+	}
+	switch voters := len(status.Voters); {
+	case !local:
+		return fmt.Errorf("group %d: %w", id, ErrNoReplica)
+	case voters == 0:
+		return fmt.Errorf("this node is waiting for the other nodes to add it to Raft group %d", id)
+	case status.Leader != 0:
+		return fmt.Errorf("this node is catching up with Raft group %d", id)
+	case reachable <= voters/2:
+		return fmt.Errorf("no quorum: %d of %d nodes reachable, %d needed; start the other nodes or repair the network", reachable, voters, voters/2+1)
+	}
+	return fmt.Errorf("electing a leader for Raft group %d", id)
 }

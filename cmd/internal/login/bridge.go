@@ -28,11 +28,11 @@ func (s *Service) Owner(b Bridge) (*auth.Identity, error) {
 				return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
 			}
 		}
-		return nil, fmt.Errorf("no administrator may enter vhost '%s', whose rights the bridge would have", b.Vhost)
+		return nil, fmt.Errorf("the bridge runs as an administrator, but none has permissions in vhost '%s': grant them", b.Vhost)
 	}
 	u, known := accounts.Registry().User(b.Owner)
 	if !known {
-		return nil, fmt.Errorf("user '%s', who has set the bridge, is not there any more: set it again", b.Owner)
+		return nil, fmt.Errorf("the bridge's owner, user '%s', no longer exists: define the bridge again", b.Owner)
 	}
 	return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
 }

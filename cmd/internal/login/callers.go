@@ -68,7 +68,7 @@ func (s *Service) Admin(user, password string, peer net.Addr) (api.Whoami, error
 	}
 	who, err := s.Authenticate(context.Background(), Credentials{User: user, Password: password, Peer: peer})
 	if why := s.undecided(); err != nil && why != nil {
-		return api.Whoami{}, api.Unavailable{Err: fmt.Errorf("%w, and by what it knew last the login is refused", why)}
+		return api.Whoami{}, api.Unavailable{Err: fmt.Errorf("%w; the login does not match the users that this node knew last", why)}
 	}
 	s.attempts.http.note(err)
 	if r := (*auth.Refusal)(nil); errors.As(err, &r) {

@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// tellAddress tells the cluster at which address clients find this node, and what it reads, until it knows. A standby is told too: its
-// source is to send clients there once it has handed over.
+// tellAddress records this node's client address and feature level in the system group. A standby
+// does so too, because the primary redirects clients there after a switchover.
 func (n *Node) tellAddress(ctx context.Context) {
 	select {
 	case <-n.met:
@@ -27,7 +27,7 @@ func (n *Node) tellAddress(ctx context.Context) {
 	}
 	cmd := &entry.NodeAddress{Cluster: n.ClusterID(), Node: own.Node, Address: own.Address, Level: own.Level}
 	if err := n.groups.CommitLocal(ctx, groups.System, cmd, known); err != nil {
-		n.log.Debug("the cluster was not told what this node is", "error", err)
+		n.log.Debug("cannot record this node's address and feature level", "error", err)
 	}
 }
 
@@ -47,9 +47,9 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	for _, s := range n.groups.Statuses() {
 		if was := s.Addresses[n.cfg.NodeID]; was != want && slices.Equal(s.Voters, []uint64{n.cfg.NodeID}) {
 			if err := n.raft.Readdress(ctx, want); err == nil {
-				n.log.Info("this node's recorded peer address is corrected", "from", was, "to", want)
+				n.log.Info("corrected this node's recorded peer address", "from", was, "to", want)
 			} else if ctx.Err() == nil {
-				n.log.Warn("this node's recorded peer address cannot be corrected", "recorded", was, "error", err)
+				n.log.Warn("cannot correct this node's recorded peer address", "recorded", was, "error", err)
 			}
 			return
 		}
@@ -101,7 +101,7 @@ func (n *Node) hosts() []string {
 	return hosts
 }
 
-// told is what the nodes have told of themselves.
+// reported returns the addresses and feature levels that the nodes have recorded.
 func reported(set *groups.Set) (list []core.NodeAddress) {
 	set.View(groups.System, func(m *core.Machine) { list = m.Addresses() })
 	return list

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	alarmInterval = 500 * time.Millisecond // between looks at the gauges
-	alarmAgain    = 2 * time.Second        // before the others are told again of what their state does not show
+	alarmInterval = 500 * time.Millisecond // between readings of the gauges
+	alarmAgain    = 2 * time.Second        // before an alarm is proposed again
 )
 
 // alarms watches the node's memory and disk, and blocks publishers when they run short.
@@ -34,7 +34,8 @@ type alarms struct {
 
 func (a *alarms) own() alarm.Alarms { return alarm.Alarms(a.now.Load()) }
 
-// Run judges the gauges, tells the other nodes, and makes publishers wait or lets them go on, until ctx is done.
+// Run evaluates the gauges, replicates the alarms, and blocks or unblocks publishers, until ctx is
+// done.
 func (a *alarms) Run(ctx context.Context) {
 	tick := time.NewTicker(alarmInterval)
 	defer tick.Stop()
@@ -55,7 +56,7 @@ func (a *alarms) evaluate() {
 	own := a.limits.Evaluate(before, r)
 	if own != before {
 		a.now.Store(uint32(own))
-		a.log.Warn("alarms of this node have changed", "alarms", own.Names(), "before", before.Names(), "memory_used", r.MemoryUsed,
+		a.log.Warn("this node's alarms have changed", "alarms", own.Names(), "before", before.Names(), "memory_used", r.MemoryUsed,
 			"memory_limit", a.limits.MemoryBytes(r), "disk_free", r.DiskFree, "disk_free_limit", a.limits.DiskBytes(r))
 	}
 	var nodes []core.NodeInfo
@@ -65,14 +66,14 @@ func (a *alarms) evaluate() {
 	switch was := a.flow.All(); {
 	case was == reason:
 	case reason != "":
-		a.log.Warn("publishers of this node have to wait", "reason", reason)
+		a.log.Warn("publishers on this node are blocked", "reason", reason)
 	default:
-		a.log.Info("publishers of this node go on")
+		a.log.Info("publishers on this node are unblocked")
 	}
 	a.flow.SetAll(reason)
 }
 
-// tellAlarm has the system group note this node's alarms, where it shows others.
+// tellAlarm proposes this node's alarms if the system group has different ones.
 func (a *alarms) tellAlarm(own alarm.Alarms, nodes []core.NodeInfo) {
 	at := slices.IndexFunc(nodes, func(x core.NodeInfo) bool { return x.Node == a.groups.Self() })
 	if at < 0 || !nodes[at].Up || nodes[at].Alarms == uint8(own) || time.Since(a.told) < alarmAgain {
@@ -80,14 +81,14 @@ func (a *alarms) tellAlarm(own alarm.Alarms, nodes []core.NodeInfo) {
 	}
 	cmd := entry.NodeAlarm{Node: a.groups.Self(), Incarnation: nodes[at].Incarnation, Alarms: uint8(own)}
 	if err := a.groups.Propose(groups.System, entry.Append(nil, &cmd)); err != nil {
-		a.log.Debug("alarms not told", "error", err)
+		a.log.Debug("cannot record this node's alarms", "error", err)
 		return
 	}
 	a.told = time.Now()
 }
 
-// blockReason answers why a node's publishers have to wait, "" if they have not: for the node's own alarms, or because so
-// many others have some, or are down, that the rest is no majority of the voters.
+// blockReason returns why this node's publishers are blocked, or "". They are blocked by its own
+// alarms, and when the voters that run without an alarm are no majority.
 func blockReason(self uint64, own alarm.Alarms, voters []uint64, nodes []core.NodeInfo) string {
 	if own != 0 {
 		return own.Reason()
@@ -109,7 +110,7 @@ func blockReason(self uint64, own alarm.Alarms, voters []uint64, nodes []core.No
 	return others.Reason()
 }
 
-// metrics are this node's alarms and its limits.
+// metrics returns this node's alarms and their thresholds.
 func (a *alarms) metrics() telemetry.Alarms {
 	r, own := a.gauges(), a.own()
 	return telemetry.Alarms{
@@ -118,7 +119,7 @@ func (a *alarms) metrics() telemetry.Alarms {
 	}
 }
 
-// roomForSeed refuses a snapshot for which the disk has no room: it is written here first, with all messages of streams.
+// roomForSeed returns an error if the disk has no room for a snapshot, which includes all streams.
 func (a *alarms) roomForSeed() error {
 	r := a.gauges()
 	var limit uint64
@@ -129,6 +130,6 @@ func (a *alarms) roomForSeed() error {
 	if limit == 0 || r.DiskTotal == 0 || r.DiskFree >= limit+minimum {
 		return nil
 	}
-	return fmt.Errorf("a snapshot has the messages of streams, %d MiB, and the disk of node %d has %d MiB free, of which %d are to stay free: make room, or ask another node",
+	return fmt.Errorf("the snapshot needs %d MiB for streams, but node %d has %d MiB of disk free and must keep %d MiB: free some space, or use another node",
 		limit>>20, a.groups.Self(), r.DiskFree>>20, minimum>>20)
 }

@@ -14,21 +14,22 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// The broker's own messages to clients: where its nodes are, and what became of sessions. Those for one queue come when it is
-// bound to the exchange that tells; those for all that are bound come when something has changed, from the node that leads.
+// The broker publishes the nodes' addresses and promotions to clients. A queue receives the current
+// values when it is bound to one of hostExchanges. The group's leader publishes later changes.
 
 const (
 	announceName     = "announcements"
 	announceChannel  = 1
-	announcementsMax = 1024 // that wait; more are left out
+	announcementsMax = 1024 // pending; further ones are dropped
 	announceTimeout  = 5 * time.Second
-	changesEvery     = time.Second // between looks whether something has changed
+	changesEvery     = time.Second // between checks for changes
 )
 
-// hostExchanges are those of session.Announces: by all of them clients hear of the nodes' addresses, by the first of promotions too.
+// hostExchanges are those of session.Announces. All carry the nodes' addresses, and the first also
+// promotions.
 var hostExchanges = []string{"amq.session", "amq.failover", "amq.qpid"}
 
-// toSay is one message of the broker's.
+// toSay is one announcement.
 type toSay struct {
 	vhost, exchange, key string
 	properties, body     []byte
@@ -44,16 +45,16 @@ type announcer struct {
 	pending chan toSay
 }
 
-// sayToQueue sends a message to one queue, soon.
+// sayToQueue schedules an announcement to one queue.
 func (a *announcer) sayToQueue(vhost, queue string, properties, body []byte) {
 	select {
 	case a.pending <- toSay{vhost: vhost, key: queue, properties: properties, body: body}:
 	default:
-		a.log.Warn("an announcement is left out: too many wait", "vhost", vhost, "queue", queue)
+		a.log.Warn("dropped an announcement: too many are pending", "vhost", vhost, "queue", queue)
 	}
 }
 
-// Run sends what there is to say, and tells of changes.
+// Run publishes pending announcements and changes, until ctx is done.
 func (a *announcer) Run(ctx context.Context) {
 	look := time.NewTicker(changesEvery)
 	defer look.Stop()
@@ -72,14 +73,14 @@ func (a *announcer) Run(ctx context.Context) {
 	}
 }
 
-// standing is what clients of a group's vhosts were told last.
+// standing is the last announcement to the vhosts of a group.
 type standing struct {
 	hosts      []string
 	generation uint64
 }
 
-// tellChanges tells what has changed since the last time, in the vhosts whose group this node leads. One that has just begun to lead
-// does not know what its clients were told, and tells them.
+// tellChanges announces changes in the groups that this node leads. A new leader does not know the
+// previous announcements, and repeats them.
 func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 	hosts := a.hosts()
 	for _, id := range a.groups.Data() {
@@ -87,7 +88,7 @@ func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 		a.groups.View(id, func(m *core.Machine) {
 			link := m.Link()
 			now.generation = link.Generation.Number
-			speaks = speaks && link.Role != core.RoleStandby // its clients are the source's
+			speaks = speaks && link.Role != core.RoleStandby // a standby's sessions belong to the primary
 		})
 		if !speaks {
 			delete(told, id)
@@ -105,7 +106,7 @@ func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 	}
 }
 
-// listening are the vhosts of a group in which something is bound to an exchange of the broker's own.
+// listening returns the vhosts of a group that have a binding to one of hostExchanges.
 func (a *announcer) listening(group uint64) (names []string) {
 	a.groups.View(group, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
@@ -130,14 +131,14 @@ func (a *announcer) tell(ctx context.Context, vhost string, now standing, moved,
 	}
 }
 
-// mute is an endpoint that waits for nothing.
+// mute is an endpoint that ignores all events.
 type mute struct{}
 
 func (mute) Events([]session.Event) {}
 func (mute) Closed(*session.Error)  {}
 func (mute) Ending() bool           { return false }
 
-// say publishes a message on a session of the broker's own.
+// say publishes an announcement on an internal session.
 func (a *announcer) say(ctx context.Context, m toSay) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()

@@ -14,13 +14,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Bridges run where their vhost's group is led. What they do in this cluster goes through connections within the process, which log in as who
-// has set the bridge, without a password.
+// A bridge runs on the leader of its vhost's group. It reaches this cluster through a connection
+// within the process, which logs in as the bridge's owner without a password.
 
 func (n *Node) openBridges() error {
 	guard, err := bridge.NewGuard(n.cfg.BridgeHostList())
 	if err != nil {
-		return err // config.Validate has looked
+		return err // config.Validate has checked the list
 	}
 	n.bridges = bridge.New(bridge.Options{
 		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(n.viewVhost), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
@@ -51,7 +51,7 @@ func (n *Node) newBridgeFinder() *bridgeFinder {
 	}
 }
 
-// knownBridges are those of all vhosts, and which of them this node runs.
+// knownBridges returns the bridges of all vhosts, and for each whether this node runs it.
 func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 	if f.ready() != nil || f.groups.IsStandby() {
 		return nil
@@ -88,7 +88,7 @@ func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 	return known
 }
 
-// federatedFor is how long it is taken for known what policies federate: to look through all queues takes a while.
+// federatedFor is how long the result of federated is cached, because listing all queues is slow.
 const federatedFor = 3 * time.Second
 
 type federated struct {
@@ -96,7 +96,7 @@ type federated struct {
 	until time.Time
 }
 
-// federated are the exchanges and queues of a vhost that a policy federates. For the supervisor's goroutine.
+// federated returns the exchanges and queues of a vhost that a policy federates.
 func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated {
 	if known := f.federates[vhost]; time.Now().Before(known.until) {
 		return known.list
@@ -141,7 +141,7 @@ func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated 
 	return list
 }
 
-// bridgesLook shows bridges what there is.
+// bridgesLook returns the queries that bridges make of the local state.
 func bridgesLook(viewVhost func(vhost string, read func(*core.Machine))) bridge.Look {
 	return bridge.Look{
 		Queue: func(vhost, name string) (d bridge.Demand) {
@@ -171,9 +171,9 @@ func bridgesLook(viewVhost func(vhost string, read func(*core.Machine))) bridge.
 	}
 }
 
-// tableOf is a field table as the client has them that bridges use.
+// tableOf converts a field table for the client library that bridges use.
 func tableOf(b []byte) amqp.Table {
-	t, _ := message.ParseTable(b) // the machine keeps only what it could read
+	t, _ := message.ParseTable(b) // the state machine stores only valid tables
 	return clientTable(t)
 }
 

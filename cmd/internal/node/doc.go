@@ -1,12 +1,12 @@
-// Package node is one running Understudy: it ties the data folder, the store, the raft groups, the session broker, the
-// AMQP listeners and the admin port together.
+// Package node is one running Understudy. It connects the data directory, the store, the Raft
+// groups, the session broker, replication to a standby, the AMQP listeners and the admin port.
 //
-// Guarantees: a data folder serves one process, and only the node and cluster that it was made for; everything else is
-// refused with a line that names the remedy. Ready means: registered in every group, the cluster has its id, the vhost
-// "/" is there, the disk has room, and no drain has begun. Stop moves leadership
-// away, closes clients with 320 and writes what is in memory.
+// Guarantees: Ready returns nil only if the node is registered in every group, the cluster has its
+// id and its first vhost and user, the disk has room, and the node is not stopping. Stop transfers
+// leadership, closes clients with 320 and writes a checkpoint. Errors of Start name the remedy.
 //
-// Not guaranteed: that Stop keeps its time when a disk hangs; the caller bounds it.
+// Not guaranteed: that Stop returns in time while a disk hangs. The caller limits it.
 //
-// Concurrency: Start and Stop once each; everything else may be called from any goroutine.
+// Concurrency: Start and Stop are called once each. Everything else may be called from any
+// goroutine.
 package node

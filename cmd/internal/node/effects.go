@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// dispatch hands effects to the broker.
+// dispatch passes the effects of an applied entry on: those of the system group to the accounts,
+// those of a data group through the gate to the broker. It runs in the group's apply goroutine.
 func (n *Node) dispatch(group uint64, fx *core.Effects) {
 	if fx.Linked {
 		n.site.Applied(fx)
@@ -26,7 +27,7 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 	n.gate.Dispatch(group, fx)
 }
 
-// codec lets replication frame entries without knowing them.
+// codec returns the functions with which replication builds entries without knowing their format.
 func codec() replication.Codec {
 	return replication.Codec{
 		AppendHeader:    entry.AppendHeader,

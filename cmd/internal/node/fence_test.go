@@ -51,9 +51,9 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 		"of no cluster":           {func(f *wire.Fence) { f.Cluster = "" }, "it is cluster", false},
 		"of no later generation":  {func(f *wire.Fence) { f.Generation = entry.Generation{} }, "generation", true},
 		"without a group":         {func(f *wire.Fence) { f.Cuts = f.Cuts[1:] }, "no cut of group 0", true},
-		"with another history":    {func(f *wire.Fence) { f.Cuts[1].Hash++ }, "not of its history", true},
-		"with another term":       {func(f *wire.Fence) { f.Cuts[1].Term++ }, "not of its history", true},
-		"beyond what is here":     {func(f *wire.Fence) { f.Cuts[1].Index += 1000 }, "has not come to the cut", true},
+		"with another history":    {func(f *wire.Fence) { f.Cuts[1].Hash++ }, "not in this cluster's log", true},
+		"with another term":       {func(f *wire.Fence) { f.Cuts[1].Term++ }, "not in this cluster's log", true},
+		"beyond what is here":     {func(f *wire.Fence) { f.Cuts[1].Index += 1000 }, "has not reached the cut", true},
 		"with cuts and no places": {func(f *wire.Fence) { f.Cuts = []wire.Position{{}, {}} }, "", true},
 	} {
 		f := fenceAt(t, n)

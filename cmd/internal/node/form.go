@@ -22,8 +22,8 @@ const (
 	proposalPause = 2 * time.Second       // before a proposal that has not been applied is made again
 )
 
-// form waits until the cluster has its id, its first vhost and its first user, proposing what is missing where this node leads, and
-// then, once the node is registered, lets clients in.
+// form waits until the cluster has its id, first vhost and first user, and proposes them where this
+// node leads. It then admits clients.
 func (n *Node) form(ctx context.Context) {
 	tick := time.NewTicker(formInterval)
 	defer tick.Stop()
@@ -79,8 +79,9 @@ func (n *Node) admitClients() {
 	})
 }
 
-// learn takes note of what the groups' states say by now. An error: the cluster's id is not the folder's. A state that is
-// still catching up says nothing yet: it may hold an id that was replaced later.
+// learn updates the node from the groups' states. It returns an error if the cluster's id differs
+// from the data directory's. A state that is still catching up is ignored: it may have an id that
+// was replaced later.
 func (n *Node) learn() error {
 	id := n.groups.ClusterID()
 	behind := !n.groups.Registered(groups.System)
@@ -150,7 +151,8 @@ func (n *Node) propose(last *proposal) {
 	*last = proposal{kind, group, time.Now()}
 }
 
-// formStandby proposes a standby's cluster id where this node leads the system group; everything else comes from the source.
+// formStandby proposes a standby's cluster id if this node leads the system group. Everything else
+// comes from the primary.
 func (n *Node) formStandby(last *proposal) {
 	g := n.groups.System().Raft()
 	if n.groups.ClusterID() != "" || g.Status().Leader != n.cfg.NodeID || time.Since(last.at) < proposalPause {
@@ -167,22 +169,22 @@ func (n *Node) formStandby(last *proposal) {
 	last.at = time.Now()
 }
 
-// standbyReady is Ready of a standby: it follows its source, or waits for it. What the groups' states say of the cluster's id has to
-// have been taken note of (learn): without it nobody is asked for entries, and the groups that this node leads are attached to nothing.
+// standbyReady is Ready for a standby. learn must have seen the cluster's id, because replication
+// does not start without it.
 func (n *Node) standbyReady() error {
 	if id := n.groups.ClusterID(); id == "" || id != n.ClusterID() {
-		return errors.New("standby is forming")
+		return errors.New("the standby cluster is forming")
 	}
 	for _, g := range n.groups.All() {
 		if n.groups.Status(g).Leader == 0 {
-			return errors.New("a group of the standby has no leader")
+			return n.groups.NotServing(g)
 		}
 	}
 	return nil
 }
 
-// serveAsPromoted waits until the node serves as one of an ordinary cluster: what waits for that may go on. Where the source was lost
-// before its first vhost or its first user came, they are made as in any new cluster.
+// serveAsPromoted waits until the node serves as a primary. If the former primary was lost before
+// its first vhost or user was replicated, they are created as in a new cluster.
 func (n *Node) serveAsPromoted(ctx context.Context) {
 	tick := time.NewTicker(formInterval)
 	defer tick.Stop()
@@ -205,17 +207,18 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 		}
 	}
 	n.served.Store(true)
-	n.log.Warn("this cluster was promoted and serves now")
+	n.log.Warn("this cluster was promoted and is now the primary")
 }
 
-// servesFirstVhost says whether the first vhost is there, or was: it may have been deleted.
+// servesFirstVhost reports whether the first vhost exists, or existed and was deleted.
 func servesFirstVhost(set *groups.Set) bool {
 	v, there, ever := registeredFirst(set)
 	late := !set.Registered(v.Group)
 	return ever && (!there || late && hasUsers(set) || holdsVhost(set, v)) // the first user is made after the vhost
 }
 
-// registeredFirst is the first vhost as the system group has it, and whether any vhost was ever registered.
+// registeredFirst returns the first vhost as the system group has it, and whether any vhost was
+// ever registered.
 func registeredFirst(set *groups.Set) (v core.RegisteredVhost, there, ever bool) {
 	set.View(groups.System, func(m *core.Machine) {
 		if ever = m.VhostsVersion() > 0; ever {
@@ -230,8 +233,8 @@ func hasUsers(set *groups.Set) (has bool) {
 	return has
 }
 
-// missingVhost is missing for the first vhost. A data group may have it already: it did before the system group knew of
-// vhosts.
+// missingVhost is Node.missing for the first vhost. In old data directories a data group has it
+// although the system group does not.
 func missingVhost(set *groups.Set) (kind entry.Kind, group uint64, command func() entry.Command) {
 	v, _, ever := registeredFirst(set)
 	if ever {

@@ -37,11 +37,11 @@ func TestWhatANewerVersionWroteIsRefusedAndLeftAsItIs(t *testing.T) {
 	}{
 		{"folder", "(format 3); this is 0.2.0 and reads up to 1", func(t *testing.T, data string) { patchIdentity(t, data, "format", 3) }},
 		{"level", fmt.Sprintf("(feature level %d); this is 0.2.0 and reads up to %d", entry.Level+2, entry.Level), func(t *testing.T, data string) { patchIdentity(t, data, "level", entry.Level+2) }},
-		{"log", "the log in data folder", patchLog},
-		{"store", "the store in data folder", state("state", 0)},
-		{"snapshot", "the store in data folder", state("staged", 0)},
-		{"membership", "the membership in data folder", state("state", 34)},
-		{"Pebble", "the files of the store in data folder", patchPebble},
+		{"log", "the log in data directory", patchLog},
+		{"store", "the store in data directory", state("state", 0)},
+		{"snapshot", "the store in data directory", state("staged", 0)},
+		{"membership", "the membership in data directory", state("state", 34)},
+		{"Pebble", "the files of the store in data directory", patchPebble},
 	} {
 		t.Run(x.what, func(t *testing.T) {
 			o := options(t, c)
@@ -137,7 +137,7 @@ func patchPebble(t *testing.T, data string) {
 	}
 }
 
-// copyFolder copies a data folder, of the log only how its segments begin.
+// copyFolder copies a data directory, of the log only how its segments begin.
 func copyFolder(t *testing.T, from, to string) {
 	t.Helper()
 	eachFile(t, from, func(path string, f io.Reader) {

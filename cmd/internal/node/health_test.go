@@ -50,7 +50,7 @@ func TestANodeAloneMayStopAndIsReadyOnceItIsRegisteredInEveryGroup(t *testing.T)
 	}
 	for _, g := range n.groups.All() { // its NodeUp is applied there, and so is what came before
 		n.groups.SetRegistered(g, false)
-		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable || !strings.Contains(text, fmt.Sprintf("not registered in group %d", g)) {
+		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable || !strings.Contains(text, fmt.Sprintf("catching up with Raft group %d", g)) {
 			t.Errorf("without group %d: %d %s", g, status, text)
 		}
 		n.groups.SetRegistered(g, true)

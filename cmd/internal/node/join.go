@@ -44,7 +44,7 @@ type joining struct {
 // join asks the cluster behind the admin URLs to take this node as a learner, and answers what it told of itself. Meanwhile the admin
 // port says so.
 func (n *Node) join(ctx context.Context) (api.Cluster, error) {
-	n.showMeanwhile("the node waits for the cluster that it is to join (--join)", nil)
+	n.showMeanwhile("the node is waiting to join its cluster (--join)", nil)
 	j, err := n.joining(n.password)
 	if err != nil {
 		return api.Cluster{}, err
@@ -74,7 +74,7 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 		}
 		if bounded.Err() == nil && (last == nil || last.Error() != err.Error() || time.Since(told) > joinTold) {
 			told = time.Now()
-			j.log.Info("waiting for the cluster to join", "at_most", j.timeout.String(), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
+			j.log.Info("waiting to join the cluster", "at_most", j.timeout.String(), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		if last == nil || bounded.Err() == nil { // what is broken off says nothing
 			last = err
@@ -83,9 +83,9 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 		case <-time.After(j.pause):
 		case <-bounded.Done():
 			if ctx.Err() != nil {
-				return api.Cluster{}, fmt.Errorf("told to stop while no node of the cluster to join had taken this one:\n%w", last)
+				return api.Cluster{}, fmt.Errorf("stopped before this node could join the cluster:\n%w", last)
 			}
-			return api.Cluster{}, fmt.Errorf("no node of the cluster to join has taken this one in %v:\n%w", j.timeout, last)
+			return api.Cluster{}, fmt.Errorf("cannot join the cluster in %v:\n%w", j.timeout, last)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (j *joining) round(ctx context.Context) (api.Cluster, error) {
 		errs = append(errs, fmt.Errorf("%s: %w", u, err))
 	}
 	if refused {
-		return api.Cluster{}, fmt.Errorf("no node of the cluster to join has taken this one:\n%v", errors.Join(errs...)) // no longer notYet, whatever else it is
+		return api.Cluster{}, fmt.Errorf("cannot join the cluster:\n%v", errors.Join(errs...)) // no longer notYet, whatever else it is
 	}
 	return api.Cluster{}, errors.Join(errs...)
 }
@@ -124,7 +124,7 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 		return cluster, notYet{errors.New("that cluster is still forming")}
 	}
 	if cluster.Groups < 1 || cluster.Groups > config.GroupsMax {
-		return cluster, fmt.Errorf("that cluster says it has %d data groups", cluster.Groups)
+		return cluster, fmt.Errorf("that cluster reports %d data groups, which is not a valid number", cluster.Groups)
 	}
 	for _, m := range cluster.Members {
 		if m.ID == j.cfg.NodeID && m.Address == j.cfg.Peer { // an earlier try got this far
@@ -135,7 +135,7 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 		}
 	}
 	if j.unattended && slices.Contains(cluster.Removed, j.cfg.NodeID) {
-		return cluster, fmt.Errorf("that cluster has removed its node %d: start this one again, and it takes another id", j.cfg.NodeID)
+		return cluster, fmt.Errorf("that cluster has removed its node %d: restart this node, and it takes a new id", j.cfg.NodeID)
 	}
 	return cluster, j.call(ctx, http.MethodPost, base+membersPath, api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}, nil)
 }
@@ -171,7 +171,7 @@ func (j *joining) call(ctx context.Context, method, to string, body, into any) e
 		return nil
 	}
 	if err := json.Unmarshal(text, into); err != nil {
-		return fmt.Errorf("that is no understudy's admin API: %w", err)
+		return fmt.Errorf("the response is not from an Understudy admin API: check the URL in --join")
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func unanswered(err error) error {
 
 func (j *joining) refused(answer *http.Response, text []byte) error {
 	if certs.WantsTLS(answer, text) {
-		return errors.New("that port speaks HTTPS: begin its URL with https://")
+		return errors.New("that port uses HTTPS: start its URL with https://")
 	}
 	var refusal api.Error
 	_ = json.Unmarshal(text, &refusal) // another server's has none
@@ -199,7 +199,7 @@ func (j *joining) refused(answer *http.Response, text []byte) error {
 	case http.StatusServiceUnavailable:
 		return notYet{err}
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return fmt.Errorf("%w: --default-user and its password have to be an administrator's of that cluster (guest logs in from the same machine only)", err)
+		return fmt.Errorf("%w: --default-user and its password must be those of an administrator of that cluster (guest can log in from localhost only)", err)
 	}
 	return err
 }

@@ -75,17 +75,17 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 		status     int
 		body, want string
 	}{
-		{401, `{"reason":"Login failed"}`, "Login failed: --default-user and its password have to be"},
+		{401, `{"reason":"Login failed"}`, "Login failed: --default-user and its password must be"},
 		{403, `{"reason":"Not administrator user"}`, "Not administrator user: --default-user"},
 		{404, "no such page", "404 Not Found"},
-		{200, "<html>", "no understudy's admin API"},
+		{200, "<html>", "not from an Understudy admin API"},
 		{200, `{"id":"x","groups":4,"members":[{"id":4,"address":"10.0.0.9:7400"}]}`, "has a node 4 already, at 10.0.0.9:7400: choose another --node-id"},
 		{200, `{"id":"x","groups":65}`, "65 data groups"},
 	} {
 		j := tribunal(t, func(int64) (int, string) { return c.status, c.body })
 		j.cfg.Join += "," + "http://" + loopback.Addresses(t, 1)[0] // nobody there: that alone would be waited for
 		_, err := j.run(t.Context())
-		wantError(t, err, "no node of the cluster to join has taken this one:", c.want, "connection refused")
+		wantError(t, err, "cannot join the cluster:", c.want, "connection refused")
 	}
 }
 
@@ -104,5 +104,5 @@ func TestAJoinEndsWithItsPatienceOrASignalAndTellsWhatItWaitedFor(t *testing.T) 
 		return 503, `{"reason":"` + why + `"}`
 	})
 	_, err = j.run(ctx)
-	wantError(t, err, "told to stop", why)
+	wantError(t, err, "stopped before", why)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -85,7 +86,7 @@ func (l *lastBackup) load() {
 		err = json.Unmarshal(b, &saved)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		l.log.Warn("the time of the last backup cannot be read", "file", lastBackupFile, "error", err)
+		l.log.Warn("the time of the last backup cannot be read", "file", lastBackupFile, "error", jsontext.Explain(err))
 	}
 	l.until.Store(saved.Until)
 }

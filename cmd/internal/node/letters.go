@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Bounds of what is read for dead letters in one go, and the time after which what nobody has taken note of is read again.
+// The limits of one batch of dead letters, in letters and bytes, and the time after which a batch
+// that was not applied is read again.
 const (
 	lettersMax  = 1000
 	lettersSize = 1 << 20
@@ -34,12 +35,12 @@ func (l *letterReader) wake() {
 	}
 }
 
-// Run reads the records of dead letters in the groups that this node leads, for a machine cannot: core.Machine.Unread.
+// Run reads pending dead letters in the groups that this node leads, until ctx is done.
 func (l *letterReader) Run(ctx context.Context) {
 	look := time.NewTicker(lettersLook)
 	defer look.Stop()
 	work := map[uint64]core.Work{}
-	told := map[uint64]core.Unread{} // the first of those that were read last, by group
+	told := map[uint64]core.Unread{} // the first letter of the last batch, by group
 	for {
 		select {
 		case <-l.woken:
@@ -70,7 +71,7 @@ func (l *letterReader) read(group uint64, told map[uint64]core.Unread) {
 			if x.Trace != "" {
 				log = log.With("trace_id", tracing.ID(x.Trace))
 			}
-			log.Warn("a dead letter waits, for its message cannot be read", "group", group, "error", err)
+			log.Warn("a dead letter is delayed: its message cannot be read", "group", group, "error", err)
 			record = nil
 		}
 		if commands = entry.Append(commands, x.Read(record)); len(commands) >= lettersSize {
@@ -82,8 +83,8 @@ func (l *letterReader) read(group uint64, told map[uint64]core.Unread) {
 	}
 }
 
-// logOverruns warns of dead letters and delayed messages that have met the work limit since the last
-// call: no client is told of those. seen has the counters of that call, by group.
+// logOverruns logs dead letters and delayed messages that have reached the work limit since the
+// last call, because no client receives an error for them. seen has that call's counters, by group.
 func (l *letterReader) logOverruns(seen map[uint64]core.Work) {
 	for _, g := range l.groups.All() {
 		var now core.Work

@@ -16,13 +16,14 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// levelLook is the time between looks whether the feature level can be raised.
+// levelLook is the interval between checks whether the feature level can be raised.
 const levelLook = time.Second
 
-// levelTimeout is how long a new cluster waits for all its members to tell what they read, before it serves clients.
+// levelTimeout is how long a new cluster waits for all members to report their feature level before
+// it serves clients.
 const levelTimeout = 3 * time.Second
 
-// returnTime is for how long every node can go back to an older version after the last one has come to a newer.
+// returnTime is how long nodes can be downgraded after the last one was upgraded.
 const returnTime = 24 * time.Hour
 
 // leveler raises the cluster's feature level once all nodes and standbys read a higher one.
@@ -36,8 +37,8 @@ type leveler struct {
 	formed, bootstrapping *atomic.Bool    // likewise
 }
 
-// readers are who reads this cluster's log, with the feature level that each has told, 0 for none: its members, and the standbys that it
-// is kept for.
+// readers returns the members, and the standbys with retained log, each with its reported feature
+// level or 0.
 func (l *leveler) readers() (members, standbys []api.Reads) {
 	told := reported(l.groups)
 	for _, id := range l.groups.Members() {
@@ -55,7 +56,8 @@ func (l *leveler) readers() (members, standbys []api.Reads) {
 	return members, standbys
 }
 
-// lowest is the feature level that this node and all readers read, and whose word it is where that is less than this node does.
+// lowest returns the feature level that this node and all readers support, and the reader that
+// limits it, if any.
 func (l *leveler) lowest(readers []api.Reads) (level uint64, by string) {
 	level = l.reads
 	for _, r := range readers {
@@ -66,21 +68,22 @@ func (l *leveler) lowest(readers []api.Reads) (level uint64, by string) {
 	return level, by
 }
 
-// membersLevel is what all members of the cluster read, as they have told; 0 while one has not.
+// membersLevel returns the feature level that all members support, or 0 while one has not reported.
 func (l *leveler) membersLevel() uint64 {
 	members, _ := l.readers()
 	level, _ := l.lowest(members)
 	return level
 }
 
-// raisable is the feature level that all who read this cluster's log can read, and who reads less than this node does.
+// raisable returns the feature level that all members and standbys support, and the one that limits
+// it, if any.
 func (l *leveler) raisable() (level uint64, by string) {
 	members, standbys := l.readers()
 	return l.lowest(slices.Concat(members, standbys))
 }
 
-// readable says why a member of this standby that has told what it reads cannot read an entry of the source. One that has told
-// nothing was never up.
+// readable returns an error if a member of this standby cannot read an entry of the primary.
+// Members that never ran are ignored.
 func (l *leveler) readable(data []byte) error {
 	level, members := l.reads, l.groups.Members()
 	for _, a := range reported(l.groups) {
@@ -91,7 +94,8 @@ func (l *leveler) readable(data []byte) error {
 	return entry.Readable(data, level)
 }
 
-// Run raises the feature level of the groups that this node leads, as soon as it may be: the data groups follow the system group.
+// Run raises the feature level of the groups that this node leads when that is due. The data groups
+// follow the system group.
 func (l *leveler) Run(ctx context.Context) {
 	select {
 	case <-l.met:
@@ -110,15 +114,15 @@ func (l *leveler) Run(ctx context.Context) {
 			return
 		}
 		if err := l.dir.RaiseLevel(l.written()); err != nil {
-			l.log.Debug("the data folder does not say its feature level", "error", err)
+			l.log.Debug("cannot record the feature level in the data directory", "error", err)
 		}
 		if !l.formed.Load() || l.groups.IsStandby() || l.groups.Fenced() {
 			continue
 		}
 		level, by := l.raisable()
-		if !l.bootstrapping.Load() { // its members have yet to tell
+		if !l.bootstrapping.Load() { // a new cluster's members have yet to report
 			if by != held && by != "" {
-				l.log.Info("the feature level stays", "all_read", level, "this_node_reads", l.reads, "held_by", by)
+				l.log.Info("the feature level is not raised: a node or standby runs an older version", "all_read", level, "this_node_reads", l.reads, "held_by", by)
 			}
 			held = by
 		}
@@ -129,14 +133,15 @@ func (l *leveler) Run(ctx context.Context) {
 	}
 }
 
-// unraised says whether the cluster is new and has no feature level yet; one of 0.1.0 that has not come to raise its own is not meant.
+// unraised reports whether the cluster is new and has no feature level yet. A cluster created by
+// 0.1.0 does not count.
 func (l *leveler) unraised() bool {
 	id := l.dir.Identity()
 	return id.Made != "" && !id.Joined && slices.ContainsFunc(l.groups.All(), func(g uint64) bool { return l.groups.Level(g) == 0 })
 }
 
-// due says whether the cluster goes to level now: a new one at once, another one when its Rise says so, of which the system group's
-// leader takes note.
+// due reports whether the cluster rises to level now: a new one at once, another at the time of its
+// Rise. The system group's leader schedules that Rise here.
 func (l *leveler) due(level uint64) bool {
 	now := l.groups.Level(groups.System)
 	if now == 0 && l.unraised() {
@@ -152,7 +157,7 @@ func (l *leveler) due(level uint64) bool {
 	}
 	if g := l.groups.System().Raft(); g.Status().Leader == l.groups.Self() {
 		if next.Level > 0 {
-			l.log.Info("the feature level is raised later: until then every node can go back", "from", now, "to", level, "in", returnTime)
+			l.log.Info("the feature level will be raised later: until then every node can be downgraded", "from", now, "to", level, "in", returnTime)
 		}
 		if err := g.Control(entry.Append(nil, next.Command(l.clusterID()))); err != nil {
 			l.log.Debug("proposal refused", "group", groups.System, "error", err)
@@ -161,18 +166,18 @@ func (l *leveler) due(level uint64) bool {
 	return false
 }
 
-// levelHeld says why the feature level is not about to be raised, "" where it is.
+// levelHeld returns why the feature level is not about to be raised, or "".
 func (l *leveler) levelHeld() string {
 	if _, by := l.raisable(); by != "" {
-		return by + " is of an older version: upgrade it"
+		return by + " runs an older version: upgrade it"
 	}
 	if from := time.UnixMilli(l.rise().From); from.After(l.groups.Now(groups.System)) {
-		return "the cluster can go back to an older version until " + from.UTC().Format(time.RFC3339) + ", or until \"understudy upgrade finish\""
+		return "the cluster can be downgraded until " + from.UTC().Format(time.RFC3339) + ", or until \"understudy upgrade finish\""
 	}
 	return ""
 }
 
-// rise is what the cluster's nodes know of its next feature level.
+// rise returns the scheduled rise of the feature level.
 func (l *leveler) rise() (r core.Rise) {
 	l.groups.View(groups.System, func(m *core.Machine) { r = m.Rise() })
 	return r
@@ -188,14 +193,14 @@ func (l *leveler) raise(level uint64) {
 		if from == 0 {
 			told = slog.LevelDebug // a group that is new
 		}
-		l.log.Log(context.Background(), told, "raising the feature level, which every node reads", "group", g, "from", from, "to", level)
+		l.log.Log(context.Background(), told, "raising the feature level, which every node supports", "group", g, "from", from, "to", level)
 		if err := r.Raft().Control(entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})); err != nil {
 			l.log.Debug("proposal refused", "group", g, "error", err)
 		}
 	}
 }
 
-// written is the feature level that may be needed to read what this node has on disk.
+// written returns the feature level that may be needed to read this node's data.
 func (l *leveler) written() (level uint64) {
 	for _, g := range l.groups.All() {
 		level = max(level, l.groups.Level(g))
@@ -203,7 +208,7 @@ func (l *leveler) written() (level uint64) {
 	return level
 }
 
-// status are what the cluster reads, for people.
+// status returns the feature levels for the API.
 func (l *leveler) status() api.LinkLevel {
 	out := api.LinkLevel{Now: l.groups.Level(groups.System), Reads: l.reads, Members: l.membersLevel()}
 	_, out.HeldBy = l.raisable()

@@ -81,7 +81,7 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 	if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
 		t.Errorf("shown as %+v", l)
 	}
-	wantError(t, source.FinishUpgrade(t.Context()), "not read by "+reader)
+	wantError(t, source.FinishUpgrade(t.Context()), "not supported by "+reader)
 	standby = startNewer(t, to)
 	awaits(t, source)
 	if err := source.FinishUpgrade(t.Context()); err != nil {
@@ -108,7 +108,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	eventually(t, "the others know what it reads", func() bool { return second.Upgrade(t.Context()).Next == newest })
 	for _, n := range []*Node{first, second} {
 		err := n.FinishUpgrade(t.Context())
-		if wantError(t, err, "not read by node 2"); !errors.As(err, new(api.Conflict)) {
+		if wantError(t, err, "not supported by node 2"); !errors.As(err, new(api.Conflict)) {
 			t.Errorf("%T is no conflict", err)
 		}
 	}

@@ -23,10 +23,10 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Definitions that the node is started with are judged at a cluster's first start before anything else, and copied into the data folder,
-// where they stay until they are carried out: a node that dies in between takes them up again. Later starts look whether the files
-// have changed since they were loaded, and load them if so, as people add queues to them. Then the cluster runs already: what is wrong with
-// them is told, and stops nobody.
+// At a cluster's first start, the definitions of --load-definitions are validated before anything
+// else, and copied into the data directory until they are loaded, so that a crash does not lose
+// them. Later starts load them again if they have changed. Errors are then logged, and do not stop
+// the node.
 
 const (
 	pendingFile    = "definitions.pending"
@@ -51,8 +51,8 @@ type loader struct {
 	pending atomic.Pointer[toLoad] // nil if nothing is left to load
 }
 
-// takeDefinitions reads the files that the node is started with, or what an earlier run has left to do. Errors list every fault of
-// the files of a first start.
+// takeDefinitions reads the configured files, or the copy left by an unfinished first start. At a
+// first start the error lists every fault.
 func (l *loader) takeDefinitions() error {
 	text, err := l.dir.ReadFile(pendingFile)
 	if err == nil {
@@ -60,7 +60,7 @@ func (l *loader) takeDefinitions() error {
 		return nil
 	}
 	if !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if l.cfg.LoadDefinitions == "" || l.cfg.Join != "" {
 		return nil
@@ -71,7 +71,7 @@ func (l *loader) takeDefinitions() error {
 	case err != nil && load.first:
 		return fmt.Errorf("--load-definitions: %w", err)
 	case err != nil:
-		l.log.Warn("definitions are not looked at", "error", err)
+		l.log.Warn("cannot check the definitions for changes", "error", err)
 	case load.first:
 		return l.validate(&load)
 	default:
@@ -80,12 +80,12 @@ func (l *loader) takeDefinitions() error {
 	return nil
 }
 
-// validate has definitions loaded at a first start, if they are good.
+// validate checks the definitions of a first start, and schedules them.
 func (l *loader) validate(load *toLoad) error {
 	d, err := definitions.Read("", load.sources...)
 	if err == nil {
 		if _, err = definitions.Check(d, l.firstState(), l.cfg.SkipRefused); err != nil {
-			err = fmt.Errorf("%w\n(--skip-refused leaves that out, and loads the rest)", err)
+			err = fmt.Errorf("%w\n(--skip-refused skips these and loads the rest)", err)
 		}
 	}
 	if err != nil {
@@ -95,12 +95,12 @@ func (l *loader) validate(load *toLoad) error {
 	return nil
 }
 
-// takeChanged has definitions loaded at a later start, if they are not those that were loaded last.
+// takeChanged schedules the definitions of a later start if they have changed.
 func (l *loader) takeChanged(load *toLoad) {
 	last, err := l.dir.ReadFile(loadedFile)
 	switch {
-	case errors.Is(err, os.ErrNotExist): // of a version that loaded them at the first start alone
-		l.log.Info("definitions are taken for loaded: they are loaded again when they change", "path", l.cfg.LoadDefinitions)
+	case errors.Is(err, os.ErrNotExist): // older versions loaded them only at the first start
+		l.log.Info("definitions are assumed to be loaded: they are loaded again when they change", "path", l.cfg.LoadDefinitions)
 		err = l.dir.Replace(loadedFile, []byte(load.hash))
 	case err == nil && string(last) == load.hash:
 		l.log.Info("definitions have not changed since they were loaded", "path", l.cfg.LoadDefinitions)
@@ -108,11 +108,12 @@ func (l *loader) takeChanged(load *toLoad) {
 		l.pending.Store(load)
 	}
 	if err != nil {
-		l.log.Warn("definitions are not looked at", "error", err)
+		l.log.Warn("cannot check the definitions for changes", "error", err)
 	}
 }
 
-// readSources reads a file, or those of a folder by name. What a folder hides (as Kubernetes does its versions) is not meant.
+// readSources reads a file, or a directory's files in name order. Hidden files, such as the
+// versions that Kubernetes keeps, are skipped.
 func readSources(path string) ([]definitions.Source, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -140,7 +141,7 @@ func readSources(path string) ([]definitions.Source, error) {
 			return nil, err
 		}
 		if left -= info.Size(); left < 0 {
-			return nil, fmt.Errorf("%s: definitions have at most %d bytes", name, pendingBytes)
+			return nil, fmt.Errorf("%s: the definitions exceed the limit of %d bytes", name, pendingBytes)
 		}
 		text, err := os.ReadFile(name)
 		if err != nil {
@@ -164,7 +165,7 @@ func hashOf(sources []definitions.Source) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// firstState is what a cluster has when it has formed.
+// firstState returns the users and vhosts of a new cluster.
 func (l *loader) firstState() definitions.State {
 	state := management.DefinitionRules()
 	state.Users = []string{l.cfg.DefaultUser}
@@ -172,7 +173,7 @@ func (l *loader) firstState() definitions.State {
 	return state
 }
 
-// keepDefinitions copies what a first start is to load into the data folder.
+// keepDefinitions copies the definitions of a first start into the data directory.
 func (l *loader) keepDefinitions() error {
 	load := l.pending.Load()
 	if load == nil || !load.first || load.hash == "" {
@@ -185,7 +186,8 @@ func (l *loader) keepDefinitions() error {
 	return errors.Join(l.dir.Replace(pendingFile, d.Text()), l.dir.Replace(loadedFile, []byte(load.hash)))
 }
 
-// bringsAdministrator says whether the definitions that the cluster is made with have its first user, or an administrator to take its place.
+// bringsAdministrator reports whether the definitions of a first start contain the default user or
+// another administrator.
 func (l *loader) bringsAdministrator() bool {
 	load := l.pending.Load()
 	if load == nil || !load.first {
@@ -193,13 +195,14 @@ func (l *loader) bringsAdministrator() bool {
 	}
 	d, err := definitions.Read("", load.sources...)
 	if err != nil {
-		return false // which is told where they are loaded
+		return false // loading reports the error
 	}
 	itself, another := l.administratorIn(d)
 	return itself || another
 }
 
-// administratorIn says whether definitions have the first user, and whether they have an administrator of another name.
+// administratorIn reports whether d contains the default user, and whether it contains another
+// administrator.
 func (l *loader) administratorIn(d *definitions.File) (itself, another bool) {
 	for _, u := range d.Users {
 		itself = itself || u.Name == l.cfg.DefaultUser
@@ -208,7 +211,7 @@ func (l *loader) administratorIn(d *definitions.File) (itself, another bool) {
 	return itself, another
 }
 
-// loadDefinitions carries out what is to be loaded, and tries again until the cluster takes it.
+// loadDefinitions loads the scheduled definitions, and retries while the cluster is unavailable.
 func (n *Node) loadDefinitions(ctx context.Context) {
 	load := n.loader.pending.Load()
 	if load == nil {
@@ -222,18 +225,18 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 		switch {
 		case err == nil:
 			for _, what := range leftOut {
-				n.log.Warn("definitions: left out", "what", what)
+				n.log.Warn("definitions: skipped", "what", what)
 			}
 			n.log.Info("definitions are loaded", "path", n.cfg.LoadDefinitions)
 			n.loader.pending.Store(nil)
 			return
-		case errors.As(err, new(api.Unavailable)), load.first && n.levels.unraised(): // and then it may lack the feature level alone
+		case errors.As(err, new(api.Unavailable)), load.first && n.levels.unraised(): // a new cluster may only be waiting for its feature level
 			n.log.Warn("definitions are not loaded yet", "error", err)
 		case load.first:
 			n.o.Fatal(fmt.Errorf("load definitions: %w", err))
 			return
 		default:
-			n.log.Error("definitions have changed, and are not loaded", "path", n.cfg.LoadDefinitions, "error", err)
+			n.log.Error("definitions have changed, but cannot be loaded", "path", n.cfg.LoadDefinitions, "error", err)
 			n.loader.pending.Store(nil)
 			return
 		}
@@ -245,7 +248,7 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 	}
 }
 
-// loaded takes note that definitions are loaded.
+// loaded records that the definitions are loaded.
 func (n *Node) loaded(ctx context.Context, load *toLoad) error {
 	if !load.first {
 		return n.dir.Replace(loadedFile, []byte(load.hash))
@@ -256,8 +259,8 @@ func (n *Node) loaded(ctx context.Context, load *toLoad) error {
 	return n.dir.Remove(pendingFile)
 }
 
-// dropFirstUser deletes the user that the cluster was made with where the file brings an administrator of its own: as in RabbitMQ
-// nobody then logs in with a password that everybody knows.
+// dropFirstUser deletes the default user if the definitions have their own administrator, as
+// RabbitMQ does, so that no well-known password stays valid.
 func (n *Node) dropFirstUser(ctx context.Context, sources []definitions.Source) error {
 	d, err := definitions.Read("", sources...)
 	if err != nil {

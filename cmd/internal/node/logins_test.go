@@ -18,12 +18,12 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 	wantReply(t, "close", error(<-closed), 320, "CONNECTION_FORCED - no leader")
 	for _, password := range []string{"guest", "wrong"} { // it may have been changed
 		_, err := dialAs(n, "guest", password)
-		wantReply(t, "open", err, 320, "CONNECTION_FORCED - node cannot reach the system group's leader")
+		wantReply(t, "open", err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
 	}
 	_, err := dialAs(n, "new", "secret") // it may have been made
-	wantReply(t, "open", err, 320, "CONNECTION_FORCED - node cannot reach the system group's leader")
+	wantReply(t, "open", err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
 	talk(t, n, []exchange{{"GET", "/api/whoami", "", 200, "guest"}}) // to see what is wrong
-	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 503, "cannot reach the system group's leader, and by what it knew last the login is refused"}})
+	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 503, "cannot reach a leader of the cluster; the login does not match the users that this node knew last"}})
 	n.observer().Registered(groups.System, 1)
 	dial(t, n)
 	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 401, "not_authorized"}})
@@ -36,7 +36,8 @@ func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
 	c := settings(t, 1)
 	c.Peer, c.Cluster = addresses[0], "1="+addresses[0]+",2="+addresses[1]+",3="+addresses[2]
 	n := start(t, c)
-	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: node cannot reach the system group's leader"}})
+	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: no quorum: this node cannot reach a leader of the cluster"}})
+	talk(t, n, []exchange{{"GET", "/health/ready", "", 503, "no quorum: 1 of 3 nodes reachable, 2 needed"}})
 	n.observer().Registered(groups.System, 1)
 	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: cluster is forming"}})
 }

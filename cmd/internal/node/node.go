@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -42,29 +41,30 @@ import (
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
-// firstVhost is made at a cluster's first start.
+// firstVhost is created at a cluster's first start.
 const firstVhost = "/"
 
-// Options are what Start needs beside the settings.
+// Options configure Start.
 type Options struct {
 	Config  config.Config
 	Version string
 	Logger  *slog.Logger
-	// FS has the data folder; nil is the system's.
+	// FS is the file system of the data directory; nil is the operating system's.
 	FS vfs.FS
-	// Gauges show what memory and disk there is; nil is the system's.
+	// Gauges measure memory and disk; nil measures the host.
 	Gauges alarm.Gauges
-	// Fatal ends the process: a failed fsync and the like.
+	// Fatal ends the process, for example after a failed fsync.
 	Fatal func(error)
-	// Newer is by how many feature levels the node reads more than this code does: it stands for a node of a newer version in tests.
+	// Newer adds to the feature level that the node supports. Tests use it to simulate a newer
+	// version.
 	Newer uint64
-	// Wall is the wall clock that counts towards cluster time; nil is the system's.
+	// Wall is this node's contribution to cluster time; nil is the system clock.
 	Wall func() time.Time
 
 	beforeCommand func(rest []byte) // set by tests, to make a group panic or stall
 }
 
-// program is what the node opens its folder with.
+// program describes this binary to the data directory.
 func (o *Options) program() datadir.Program {
 	return datadir.Program{Version: o.Version, Level: entry.Level + o.Newer}
 }
@@ -77,7 +77,7 @@ type Node struct {
 	limits  *limits.Tally
 	metrics *telemetry.Metrics
 	tracer  *tracing.Tracer
-	traces  atomic.Pointer[tracePolicies] // nil where no policy says what is traced
+	traces  atomic.Pointer[tracePolicies] // nil if no policy configures tracing
 
 	dir    *datadir.Dir
 	groups *groups.Set
@@ -93,7 +93,7 @@ type Node struct {
 	accounts   *management.Accounts
 	site       *standby.Site
 	downloaded bool // this process has downloaded an initial snapshot
-	seeded     bool // the groups began with a source's snapshot
+	seeded     bool // the groups started from an initial snapshot
 	gate       *gate.Gate
 
 	management *management.Cluster
@@ -107,17 +107,17 @@ type Node struct {
 	admin          *http.Server
 
 	password   string // of the first user
-	noPassword error  // why it is not known
+	noPassword error  // why password is not set
 
 	loader        *loader
-	unattended    bool // it has joined, or is to, and nobody will promote it: findPlace
+	unattended    bool // it joins, and promotes itself to a voter: see findPlace
 	clusterID     atomic.Pointer[string]
 	formed        atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
-	bootstrapping atomic.Bool // the cluster is new, and its groups have not come to their first feature level
-	served        atomic.Bool // it has formed, and this process was registered in every group since: no more a standby's
+	bootstrapping atomic.Bool // the cluster is new and has no feature level yet
+	served        atomic.Bool // this process has served clients as a primary
 	metricsServer *http.Server
 	draining      atomic.Bool
-	met           chan struct{} // closed when the cluster was first seen formed, or followed
+	met           chan struct{} // closed when the cluster is first seen formed
 	meetOnce      sync.Once
 	ready         chan struct{} // closed when clients were first served
 	readyOnce     sync.Once
@@ -125,7 +125,7 @@ type Node struct {
 	background    sync.WaitGroup
 }
 
-// Start starts a node; it becomes ready later (Ready). Errors are for people: they name the thing and the remedy.
+// Start starts a node, which becomes ready later. Its errors name the cause and the remedy.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
 	if err != nil {
@@ -207,7 +207,7 @@ func (n *Node) start(ctx context.Context) error {
 	return nil
 }
 
-// claim makes the folder this node's, asking the cluster to join where that is wanted.
+// claim gives the data directory this node's identity, after joining the cluster if configured.
 func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
 	switch known := n.dir.Identity(); {
@@ -217,10 +217,10 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 			return err
 		}
 		want.Groups, want.ClusterID, want.Joined = cluster.Groups, cluster.ID, true
-	case seed != nil: // it has its source's number of groups
+	case seed != nil: // a standby has its primary's number of groups
 		n.seeded = true
 		want.Groups, want.ClusterID = len(seed.Seed.Files)-1, seed.Standby
-	case known.Joined: // it has the cluster's number of groups, whatever its own setting
+	case known.Joined: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
 	}
 	if err := n.dir.Claim(want); err != nil {
@@ -233,7 +233,7 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	return nil
 }
 
-// openStore opens every group's state and makes the broker that its effects go to.
+// openStore opens every group's state, and creates the broker that receives the effects.
 func (n *Node) openStore() error {
 	skip, err := n.o.skipper(n.dir)
 	if err != nil {
@@ -289,7 +289,8 @@ func (n *Node) openStore() error {
 	return nil
 }
 
-// startRaft starts the groups, listening for peers on an address ("": nowhere). Effects go to the broker from here on.
+// startRaft starts the groups, and listens for peers unless listen is "". Effects flow from here
+// on.
 func (n *Node) startRaft(listen string) error {
 	peers, err := n.cfg.Members()
 	if err != nil {
@@ -355,7 +356,7 @@ func (n *Node) peerTLS() (*tls.Config, error) {
 	return certs.Mutual(certs.Files{Cert: n.cfg.PeerTLSCert, Key: n.cfg.PeerTLSKey, CA: n.cfg.PeerTLSCA}, n.log)
 }
 
-// observer follows the groups' fortunes.
+// observer returns the callbacks for events of the Raft groups.
 func (n *Node) observer() replication.Observer {
 	return replication.Observer{
 		Covered: func(name string, group, index uint64) { n.gate.Covered(name, group, index) },
@@ -366,8 +367,8 @@ func (n *Node) observer() replication.Observer {
 		Unregistered: func(group uint64, reason string) {
 			n.groups.SetRegistered(group, false)
 			n.broker.Unregistered(group, reason)
-			n.gate.Refresh(group)                           // it may be for a snapshot
-			if group == groups.System && n.clients != nil { // who may do what is not known for certain
+			n.gate.Refresh(group)                           // a snapshot may be about to replace the state
+			if group == groups.System && n.clients != nil { // permissions may be out of date
 				n.clients.CloseAll(reason)
 			}
 		},
@@ -378,7 +379,7 @@ func (n *Node) observer() replication.Observer {
 
 var errForming = errors.New("cluster is forming")
 
-// Ready answers nil when clients are served, or why they are not.
+// Ready returns nil if the node serves clients, and otherwise the reason.
 func (n *Node) Ready() error {
 	if n.draining.Load() {
 		return errors.New("node is stopping")
@@ -393,7 +394,7 @@ func (n *Node) Ready() error {
 		return n.standbyReady()
 	}
 	if g, missing := n.groups.Unregistered(); missing {
-		return fmt.Errorf("node is not registered in group %d", g)
+		return n.groups.NotServing(g)
 	}
 	if !n.formed.Load() || n.bootstrapping.Load() {
 		return errForming
@@ -410,10 +411,10 @@ func (n *Node) Ready() error {
 // Groups returns the Raft groups of the node.
 func (n *Node) Groups() *groups.Set { return n.groups }
 
-// Management is what the admin API shows of the cluster and changes in it.
+// Management returns the implementation of the admin API.
 func (n *Node) Management() *management.Cluster { return n.management }
 
-// Alone says whether a group has no leader here: the node waits for a majority.
+// Alone reports whether a group has no leader here, which means that the node waits for a quorum.
 func (n *Node) Alone() bool {
 	return slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Status(g).Leader == 0 })
 }
@@ -421,8 +422,8 @@ func (n *Node) Alone() bool {
 // Started is closed once clients are served for the first time.
 func (n *Node) Started() <-chan struct{} { return n.ready }
 
-// Name is the node as listings name it.
+// Name returns the node's name in listings.
 func (n *Node) Name() string { return api.NodeName(n.cfg.NodeID) }
 
-// ClusterID is the cluster's UUID, "" while it forms.
+// ClusterID returns the cluster's UUID, or "" while the cluster forms.
 func (n *Node) ClusterID() string { return *n.clusterID.Load() }

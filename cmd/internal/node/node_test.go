@@ -156,7 +156,7 @@ func TestANodeThatIsStillFormingIsNotReady(t *testing.T) {
 	c.Cluster = fmt.Sprintf("1=%s,2=%s", c.Peer, loopback.Addresses(t, 1)[0]) // node 2 never comes: no majority
 	n := start(t, c)
 	status, body := ask(t, n, "/health/ready")
-	if status != http.StatusServiceUnavailable || !strings.Contains(body, "not registered") {
+	if status != http.StatusServiceUnavailable || !strings.Contains(body, "no quorum") {
 		t.Errorf("%d %s, want 503", status, body)
 	}
 	if status, _ := ask(t, n, "/health/live"); status != http.StatusOK {
@@ -200,7 +200,7 @@ func TestAPeerAddressThatIsTakenIsNamedWithItsFlag(t *testing.T) {
 	c := settings(t, 1)
 	c.Peer = taken.Addr().String()
 	_, err = Start(context.Background(), options(t, c))
-	wantError(t, err, "--peer: listen tcp "+c.Peer, "give another address")
+	wantError(t, err, "--peer: listen tcp "+c.Peer, "choose another address")
 }
 
 func TestANodeIDThatTheClusterHasIsRefusedToJoin(t *testing.T) {
@@ -251,7 +251,7 @@ func TestASurvivorBecomesAClusterOfItsOwn(t *testing.T) {
 
 func TestRecoveryOfAnEmptyFolderIsRefused(t *testing.T) {
 	_, err := ForceNewCluster(context.Background(), options(t, settings(t, 1)))
-	wantError(t, err, "no node's data folder")
+	wantError(t, err, "not the data directory of a node")
 }
 
 func TestAStopEndsWithItsTime(t *testing.T) {

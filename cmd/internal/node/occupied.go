@@ -13,9 +13,10 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// A queue that is another connection's is refused to a client with 405, which many take for the last word. When the other
-// connection is the client's own former one, it is lost, and the queue soon free: as soon as its node says so, or is declared
-// down. So before such a declaration is made that node is asked, and the declaration waits until it says that the connection is there.
+// Declaring another connection's exclusive queue fails with 405, which many clients treat as final.
+// If the holder is the same client's lost connection, the queue is free as soon as its node reports
+// the loss or is declared down. So the declaration waits until that node confirms that the holder
+// is still connected.
 
 const (
 	occupantLook = 50 * time.Millisecond // between looks at whether a queue is free
@@ -31,8 +32,8 @@ type occupancy struct {
 	vhostHome func(vhost string) (session.Home, bool)
 }
 
-// occupant is the anonymous session that has a queue for itself, and its node. None that is attached to this node counts: what becomes
-// of it is ahead, in the log, of what any client of this node declares from now on.
+// occupant returns the anonymous session on another node that holds an exclusive queue. A holder on
+// this node does not count: its end precedes this node's later declarations in the log.
 func (o *occupancy) occupant(vhost, queue string) (at uint64, s management.SessionRef, ok bool) {
 	home, ok := o.vhostHome(vhost)
 	if queue == "" || !ok {
@@ -43,7 +44,8 @@ func (o *occupancy) occupant(vhost, queue string) (at uint64, s management.Sessi
 	return at, s, at != 0 && at != o.groups.Self()
 }
 
-// occupied answers what waits until a queue is free or known to be taken, nil for one that is free.
+// occupied returns a function that waits until a queue is free or its holder is confirmed, or nil
+// if it is free.
 func (o *occupancy) occupied(vhost, queue string) (wait func(context.Context)) {
 	at, s, ok := o.occupant(vhost, queue)
 	if !ok {
@@ -89,8 +91,9 @@ func (o *occupancy) awaitClientID(ctx context.Context, vhost, digest string) {
 	}
 }
 
-// roll asks other nodes which sessions are attached to them. One question to a node is under way at a time; those who ask meanwhile
-// share the next, for an answer to a question that was asked before says nothing of now.
+// roll asks other nodes which sessions are attached to them. One request per node is in flight.
+// Callers that arrive meanwhile share the next one, because an earlier request's answer may be
+// stale.
 type roll struct {
 	ask func(ctx context.Context, node uint64, sessions []management.SessionRef) ([]bool, error)
 
@@ -109,8 +112,8 @@ func newRoll(ask func(ctx context.Context, node uint64, sessions []management.Se
 	return &roll{ask: ask, next: map[uint64]*rollCall{}}
 }
 
-// await comes back once node says that s is attached to it, or occupant that there is none any more, or ctx has ended. Where occupant
-// names another one it is that one's node that has to say so.
+// await returns when node confirms that s is attached, when occupant reports no holder, or when ctx
+// ends. If the holder changes, the new holder's node is asked.
 func (r *roll) await(ctx context.Context, node uint64, s management.SessionRef, occupant func() (uint64, management.SessionRef, bool)) {
 	look := time.NewTicker(occupantLook)
 	defer look.Stop()

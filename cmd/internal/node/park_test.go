@@ -173,5 +173,5 @@ func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
 	}
 	observer.Unregistered(groups.System, "no leader")
 	got := <-knock(n)
-	wantReply(t, "open", got.err, 320, "CONNECTION_FORCED - node cannot reach the system group's leader")
+	wantReply(t, "open", got.err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
 }

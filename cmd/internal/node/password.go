@@ -21,7 +21,7 @@ func (n *Node) takePassword() error {
 		return n.noPassword
 	}
 	if info, err := os.Stat(n.cfg.DefaultPassFile); err == nil && info.Mode().Perm()&0o004 != 0 {
-		n.log.Warn("every user of this machine can read the password (chmod o-r ends that)", "file", n.cfg.DefaultPassFile)
+		n.log.Warn("every user of this host can read the password file: run chmod o-r on it", "file", n.cfg.DefaultPassFile)
 	}
 	return nil
 }
@@ -29,6 +29,6 @@ func (n *Node) takePassword() error {
 // tellUnmadeUser tells who sets --default-user for a cluster that has its users already why nobody can log in by that name.
 func (n *Node) tellUnmadeUser() {
 	if n.cfg.DefaultUser != config.Default().DefaultUser && n.cfg.LoadDefinitions == "" && !n.groups.IsStandby() && !hasUser(n.groups, n.cfg.DefaultUser) {
-		n.log.Info("--default-user is made with a new cluster alone, and this one has other users (understudy users add makes more)", "user", n.cfg.DefaultUser)
+		n.log.Info("--default-user is ignored: it is created only in a new cluster (use understudy users add)", "user", n.cfg.DefaultUser)
 	}
 }

@@ -138,7 +138,7 @@ func TestWhoSetsAUserForAClusterThatHasItsOwnIsTold(t *testing.T) {
 	c.DefaultUser, c.DefaultPass = "admin", "secret"
 	ready(t, startLogged(t, c, log))
 	if said := log.said(t, slog.LevelInfo); !slices.ContainsFunc(said, func(line string) bool {
-		return strings.HasPrefix(line, "--default-user is made with a new cluster alone")
+		return strings.HasPrefix(line, "--default-user is ignored")
 	}) {
 		t.Errorf("it says %q", said)
 	}

@@ -40,7 +40,7 @@ func (n *Node) findPlace(ctx context.Context) {
 		c.Join = ""
 	}
 	if c.NodeID != n.o.Config.NodeID {
-		n.log.Info("this node has the place of one that was removed", "removed", n.o.Config.NodeID, "node", c.NodeID)
+		n.log.Info("this node replaces a removed node", "removed", n.o.Config.NodeID, "node", c.NodeID)
 	}
 	n.o.Config = *c
 }
@@ -60,7 +60,7 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 		if cancel(); err == nil {
 			return cluster.Removed
 		}
-		n.log.Info("no cluster answers at --join", "reason", err)
+		n.log.Info("no cluster is reachable at --join", "reason", err)
 	}
 	return nil
 }

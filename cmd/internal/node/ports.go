@@ -62,7 +62,7 @@ func (n *Node) listen() error {
 
 // occupied names the flag of an address that cannot be listened on.
 func occupied(flag string, err error) error {
-	return fmt.Errorf("--%s: %w (give another address, or stop who has it)", flag, err)
+	return fmt.Errorf("--%s: %w (choose another address, or stop the process that uses it)", flag, err)
 }
 
 // clientsMax is how many clients may be connected: what the limit of open files leaves beside the log, the store and other ports.

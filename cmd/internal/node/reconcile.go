@@ -11,11 +11,11 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// reconcileInterval is between looks whether the groups agree on which vhosts there are. Whoever makes or deletes a vhost
-// sees to both groups itself; this is for what was left half done.
+// reconcileInterval is the interval between checks that the groups agree on the vhosts. A request
+// that creates or deletes a vhost updates both groups itself; this repairs interrupted ones.
 const reconcileInterval = time.Second
 
-// stepsLimit bounds what one look proposes.
+// stepsLimit limits the commands of one check.
 const stepsLimit = 1000
 
 // reconciler finishes the creation and deletion of vhosts that was interrupted.
@@ -25,7 +25,7 @@ type reconciler struct {
 	formed func() bool
 }
 
-// Run finishes, where this node leads the system group, what was begun with vhosts and not finished.
+// Run checks the vhosts while this node leads the system group, until ctx is done.
 func (r *reconciler) Run(ctx context.Context) {
 	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()
@@ -42,8 +42,9 @@ func (r *reconciler) Run(ctx context.Context) {
 	}
 }
 
-// reconcileOnce proposes what is left to do and was so at the last look too: somebody may be about it just now. It answers
-// what this look has seen. The data groups are read first: what the system group knows is then no older.
+// reconcileOnce proposes the steps that were also missing at the previous check, since a request
+// may be working on newer ones. It returns the steps that it saw. The data groups are read first,
+// so that the system group's state is not older.
 func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool) {
 	if !r.groups.Registered(groups.System) {
 		return nil
@@ -61,7 +62,7 @@ func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool
 		}
 	}
 	for group, b := range commands {
-		r.log.Info("vhosts are made or deleted where that was begun and not finished", "group", group)
+		r.log.Info("finishing an interrupted creation or deletion of vhosts", "group", group)
 		if err := r.groups.Propose(group, b); err != nil {
 			r.log.Debug("proposal refused", "group", group, "error", err)
 		}
@@ -69,7 +70,7 @@ func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool
 	return seen
 }
 
-// held is what those data groups hold whose state this node knows.
+// heldVhosts returns the vhosts of the data groups in which this node is registered.
 func heldVhosts(set *groups.Set) map[uint64][]core.HeldVhost {
 	all := map[uint64][]core.HeldVhost{}
 	for _, id := range set.Data() {
@@ -80,7 +81,7 @@ func heldVhosts(set *groups.Set) map[uint64][]core.HeldVhost {
 	return all
 }
 
-// holds says whether a registered vhost's group has it, on this node.
+// holdsVhost reports whether a registered vhost exists in its group on this node.
 func holdsVhost(set *groups.Set, v core.RegisteredVhost) (has bool) {
 	set.View(v.Group, func(m *core.Machine) { has = vhosts.Holds(m, v) })
 	return has

@@ -91,7 +91,7 @@ func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(
 	})
 }
 
-// A data folder from before the system group knew of vhosts goes on.
+// A data directory from before the system group knew of vhosts goes on.
 func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c := settings(t, 1)

@@ -21,12 +21,10 @@ type Recovered struct {
 	Groups            []replication.Status
 }
 
-// ForceNewCluster makes the node of a data folder the only voter of every group, under a new cluster id, so that it can
-// serve by itself after a majority was lost for ever. What the others had and this node's log has not is lost; what its
-// log has beyond what was committed becomes committed. The node must not run (the folder is locked), and the others must
-// never run again with their data: the new cluster id keeps them away.
-//
-// Errors leave the folder so that it can be called again. o.Config needs Data, NodeID and Peer.
+// ForceNewCluster makes a stopped node the only voter of every group, under a new cluster id, after
+// a majority was lost permanently. Entries that only the other nodes had are lost, and uncommitted
+// entries in this node's log become committed. The new id keeps the other nodes from rejoining with
+// their old data. After an error it can be called again. o.Config needs Data, NodeID and Peer.
 func ForceNewCluster(ctx context.Context, o Options) (Recovered, error) {
 	dir, err := datadir.OpenUsed(o.FS, o.Config.Data, o.program())
 	if err != nil {
@@ -80,13 +78,13 @@ func (n *Node) renew(ctx context.Context, id string) error {
 	for _, r := range n.groups.Locals() {
 		g := r.Raft()
 		if err := g.Await(ctx, func() bool { return n.behind(g.Status()) == "" }); err != nil {
-			return fmt.Errorf("not finished: %s; call recover again (%w)", n.behind(g.Status()), err)
+			return fmt.Errorf("not finished: %s; run understudy recover again (%w)", n.behind(g.Status()), err)
 		}
 	}
 	g := n.groups.System().Raft()
 	cmd := entry.ClusterInit{ID: id, Former: n.groups.ClusterID()}
 	if err := g.Insist(ctx, g.Control, entry.Append(nil, &cmd), func() bool { return n.groups.ClusterID() == id }); err != nil {
-		return fmt.Errorf("not finished: the cluster has its former id; call recover again (%w)", err)
+		return fmt.Errorf("not finished: the cluster still has its former id; run understudy recover again (%w)", err)
 	}
 	return nil
 }
@@ -101,7 +99,7 @@ func (n *Node) behind(s replication.Status) string {
 	case s.Applied < s.LastIndex:
 		return fmt.Sprintf("group %d has applied %d of %d entries", s.Group, s.Applied, s.LastIndex)
 	case len(s.Voters) != 1:
-		return fmt.Sprintf("group %d had a change of its membership in its log", s.Group)
+		return fmt.Sprintf("the log of group %d contained a membership change", s.Group)
 	}
 	return ""
 }

@@ -8,15 +8,16 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 )
 
-// RestoreOptions say what is made of a past. Of Config it needs Data, NodeID and Peer.
+// RestoreOptions configure Restore. Config needs Data, NodeID and Peer.
 type RestoreOptions struct {
 	Options
 	Past standby.Past
 }
 
-// Restore makes the folder of a new cluster's first node out of a past: as a standby that begins with a seed, replays what follows and
-// is promoted, without a port open. Others may join the node once it runs. The folder has to be empty, or of a restore that was
-// broken off: that one's files go. After an error the folder is as it was found.
+// Restore creates the data directory of a new cluster's first node from a backup, with no port
+// open: it loads the snapshots as a standby would, replays the entries and promotes itself. The
+// directory must be empty or hold an unfinished restore, which is removed. After an error it is
+// empty.
 func Restore(ctx context.Context, o RestoreOptions) (r standby.Restored, err error) {
 	dir, err := datadir.OpenToRestore(o.FS, o.Config.Data, o.program())
 	if err != nil {

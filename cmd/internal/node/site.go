@@ -44,7 +44,7 @@ func (n *Node) fetchSeed(ctx context.Context) (*standby.Seed, error) {
 	var ratio atomic.Pointer[float64]
 	pages := map[string]http.HandlerFunc{
 		"/api/link": func(w http.ResponseWriter, _ *http.Request) {
-			why := fmt.Sprintf("downloading a snapshot of the source: %.1f %%", 100**ratio.Load())
+			why := fmt.Sprintf("downloading the initial snapshot from the primary: %.1f %%", 100**ratio.Load())
 			_ = json.NewEncoder(w).Encode(api.Link{Role: "standby", Groups: []api.LinkGroup{{State: string(link.Seeding), Role: "standby", Error: &why}}})
 		},
 		"/metrics": func(w http.ResponseWriter, _ *http.Request) {
@@ -54,7 +54,7 @@ func (n *Node) fetchSeed(ctx context.Context) (*standby.Seed, error) {
 	}
 	seed, err := standby.FetchSeed(ctx, n.dir, &n.cfg, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			n.showMeanwhile("the node downloads a snapshot of its source", pages)
+			n.showMeanwhile("the node is downloading the initial snapshot from the primary", pages)
 		}
 	})
 	n.downloaded = ratio.Load() != nil

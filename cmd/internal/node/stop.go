@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Stop drains the node: it is no longer ready, leadership moves to other nodes, whose clients notice nothing of what follows, its
-// own clients are closed with 320 and resume elsewhere, and what is in memory is written. It ends with ctx at the latest, saying what was not done by then.
+// Stop drains the node. It becomes unready, transfers leadership, closes its clients with 320 so
+// that they reconnect elsewhere, and writes a checkpoint. It returns when ctx ends at the latest.
 func (n *Node) Stop(ctx context.Context) error {
 	n.draining.Store(true)
 	n.log.Info("stopping", "clients", n.clients.Open())
@@ -26,11 +26,11 @@ func (n *Node) Stop(ctx context.Context) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the stop is not complete: %w", ctx.Err())
+		return fmt.Errorf("the node did not stop in time: %w", ctx.Err())
 	}
 }
 
-// closeClients leaves half of the time to what comes after it.
+// closeClients uses at most half of the remaining time.
 func (n *Node) closeClients(ctx context.Context) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -42,7 +42,7 @@ func (n *Node) closeClients(ctx context.Context) {
 	}
 }
 
-// release gives back what start has taken, as far as it got.
+// release closes whatever start has opened.
 func (n *Node) release() error {
 	var errs []error
 	if n.admin != nil {

@@ -11,20 +11,22 @@ import (
 )
 
 const (
-	// streamLook is the time between looks whether files of streams are lacking.
+	// streamLook is the interval between checks for missing stream messages.
 	streamLook = 5 * time.Second
-	// streamAgain is the time after which others are asked again for what nobody had.
+	// streamAgain is the time after which messages that no node had are requested again.
 	streamAgain = time.Minute
-	// streamPart is about how much one node asks another for at once, in bytes.
+	// streamPart is the approximate size of one response, in bytes.
 	streamPart = 4 << 20
-	// streamTimeout is how long another node may take for it.
+	// streamTimeout limits one request.
 	streamTimeout = 10 * time.Second
 )
 
-// unreadable is the answer of a node that has messages and cannot read them. They are not lost by that.
+// unreadable is the response of a node that has the messages but cannot read them. They are not
+// lost.
 var unreadable = []byte("unreadable")
 
-// streamQuestion asks another node for messages of a stream. The answer is theirs as they lie in its files, nothing where it lacks them too.
+// streamQuestion requests messages of a stream from another node. The response has them in the
+// format of its files, and is empty if that node is missing them too.
 type streamQuestion struct {
 	Want   string `json:"want"` // wantStream
 	Group  uint64 `json:"group"`
@@ -43,7 +45,7 @@ type streamFetcher struct {
 	woken  chan struct{}
 }
 
-// answer answers a streamQuestion; false if it is none.
+// answer responds to a streamQuestion, and reports whether text was one.
 func (f *streamFetcher) answer(text []byte) (answer []byte, about bool) {
 	var q streamQuestion
 	if json.Unmarshal(text, &q) != nil || q.Want != wantStream {
@@ -55,7 +57,7 @@ func (f *streamFetcher) answer(text []byte) (answer []byte, about bool) {
 	}
 	answer, err := g.State.Files().Copy(q.Stream, q.From, q.To, q.Newest, streamPart)
 	if err != nil {
-		f.log.Warn("another node cannot have messages of a stream", "group", q.Group, "error", err)
+		f.log.Warn("cannot read stream messages that another node requested", "group", q.Group, "error", err)
 		if len(answer) == 0 {
 			return unreadable, true
 		}
@@ -63,7 +65,7 @@ func (f *streamFetcher) answer(text []byte) (answer []byte, about bool) {
 	return answer, true
 }
 
-// wake says that a reader waits for messages that this node has not.
+// wake signals that a reader waits for missing messages.
 func (f *streamFetcher) wake() {
 	select {
 	case f.woken <- struct{}{}:
@@ -71,7 +73,8 @@ func (f *streamFetcher) wake() {
 	}
 }
 
-// Run gets from other nodes what this one lacks of streams: it came by a snapshot, which carries none, or has lost a file.
+// Run fetches missing messages until ctx is done. They are missing after a snapshot, which has
+// none, or the loss of a file.
 func (f *streamFetcher) Run(ctx context.Context) {
 	again := time.NewTicker(streamAgain)
 	defer again.Stop()
@@ -87,12 +90,12 @@ func (f *streamFetcher) Run(ctx context.Context) {
 			return
 		}
 		for f.fetch(ctx) {
-			continue // what is wanted most may have changed
+			continue // the most urgent gap may have changed
 		}
 	}
 }
 
-// fetch gets one part; false if there is none, or nobody to ask now.
+// fetch fetches one part. It returns false if none is missing or no node responds.
 func (f *streamFetcher) fetch(ctx context.Context) bool {
 	group, l, some := f.nextGap()
 	if !some {
@@ -110,7 +113,7 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 		}
 		answer, err := f.ask(ctx, peer, question)
 		if err != nil {
-			f.log.Debug("a node does not say what it has of a stream", "node", peer, "error", err)
+			f.log.Debug("a node did not answer a request for stream messages", "node", peer, "error", err)
 			silent = true
 			continue
 		}
@@ -118,14 +121,14 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 			continue
 		}
 		if err := files.Fill(l.Stream, answer); err != nil {
-			f.log.Warn("messages of a stream cannot be taken from another node", "node", peer, "error", err)
+			f.log.Warn("cannot store stream messages from another node", "node", peer, "error", err)
 			silent = true
 			continue
 		}
 		return true
 	}
 	if !silent {
-		f.log.Error("messages of a stream are on no node", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)
+		f.log.Error("stream messages are lost: no node has them", "group", group.ID, "stream", l.Stream, "from", l.From, "to", l.To-1)
 		files.Lost(l)
 	}
 	return !silent
@@ -137,7 +140,7 @@ func (f *streamFetcher) ask(ctx context.Context, peer uint64, question []byte) (
 	return f.groups.Node().Ask(ctx, peer, question)
 }
 
-// nextGap is what is to be fetched next.
+// nextGap returns the most urgent gap.
 func (f *streamFetcher) nextGap() (group *groups.Replica, l streams.Lack, some bool) {
 	for _, replica := range f.groups.Locals() {
 		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {

@@ -301,7 +301,7 @@ func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
 		t.Error(err)
 	}
 	g.now.Store(&alarm.Reading{DiskFree: 100, DiskTotal: 1 << 40})
-	if err := n.alarms.roomForSeed(); err == nil || !strings.Contains(err.Error(), "make room") {
+	if err := n.alarms.roomForSeed(); err == nil || !strings.Contains(err.Error(), "free some space") {
 		t.Errorf("with 100 bytes free: %v", err)
 	}
 }

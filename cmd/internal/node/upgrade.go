@@ -49,7 +49,7 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	}
 	u := n.Upgrade(ctx)
 	if len(u.HeldBy) > 0 {
-		return api.Conflict{Err: fmt.Errorf("feature level %d is not read by %s: start a newer version there first", u.Next, strings.Join(u.HeldBy, ", "))}
+		return api.Conflict{Err: fmt.Errorf("feature level %d is not supported by %s: upgrade there first", u.Next, strings.Join(u.HeldBy, ", "))}
 	}
 	raised := func() bool {
 		return !slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) < u.Next })
@@ -64,7 +64,7 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	if err == nil {
 		err = n.dir.RaiseLevel(u.Next)
 	} else if ctx.Err() != nil {
-		err = errors.New("the feature level was not raised in every group yet: it may still be, see understudy upgrade status")
+		err = errors.New("the feature level is not raised in every Raft group yet, but may still be: check understudy upgrade status")
 	}
 	if err != nil {
 		return api.Unavailable{Err: err}

@@ -18,7 +18,7 @@ const Reason = "standby, not promoted"
 // ReadOnly returns an error if the admin API may change nothing on this cluster.
 func (s *Site) ReadOnly() error {
 	if s.groups.IsStandby() {
-		return api.Unavailable{Err: errors.New(Reason + ": it takes what its source has")}
+		return api.Unavailable{Err: errors.New(Reason + ": make changes on the primary")}
 	}
 	return nil
 }
@@ -31,7 +31,7 @@ const ParkedMax = 512
 const parkInterval = 25 * time.Millisecond
 
 // ErrUnregistered is why a node without a leader of the system group admits no client.
-var ErrUnregistered = errors.New("node cannot reach the system group's leader")
+var ErrUnregistered = errors.New("no quorum: this node cannot reach a leader of the cluster")
 
 // Parked returns the number of clients that wait for a promotion.
 func (s *Site) Parked() int { return int(s.parked.Load()) }

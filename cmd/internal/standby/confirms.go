@@ -50,12 +50,12 @@ func (s *Site) SlowPublishers(before map[string]string) (now map[string]string) 
 	s.o.Broker.Flow().SetVhosts(now)
 	for vhost, reason := range now {
 		if before[vhost] != reason {
-			s.log.Warn("publishers of a vhost have to wait", "vhost", vhost, "reason", reason)
+			s.log.Warn("publishers of a vhost are blocked", "vhost", vhost, "reason", reason)
 		}
 	}
 	for vhost := range before {
 		if _, still := now[vhost]; !still {
-			s.log.Info("publishers of a vhost go on", "vhost", vhost)
+			s.log.Info("publishers of a vhost are unblocked", "vhost", vhost)
 		}
 	}
 	return now
@@ -66,11 +66,11 @@ func (s *Site) gateChanged(group uint64, state entry.GateState, standby, why str
 	s.degraded.changed(group, state == entry.GateDegraded)
 	switch state {
 	case entry.GateUp:
-		s.log.Info("confirms wait for a standby, as the vhosts' policies say", "group", group, "standby", standby, "reason", why)
+		s.log.Info("replication is synchronous: confirms wait for a standby", "group", group, "standby", standby, "reason", why)
 	case entry.GateDegraded:
-		s.log.Warn("confirms wait for the standby no longer", "group", group, "standby", standby, "reason", why)
+		s.log.Warn("replication is degraded: confirms no longer wait for the standby", "group", group, "standby", standby, "reason", why)
 	case entry.GateOff:
-		s.log.Info("confirms wait for no standby", "group", group, "reason", why)
+		s.log.Info("replication is asynchronous: confirms do not wait for a standby", "group", group, "reason", why)
 	}
 }
 

@@ -41,7 +41,7 @@ func (s *Site) Cuts(former string) ([]wire.Cut, error) {
 		l := s.groups.Link(g)
 		switch {
 		case g == groups.System && l.Role == core.RolePrimary || l.Role == core.RolePromoted && l.Source != former:
-			return nil, fmt.Errorf("%w: this cluster was not promoted in the place of cluster %s", source.ErrConflict, former)
+			return nil, fmt.Errorf("%w: this cluster was not promoted in place of cluster %s", source.ErrConflict, former)
 		case l.Role != core.RolePromoted:
 			return nil, fmt.Errorf("group %d is not promoted yet", g)
 		}
@@ -51,7 +51,7 @@ func (s *Site) Cuts(former string) ([]wire.Cut, error) {
 		}
 		index, term, hash, err := group.BeforePromotion()
 		if errors.Is(err, raft.ErrCompacted) {
-			return nil, fmt.Errorf("%w: the log of group %d does not reach back to the promotion any more", source.ErrConflict, g)
+			return nil, fmt.Errorf("%w: the log of group %d since the promotion is no longer retained", source.ErrConflict, g)
 		}
 		if err != nil {
 			return nil, err

@@ -173,7 +173,7 @@ func (s *Site) keepReport() {
 		err = s.dir.Replace(PromotionFile, b)
 	}
 	if err != nil {
-		s.log.Error("the promotion's report could not be kept", "error", err)
+		s.log.Error("cannot save the promotion report", "error", err)
 	}
 }
 

@@ -64,7 +64,7 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, record *Seed, pa
 			Cluster: own, Source: record.Seed.Cluster, Generation: record.Seed.Generation, Position: f.Position.Position, Fingerprint: f.Fingerprint,
 		}
 		if err := carryOut(ctx, set, g, &attach, func() bool { return set.Link(g).Role == core.RoleStandby }); err != nil {
-			return r, fmt.Errorf("%w: its state may not be the one that the backup names", err)
+			return r, fmt.Errorf("%w: the snapshot may not match the backup's manifest", err)
 		}
 	}
 	x := replaying{set: set, level: level, seed: record.Seed.Seed}
@@ -92,7 +92,7 @@ func carryOut(ctx context.Context, set *groups.Set, group uint64, cmd entry.Comm
 	ctx, cancel := context.WithTimeout(ctx, restoreTimeout)
 	defer cancel()
 	if err := set.CommitLocal(ctx, group, cmd, done); err != nil {
-		return fmt.Errorf("group %d does not take %T: %w", group, cmd, err)
+		return fmt.Errorf("the restore made no progress in group %d: %w", group, err)
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (x *replaying) take(ctx context.Context, group uint64, item wire.Item) erro
 		}
 	}
 	if err := entry.Readable(item.Data, x.level); err != nil {
-		return fmt.Errorf("entry %d of group %d is not for this version to read: %w; restore with the version that the cluster had", item.Index, group, err)
+		return fmt.Errorf("entry %d of group %d needs a newer version: %w; restore with the version that the cluster ran", item.Index, group, err)
 	}
 	x.group, x.bytes = group, x.bytes+len(item.Data)
 	x.held = append(x.held, entry.Replay{
@@ -146,9 +146,9 @@ func (x *replaying) flush(ctx context.Context) error {
 		full, why := x.set.Node().ReadOnly()
 		switch {
 		case full:
-			return fmt.Errorf("group %d stands still at entry %d: %s", x.group, now.Position.Index, why)
+			return fmt.Errorf("group %d has stalled at entry %d: %s", x.group, now.Position.Index, why)
 		case now.Diverged != 0:
-			return fmt.Errorf("group %d: after entry %d its cluster had another state than what comes of this backup: it cannot be restored beyond that",
+			return fmt.Errorf("group %d: the restored state differs from the original after entry %d: restore to an earlier time",
 				x.group, now.Diverged)
 		case now.Position.Index >= last:
 			return nil
@@ -157,7 +157,7 @@ func (x *replaying) flush(ctx context.Context) error {
 		case now.Position.Index > at:
 			began, at = time.Now(), now.Position.Index
 		case time.Since(began) > restoreTimeout:
-			return fmt.Errorf("group %d does not go on from entry %d", x.group, at)
+			return fmt.Errorf("group %d makes no progress after entry %d", x.group, at)
 		}
 		held = slices.DeleteFunc(held, func(e entry.Replay) bool { return e.Position.Index <= now.Position.Index })
 	}

@@ -57,11 +57,11 @@ type RewoundGroup struct {
 }
 
 // ErrNoRewind is wrapped by errors that a retry cannot fix: the node needs an initial snapshot.
-var ErrNoRewind = errors.New("the node cannot be wound back")
+var ErrNoRewind = errors.New("the node cannot be rewound")
 
 // ErrLagged means that the node had not reached the cut when its cluster was lost. Another node
 // had.
-var ErrLagged = errors.New("this node lagged behind")
+var ErrLagged = errors.New("this node was lagging when its cluster was lost")
 
 // Rewind creates in o.To the data directory of a standby's first node, at the position where the
 // former primary was cut. It copies a checkpoint or image from before the cut, applies the node's
@@ -144,7 +144,7 @@ func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 		if err == nil || len(r.spoiled) == spoiled {
 			return files, err
 		}
-		r.o.Logger.Warn("a state is damaged: winding back from another one", "error", err)
+		r.o.Logger.Warn("a checkpoint is damaged: rewinding from another one", "error", err)
 	}
 }
 
@@ -183,7 +183,7 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 		ids[i] = c.Former.Group
 	}
 	if want := r.o.Dir.Identity().Groups + 1; len(ids) != want {
-		return nil, fmt.Errorf("%w: the cluster that serves now has %d groups, this one %d", ErrNoRewind, len(ids), want)
+		return nil, fmt.Errorf("%w: the new primary has %d groups, and this node %d", ErrNoRewind, len(ids), want)
 	}
 	states, damage := map[string]map[uint64]uint64{}, []error(nil)
 	for _, dir := range r.o.Dir.Stores() {
@@ -224,10 +224,10 @@ func (r *rewind) reaches(c wire.Cut, from uint64) error {
 	case err1 != nil || err2 != nil:
 		return fmt.Errorf("%w: %w", ErrNoRewind, errors.Join(err1, err2))
 	case last < c.Former.Index:
-		return fmt.Errorf("%w: its log of group %d ends at entry %d, and the cut is at %d: wind another node of the former source back",
+		return fmt.Errorf("%w: its log of group %d ends at entry %d, and the cut is at %d: rewind another node of the former primary",
 			ErrLagged, c.Former.Group, last, c.Former.Index)
 	case from < c.Former.Index && from+1 < first:
-		return fmt.Errorf("%w: its log of group %d begins at entry %d, and the state to begin with is of entry %d",
+		return fmt.Errorf("%w: its log of group %d starts at entry %d, but the checkpoint is at entry %d",
 			ErrNoRewind, c.Former.Group, first, from)
 	}
 	return nil
@@ -300,7 +300,7 @@ func (r *rewind) apply(ctx context.Context, g *store.Group, c wire.Cut) error {
 		}
 		if time.Since(began) > 2*time.Second {
 			began = time.Now()
-			r.o.Logger.Info("winding back", "group", c.Former.Group, "entry", at, "of", c.Former.Index)
+			r.o.Logger.Info("rewinding", "group", c.Former.Group, "entry", at, "of", c.Former.Index)
 		}
 		list, err := entries.Entries(at+1, c.Former.Index+1, rewindBytes)
 		if errors.Is(err, raft.ErrCompacted) || errors.Is(err, raft.ErrUnavailable) {
@@ -329,7 +329,7 @@ func fits(g *store.Group, c wire.Cut) error {
 	_, hash := g.RollingHash()
 	switch {
 	case index != c.Former.Index || term != c.Former.Term || hash != c.Former.Hash:
-		return fmt.Errorf("its log differs from what was replayed of it: at entry %d it has term %d and rolling hash %016x, not term %d and %016x",
+		return fmt.Errorf("its log differs from the one that the new primary replicated: at entry %d it has term %d and rolling hash %016x, not term %d and %016x",
 			index, term, hash, c.Former.Term, c.Former.Hash)
 	case g.Fingerprint() != c.Fingerprint:
 		return fmt.Errorf("its state at the cut differs: fingerprint %016x, not %016x", g.Fingerprint(), c.Fingerprint)

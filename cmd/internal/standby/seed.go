@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -46,7 +47,7 @@ func readSeed(dir *datadir.Dir) (*Seed, error) {
 		err = json.Unmarshal(b, r)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the record of the seed in %s: %w", dir.Path(), err)
+		return nil, fmt.Errorf("cannot read %s: %w; start the standby with an empty --data", dir.Path(SeedFile), jsontext.Explain(err))
 	}
 	return r, nil
 }
@@ -57,7 +58,7 @@ func writeSeed(dir *datadir.Dir, r *Seed) error {
 		err = dir.Replace(SeedFile, append(b, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("record of the seed: %w", err)
+		return fmt.Errorf("cannot save the record of the initial snapshot: %w", err)
 	}
 	return nil
 }
@@ -106,7 +107,7 @@ func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, logger
 			progress(done, total)
 			if time.Since(shown) > 2*time.Second || done == total {
 				shown = time.Now()
-				logger.Info("seeding from the source", "bytes", done, "of", total)
+				logger.Info("downloading the initial snapshot", "bytes", done, "of", total)
 			}
 		},
 	}, r.Seed, func(s link.Fetched) error { r.Seed = s; return writeSeed(dir, r) })
@@ -128,7 +129,7 @@ func (r *Seed) Load(ctx context.Context, dir *datadir.Dir, set *groups.Set, peer
 	for _, x := range r.Seed.Files {
 		local, ok := set.Local(x.Position.Group)
 		if !ok {
-			return fmt.Errorf("seed of group %d: %w", x.Position.Group, groups.ErrNoReplica)
+			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, groups.ErrNoReplica)
 		}
 		g := local.State
 		if index, _ := g.Applied(); index > 0 {
@@ -136,10 +137,10 @@ func (r *Seed) Load(ctx context.Context, dir *datadir.Dir, set *groups.Set, peer
 		}
 		in, err := dir.FS().Open(link.SeedPath(files, x.Position.Group))
 		if err != nil {
-			return fmt.Errorf("seed of group %d: %w", x.Position.Group, err)
+			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, err)
 		}
 		if err := errors.Join(g.Seed(ctx, in, conf), in.Close()); err != nil {
-			return fmt.Errorf("seed of group %d: %w", x.Position.Group, err)
+			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, err)
 		}
 	}
 	r.Taken = true

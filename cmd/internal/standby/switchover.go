@@ -92,7 +92,7 @@ func (h *switchover) fits(d wire.Drain) error {
 	}
 	for _, g := range h.s.groups.All() {
 		if by := h.s.groups.Link(g).Fence.By; by.Number > 0 && !d.Cancelled {
-			return fmt.Errorf("%w: cluster %s was promoted in its place already", source.ErrConflict, by.Cluster)
+			return fmt.Errorf("%w: cluster %s has already been promoted in its place", source.ErrConflict, by.Cluster)
 		}
 	}
 	return nil
@@ -121,7 +121,7 @@ func (h *switchover) drained(d wire.Drain) bool {
 func (h *switchover) fencedFor(id string, ids []uint64) error {
 	for _, g := range ids {
 		if fence := h.s.groups.Link(g).Fence; fence.Switch != id {
-			return fmt.Errorf("%w: it is fenced for another switch", source.ErrConflict)
+			return fmt.Errorf("%w: it is fenced for another switchover", source.ErrConflict)
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(
 			continue
 		}
 		if err := h.s.groups.CommitLocal(ctx, id, command(id), shown); err != nil {
-			return fmt.Errorf("group %d has not carried it out yet: %w", id, err)
+			return fmt.Errorf("group %d has not applied the request yet: %w", id, err)
 		}
 	}
 	return nil
@@ -148,7 +148,7 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	case f.Cluster == "" || own == "":
 		return wire.FenceAnswer{}, fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, own, f.Cluster)
 	case f.Cluster != own:
-		return wire.FenceAnswer{Cluster: own, Reason: "cluster " + own + " is here now"}, nil
+		return wire.FenceAnswer{Cluster: own, Reason: "cluster " + own + " now runs at this address"}, nil
 	}
 	cuts := map[uint64]entry.Position{}
 	for _, c := range f.Cuts {
@@ -157,7 +157,7 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	if err := h.verify(f, cuts); err != nil {
 		text := err.Error()
 		h.suspected.Store(&text)
-		h.s.log.Error("another cluster says that it was promoted in this one's place; it is not believed", "cluster", f.Generation.Cluster, "reason", err)
+		h.s.log.Error("rejected the fence of a cluster that claims to have been promoted in place of this one", "cluster", f.Generation.Cluster, "reason", err)
 		return wire.FenceAnswer{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
@@ -184,7 +184,7 @@ func (h *switchover) verify(f wire.Fence, cuts map[uint64]entry.Position) error 
 	for _, g := range h.s.groups.All() {
 		cut, ok := cuts[g]
 		if !ok {
-			return fmt.Errorf("%w: no cut of group %d is told", source.ErrConflict, g)
+			return fmt.Errorf("%w: the request has no cut of group %d", source.ErrConflict, g)
 		}
 		group, err := h.s.groups.Raft(g)
 		if err != nil {
@@ -196,15 +196,15 @@ func (h *switchover) verify(f wire.Fence, cuts map[uint64]entry.Position) error 
 		}
 		switch r.Status {
 		case replication.ReadMismatch:
-			return fmt.Errorf("%w: the cut of group %d at entry %d is not of its history", source.ErrConflict, g, cut.Index)
+			return fmt.Errorf("%w: the cut of group %d at entry %d is not in this cluster's log", source.ErrConflict, g, cut.Index)
 		case replication.ReadAhead:
-			return fmt.Errorf("this node has not come to the cut of group %d at entry %d: ask another", g, cut.Index)
+			return fmt.Errorf("this node has not reached the cut of group %d at entry %d: try another node", g, cut.Index)
 		case replication.ReadEntries:
 			found++
 		}
 	}
 	if found == 0 {
-		return errors.New("the log at the cuts is gone: the fence cannot be verified")
+		return errors.New("the log at the cuts is no longer retained: the fence cannot be verified")
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) erro
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.stop != nil {
-		return api.Conflict{Err: errors.New("a take-over is under way already")}
+		return api.Conflict{Err: errors.New("a promotion or switchover is already in progress")}
 	}
 	ctx, stop := context.WithCancel(t.work)
 	t.stop, t.err = stop, nil
@@ -73,7 +73,7 @@ func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Prom
 
 func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Conductor) error) (api.Promotion, error) {
 	if s.conductor == nil {
-		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("%w (no --link-source is set)", link.ErrNoStandby)}
+		return api.Promotion{}, api.Conflict{Err: fmt.Errorf("%w (--link-source is not set)", link.ErrNoStandby)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, promotionTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (s *Site) Begin(planned *api.Switchover) error {
 			_, err = s.Switchover(ctx, *planned)
 		}
 		if err != nil {
-			s.log.Warn("the take-over has not come to its end", "error", err)
+			s.log.Warn("the promotion or switchover did not finish", "error", err)
 		}
 		return err
 	})
@@ -114,12 +114,12 @@ func (s *Site) Cancel(context.Context) error {
 	case s.conductor == nil || !s.groups.IsStandby():
 		return api.Conflict{Err: link.ErrNoStandby}
 	case under != nil && under.Step == "accepted":
-		return api.Conflict{Err: errors.New("it is too late: this standby promotes itself")}
+		return api.Conflict{Err: errors.New("too late to cancel: this standby is already being promoted")}
 	case running:
 		s.takeover.end() // this also notifies the primary
 		return nil
 	case under == nil || under.Step == "cancelled":
-		return api.Conflict{Err: errors.New("no switchover is under way")}
+		return api.Conflict{Err: errors.New("no switchover is in progress")}
 	}
 	if err := s.conductor.Cancel(under.ID); err != nil {
 		return api.Unavailable{Err: err}

@@ -78,7 +78,7 @@ func TestTracingCase14_APublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testin
 	if lasted, before := s.End.Sub(s.Start), committed.Sub(s.Start); lasted < held/2 || before > lasted/2 {
 		t.Errorf("it lasted %v, and was committed after %v", lasted, before)
 	}
-	if strings.Contains(source.LogTail(1<<20), "confirms wait for the standby no longer") {
+	if strings.Contains(source.LogTail(1<<20), "confirms no longer wait for the standby") {
 		t.Error("the standby was given up")
 	}
 }
