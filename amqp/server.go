@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/amqp/v091"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -84,6 +85,9 @@ func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) er
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
 	defer stop()
 	for {
+		if len(s.handshakes) == cap(s.handshakes) {
+			limits.Handshakes.Report(s.opts.Logger, "the port "+l.Addr().String())
+		}
 		select {
 		case s.handshakes <- struct{}{}:
 		case <-ctx.Done():

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -9,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/limits"
 )
 
 const (
@@ -85,8 +88,8 @@ func (l *Listener) full() bool {
 		return false
 	}
 	if before, tell := l.crowded.tell(time.Now()); tell {
-		l.o.Logger.Warn("connection refused: the open file limit is reached; raise it (ulimit -n, or LimitNOFILE= of a systemd service)",
-			"connections_max", limit, "open_files_max", FilesMax(), "refused_before", before)
+		log := l.o.Logger.With("connections_max", limit, "open_files_max", FilesMax(), "refused_before", before, "remedy", limits.Connections.Remedy)
+		limits.Connections.Report(log, fmt.Sprintf("the port %s, with %d connections", l.Addr(), limit))
 	}
 	return true
 }

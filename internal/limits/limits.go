@@ -67,6 +67,16 @@ var (
 		Effect: "Listings omit the properties that do not fit. The connection is not affected.",
 		Remedy: "Have the client send fewer or shorter properties.",
 	}
+	Connections = &Limit{
+		Name: "connections of a node", Value: "as the limit of open files allows",
+		Effect: "New connections were closed at once.",
+		Remedy: "Raise the limit of open files (ulimit -n, or LimitNOFILE= in a systemd unit), or close idle connections.",
+	}
+	Handshakes = &Limit{
+		Name: "connections in their handshake", Value: "1,024",
+		Effect: "New connections waited before they were accepted.",
+		Remedy: "Find the clients that connect without logging in, or spread reconnects over time.",
+	}
 	Bridges = &Limit{
 		Name: "bridges that run on a node", Value: "1,000", Ongoing: true,
 		Effect: "Further shovels and federation links do not start.",
