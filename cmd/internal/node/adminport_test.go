@@ -122,7 +122,7 @@ func TestANodeJoinsByHTTPS(t *testing.T) {
 	first, _, files := secured(t)
 	at := byName(address(first, protocolHTTPS))
 	c := settings(t, 2)
-	for _, wrong := range []struct{ join, says string }{{"http://" + at, "start its URL with https://"}, {"https://" + at, "--admin-ca names a file"}} {
+	for _, wrong := range []struct{ join, says string }{{"http://" + at, "start its URL with https://"}, {"https://" + at, "with --admin-ca"}} {
 		c.Join = wrong.join
 		_, err := Start(context.Background(), options(t, c))
 		wantError(t, err, wrong.says)

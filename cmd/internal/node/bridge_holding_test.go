@@ -276,7 +276,7 @@ func TestAShovelWaitsWhileTheDestinationBlocksPublishers(t *testing.T) {
 		here.shovel(protocols[1], protocols, "amqp://guest:guest@"+nodetest.Address(n, "amqp"))
 	}
 	for _, protocols := range protocolPairs[:2] {
-		here.state(protocols[1], "waiting", "blocks publishers")
+		here.state(protocols[1], "waiting", " publishers")
 	}
 	gauge.now.Store(&well)
 	for _, protocols := range protocolPairs[:2] {

@@ -64,13 +64,13 @@ func TestAShovelNeverLogsInAsALoopbackUser(t *testing.T) {
 	at := nodetest.Address(n, "amqp")
 	for _, user := range []string{"pm", "boss"} {
 		for _, login := range []string{"", "guest:guest@"} {
-			set(user, "amqp091", "amqp://"+login+at+"/b", "own machine")
-			set(user, "amqp091", "amqp://"+login+"[::ffff:"+strings.TrimSuffix(at, ":"+port)+"]:"+port+"/b?auth_mechanism=amqplain", "own machine")
-			set(user, "amqp10", "amqp://"+login+at+"?hostname=vhost:b", "own machine")
+			set(user, "amqp091", "amqp://"+login+at+"/b", "own host")
+			set(user, "amqp091", "amqp://"+login+"[::ffff:"+strings.TrimSuffix(at, ":"+port)+"]:"+port+"/b?auth_mechanism=amqplain", "own host")
+			set(user, "amqp10", "amqp://"+login+at+"?hostname=vhost:b", "own host")
 		}
-		set(user, "amqp10", "amqp://pm:secret@"+at+"/b?sasl=anon", "own machine")
+		set(user, "amqp10", "amqp://pm:secret@"+at+"/b?sasl=anon", "own host")
 	}
-	set("pm", "amqp091", "amqps://"+at+"/b?certfile=/node.pem&auth_mechanism=external", "no administrator")
+	set("pm", "amqp091", "amqps://"+at+"/b?certfile=/node.pem&auth_mechanism=external", "not an administrator")
 	for name, reason := range want {
 		eventually(t, name+" is refused", func() bool {
 			_, text := nodetest.Ask(t, n, "/api/shovels/vhost/a/"+name)

@@ -74,7 +74,7 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 	}
 	set("loop", `{"src-uri":"amqp://","src-queue":"to","dest-uri":"amqp:///","dest-queue":"to"}`, 201)
 	shovelIs(t, n, "loop", "stays stopped", func(s api.Shovel) bool {
-		return s.State == "terminated" && strings.Contains(s.Reason, "its own source, the queue 'to'")
+		return s.State == "terminated" && strings.Contains(s.Reason, "its own source queue 'to'")
 	})
 	if _, err := n.logins.Authenticate(t.Context(), login.Credentials{Peer: login.Bridge{Owner: "u", Vhost: "/"}, User: "guest", Password: "guest"}); err == nil {
 		t.Error("a URI lets in who may come from this machine alone")
