@@ -14,34 +14,47 @@ import (
 )
 
 func statusCommand() *cobra.Command {
-	return verb("status", "Show the cluster as a node sees it", cobra.NoArgs, func(c *client, _ []string) error {
-		asJSON := c.json
-		c.json = false
+	return verb("status", "Show the cluster's health, nodes and Raft groups as one node sees them", cobra.NoArgs, func(c *client, _ []string) (err error) {
 		var s struct {
 			Cluster api.Cluster `json:"cluster"`
 			Groups  []api.Group `json:"groups"`
+			Status  api.Status  `json:"status"`
 		}
-		if _, err := c.get("/api/cluster", &s.Cluster); err != nil {
+		if s.Status, err = c.verdict(); err != nil {
 			return err
 		}
-		if _, err := c.get("/api/groups", &s.Groups); err != nil {
+		if err := c.read("/api/cluster", &s.Cluster); err != nil {
 			return err
 		}
-		if asJSON {
+		if err := c.read("/api/groups", &s.Groups); err != nil {
+			return err
+		}
+		if c.json {
 			return json.NewEncoder(c.out).Encode(s)
 		}
-		ready := "ready"
-		if !s.Cluster.Ready {
-			ready = "not ready: " + s.Cluster.Reason
-		}
-		fmt.Fprintf(c.out, "cluster %s, node %d, understudy %s, %s\n", s.Cluster.ID, s.Cluster.Node, s.Cluster.Version, ready)
-		fmt.Fprintf(c.out, "last good backup: %s\n\n", backupAge(s.Cluster.BackupAge))
+		printStatus(c, &s.Cluster, &s.Status)
+		fmt.Fprintln(c.out)
 		if err := memberTable(c, s.Cluster.Members); err != nil {
 			return err
 		}
 		fmt.Fprintln(c.out)
 		return groupTable(c, s.Groups)
 	})
+}
+
+func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
+	ready := "ready"
+	if !cluster.Ready {
+		ready = "not ready: " + cluster.Reason
+	}
+	fmt.Fprintf(c.out, "cluster %s, node %d, understudy %s, %s\n", cluster.ID, cluster.Node, cluster.Version, ready)
+	if s.Role != "" {
+		serves := map[bool]string{true: "serves clients", false: "serves no clients"}[s.Active]
+		fmt.Fprintf(c.out, "role: %s; this node %s; %d of %d voters reachable\n", s.Role, serves, s.Quorum.Reachable, s.Quorum.Voters)
+	}
+	printReplication(c, s)
+	fmt.Fprintf(c.out, "last good backup: %s\n", backupAge(cluster.BackupAge))
+	c.printVerdict(s)
 }
 
 func groupTable(c *client, groups []api.Group) error {
@@ -59,13 +72,13 @@ func memberTable(c *client, members []api.Member) error {
 		for j, g := range m.Leads {
 			leads[j] = strconv.FormatUint(g, 10)
 		}
-		rows[i] = []any{m.ID, m.Address, m.Role, m.Running, strings.Join(leads, ","), strings.Join(m.Alarms, ",")}
+		rows[i] = []any{m.ID, m.Address, m.Role, m.Running, m.State, strings.Join(leads, ","), strings.Join(m.Alarms, ",")}
 	}
-	return table(c.out, []string{"NODE", "ADDRESS", "ROLE", "RUNNING", "LEADS", "ALARMS"}, rows)
+	return table(c.out, []string{"NODE", "ADDRESS", "ROLE", "RUNNING", "STATE", "LEADS", "ALARMS"}, rows)
 }
 
 func membersCommand() *cobra.Command {
-	return group("members", "The nodes of the cluster",
+	return group("members", "List, add and remove the nodes of the cluster",
 		verb("list", "List the members", cobra.NoArgs, func(c *client, _ []string) error {
 			var members []api.Member
 			printed, err := c.get("/api/cluster/members", &members)
@@ -74,11 +87,11 @@ func membersCommand() *cobra.Command {
 			}
 			return memberTable(c, members)
 		}),
-		verb("add ID=HOST:PEERPORT", "Add a node as a learner; it is started with --join", cobra.ExactArgs(1), addMember),
-		verb("promote ID", "Make a learner that has caught up a voter", cobra.ExactArgs(1),
+		verb("add ID=HOST:PEERPORT", "Add a node as a learner; start that node with --join", cobra.ExactArgs(1), addMember),
+		verb("promote ID", "Promote a learner that has caught up to a voter", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
 		removeMember(),
-		verb("transfer-leader GROUP ID", "Make a node the leader of a group", cobra.ExactArgs(2), transferLeader),
+		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),
 	)
 }
 
@@ -91,7 +104,7 @@ func removeMember() *cobra.Command {
 		}
 		return memberVerb(http.MethodDelete, action)(c, args)
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "also if it may be the only one that has messages of a stream, which are lost then")
+	cmd.Flags().BoolVar(&force, "force", false, "remove it even if it may hold the only copy of stream messages, which are then lost")
 	return cmd
 }
 
@@ -109,7 +122,7 @@ func memberVerb(method, action string) func(*client, []string) error {
 	return func(c *client, args []string) error {
 		id, err := strconv.ParseUint(args[0], 10, 64)
 		if err != nil {
-			return usageError{fmt.Errorf("%q is no node id", args[0])}
+			return usageError{fmt.Errorf("%q is not a node id", args[0])}
 		}
 		_, err = c.do(method, "/api/cluster/members/"+strconv.FormatUint(id, 10)+action, nil)
 		return err
@@ -119,11 +132,11 @@ func memberVerb(method, action string) func(*client, []string) error {
 func transferLeader(c *client, args []string) error {
 	g, err := strconv.ParseUint(args[0], 10, 64)
 	if err != nil {
-		return usageError{fmt.Errorf("%q is no group", args[0])}
+		return usageError{fmt.Errorf("%q is not the number of a Raft group", args[0])}
 	}
 	id, err := strconv.ParseUint(args[1], 10, 64)
 	if err != nil {
-		return usageError{fmt.Errorf("%q is no node id", args[1])}
+		return usageError{fmt.Errorf("%q is not a node id", args[1])}
 	}
 	_, err = c.do(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: g, ID: id})
 	return err

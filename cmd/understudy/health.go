@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// healthTimeout is less than what those who watch over processes wait for.
+// healthTimeout is shorter than the timeouts of process supervisors.
 const healthTimeout = 5 * time.Second
 
 func healthCommand() *cobra.Command {
@@ -24,10 +24,12 @@ func healthCommand() *cobra.Command {
 			return err
 		})
 	}
-	cmd := group("health", "Ask a node how it is, without a password: exit code 0 for well, 1 for not",
-		ask("live", "Whether the process answers"),
-		ask("ready", "Whether it serves clients, with all that was confirmed before it was started"),
-		ask("may-stop", "Whether the cluster goes on without it: each group keeps a majority that serves"))
+	cmd := group("health", "Probe a node without a password: exit code 0 if the check passes, 1 if not",
+		ask("live", "Check that the process answers"),
+		ask("ready", "Check that the node has a quorum and has caught up; a standby passes too"),
+		ask("active", "Check that the node serves clients now; a standby or a fenced cluster fails"),
+		ask("cluster", "Check that the cluster has no problem and nothing is unknown"),
+		ask("may-stop", "Check that every Raft group keeps its quorum without this node"))
 	cmd.Example = `  until understudy health may-stop; do sleep 1; done  # before each node of an upgrade
   until understudy health ready; do sleep 1; done     # and after it`
 	return cmd

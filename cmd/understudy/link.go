@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -17,29 +19,55 @@ import (
 const promoteTimeout = 3 * time.Minute
 
 func linkCommand() *cobra.Command {
-	status := verb("status", "Show the standby link as a node sees it, on either side", cobra.NoArgs, linkStatus)
-	promote := verb("promote", "Make this standby an ordinary cluster that serves clients; its source is given up", cobra.NoArgs,
-		func(c *client, _ []string) error { return c.promote("/api/link/promote", nil) })
-	promote.Long = `Make this standby an ordinary cluster that serves clients, for good. It is for a source that is lost; one that still
-runs should hand over (understudy link switchover), which loses nothing. Any node of the standby may be asked, any number
-of times. The answer comes once clients are served, and says what may be missing. The former source is fenced as soon as
-it can be reached.`
-	return group("link", "The standby link: a second cluster that takes over", status, linkPlan(), promote, switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand())
+	status := verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
+	return group("link", "Manage replication to a standby cluster, failover and switchover",
+		status, linkPlan(), promoteCommand(), switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
+}
+
+func promoteCommand() *cobra.Command {
+	var cmd *cobra.Command
+	yes := false
+	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs, func(c *client, _ []string) error {
+		if !yes && isTerminal(cmd.InOrStdin()) && isTerminal(c.out) {
+			if err := c.confirmPromotion(cmd.InOrStdin()); err != nil {
+				return err
+			}
+		}
+		return c.promote("/api/link/promote", nil)
+	})
+	cmd.Long = `Make this standby the primary, permanently. Use it when the primary is lost. If the primary is running, use
+understudy link switchover, which loses nothing; on a terminal, this command then asks for the primary's name first.
+
+Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
+missing. The former primary is fenced as soon as it is reachable.`
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for the name of a primary that is running")
+	return cmd
+}
+
+func forgetCommand() *cobra.Command {
+	cmd := verb("forget NAME", "Stop retaining the log for a standby or backup that is permanently gone", cobra.ExactArgs(1), func(c *client, args []string) error {
+		return remove(c, "/api/link/readers/"+url.PathEscape(args[0]))
+	})
+	cmd.Long = `Stop retaining the log for a standby, a backup or a former primary that is permanently gone, and end its problems.
+Run it on the primary, with a name from understudy link status. If the reader returns, it may need a new initial snapshot.`
+	return cmd
 }
 
 func switchoverCommand() *cobra.Command {
 	var drain float64
-	cmd := verb("switchover", "Have the source hand over to this standby; nothing is lost", cobra.NoArgs, func(c *client, _ []string) error {
+	cmd := verb("switchover", "Make this standby the primary in a planned switchover, which loses nothing", cobra.NoArgs, func(c *client, _ []string) error {
 		s := api.Switchover{DrainSeconds: drain}
 		if err := s.Check(); err != nil {
 			return usageError{fmt.Errorf("--drain-timeout: %w", err)}
 		}
 		return c.promote("/api/link/switchover", s)
 	})
-	cmd.Long = `Have the source hand over to this standby. The source stops delivering, lets consumers acknowledge what they have for
---drain-timeout seconds at most, and fences itself; having everything up to the fences, the standby promotes itself. The
-token of --link-token-file must be one that may fence (--link-fence-token-file on the source). Where it cannot be completed,
-or this command is interrupted, it is cancelled and the source goes on, unless the standby is bound to promote itself already.`
+	cmd.Long = `Make this standby the primary without loss. The primary stops delivering, gives consumers --drain-timeout seconds to
+acknowledge, and fences itself. The standby then promotes itself. The token in --link-token-file must be listed in the
+primary's --link-fence-token-file; understudy link plan checks that.
+
+If the switchover cannot complete, or this command is interrupted, it is cancelled and the primary resumes, unless the
+standby has already begun its promotion.`
 	cmd.Flags().Float64Var(&drain, "drain-timeout", 5, fmt.Sprintf("seconds that consumers have to acknowledge, %d at most", api.DrainSecondsMax))
 	return cmd
 }
@@ -57,14 +85,14 @@ func (c *client) promote(path string, body any) error {
 	}
 	var p api.Promotion
 	if err := json.Unmarshal(b, &p); err != nil {
-		return fmt.Errorf("answer from %s is not understood: %w", c.url, err)
+		return fmt.Errorf("the answer from %s is not a report of a promotion: check --admin-url", c.url)
 	}
 	return c.promotionTable(p)
 }
 
 func (c *client) promotionTable(p api.Promotion) error {
-	fmt.Fprintf(c.out, "cluster %s was promoted (%s), generation %d; source was %s\n", p.Cluster, p.Kind, p.Generation, p.Source)
-	fmt.Fprintf(c.out, "sessions live at the cut: %d\n\n", p.SessionsLive)
+	fmt.Fprintf(c.out, "cluster %s was promoted (%s), generation %d; its primary was %s\n", p.Cluster, p.Kind, p.Generation, p.Source)
+	fmt.Fprintf(c.out, "sessions attached at the promotion: %d\n\n", p.SessionsLive)
 	rows := make([][]any, len(p.Groups))
 	for i, g := range p.Groups {
 		missing := "nothing"
@@ -90,29 +118,47 @@ func linkStatus(c *client, _ []string) error {
 	if err != nil || printed {
 		return err
 	}
+	s, err := c.verdict()
+	if err != nil {
+		return err
+	}
 	fmt.Fprintf(c.out, "%s, generation %d", l.Role, l.Generation)
 	step := ""
 	if l.Switch != nil {
 		step = l.Switch.Step
 	}
-	for _, s := range []struct{ what, text string }{
-		{"source", l.Source}, {"planned switch", step}, {"fenced", l.FencedReason}, {"SPLIT BRAIN SUSPECTED", l.SplitBrainReason},
+	primary := map[bool]string{true: "primary", false: "former primary"}[l.Role == api.RoleStandby]
+	for _, part := range []struct{ label, text string }{
+		{primary, l.Source}, {"switchover", step}, {"fenced", l.FencedReason}, {"SPLIT BRAIN SUSPECTED", l.SplitBrainReason},
 		{"feature level held back by", l.Level.HeldBy},
 	} {
-		if s.text != "" {
-			fmt.Fprintf(c.out, "; %s: %s", s.what, s.text)
+		if part.text != "" {
+			fmt.Fprintf(c.out, "; %s: %s", part.label, part.text)
 		}
 	}
 	fmt.Fprintln(c.out)
-	if l.Role != "standby" && len(l.Readers)+len(l.Holds) == 0 {
-		fmt.Fprintln(c.out, "no standby has asked this node since it started, and its log is kept for none")
+	if l.Role != api.RoleStandby && len(l.Readers)+len(l.Holds) == 0 {
+		fmt.Fprintln(c.out, "no standby has connected since this node started, and no log is retained for one")
 	}
+	printReplication(c, &s)
+	c.printVerdict(&s)
 	for _, show := range []func(*client, api.Link) error{linkGroupTable, linkSourceTable, linkReaderTable, linkHoldTable} {
 		if err := show(c, l); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func printReplication(c *client, s *api.Status) {
+	for _, r := range s.Replication {
+		lag := "unknown"
+		if r.LagSeconds != nil {
+			lag = seconds(r.LagSeconds) + " s"
+		}
+		direction := map[bool]string{true: "from", false: "to"}[r.Role == api.RolePrimary]
+		fmt.Fprintf(c.out, "replication %s %s: %s, lag %s\n", direction, cell(cmp.Or(r.Name, "the primary")), r.State, lag)
+	}
 }
 
 func linkGroupTable(c *client, l api.Link) error {
@@ -124,7 +170,7 @@ func linkGroupTable(c *client, l api.Link) error {
 		}
 		rows[i] = []any{g.Group, g.State, g.Position.Index, g.Position.Term, g.LagEntries, seconds(&g.LagSeconds), seconds(g.ContactAge), seconds(g.CompleteAge), reason}
 	}
-	return section(c, []string{"GROUP", "STATE", "INDEX", "TERM", "LAG", "LAG SECONDS", "CONTACT AGE", "COMPLETE AGE", "REASON"}, rows)
+	return section(c, []string{"GROUP", "STATE", "INDEX", "TERM", "LAG", "LAG SECONDS", "CONTACT AGE", "RECOVERY POINT AGE", "REASON"}, rows)
 }
 
 func linkSourceTable(c *client, l api.Link) error {
@@ -136,7 +182,7 @@ func linkSourceTable(c *client, l api.Link) error {
 		}
 		rows[i] = []any{s.Address, s.Role, seconds(s.ContactAge), s.Fenced, held, s.Error}
 	}
-	return section(c, []string{"SOURCE NODE", "ROLE", "CONTACT AGE", "FENCED", "HOLD", "ERROR"}, rows)
+	return section(c, []string{"PRIMARY NODE", "ROLE", "CONTACT AGE", "FENCED", "LOG RETENTION", "ERROR"}, rows)
 }
 
 func linkReaderTable(c *client, l api.Link) error {
@@ -156,7 +202,7 @@ func linkHoldTable(c *client, l api.Link) error {
 	for i, h := range l.Holds {
 		rows[i] = []any{h.Name, h.State, h.Holding, h.Held, h.Left, h.Reason}
 	}
-	return section(c, []string{"HOLD", "STATE", "HOLDING", "BYTES HELD", "BYTES LEFT", "REASON"}, rows)
+	return section(c, []string{"LOG RETAINED FOR", "STATE", "RETAINING", "BYTES RETAINED", "BYTES LEFT", "REASON"}, rows)
 }
 
 // section is a table with a line before it, nothing at all without rows.
@@ -176,36 +222,43 @@ func seconds(s *float64) string {
 }
 
 func linkPlan() *cobra.Command {
-	cmd := verb("plan", "Show whether this standby can take over now, and what would be lost", cobra.NoArgs, func(c *client, _ []string) error {
+	return verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs, func(c *client, _ []string) error {
 		var p api.LinkPlan
 		printed, err := c.get("/api/link/plan", &p)
 		if err != nil || printed {
 			return err
 		}
-		if p.Planned {
-			fmt.Fprintf(c.out, "switchover from %s: can be done, and loses nothing\n", cell(p.Source))
-		} else {
-			fmt.Fprintln(c.out, "switchover: cannot be done")
-			for _, text := range p.Missing {
-				fmt.Fprintln(c.out, "  "+cell(text))
-			}
+		s, err := c.verdict()
+		if err != nil {
+			return err
 		}
-		if p.Role != "standby" {
-			return nil
-		}
-		if p.Loss == nil {
-			fmt.Fprintln(c.out, "promotion without the source: nobody can tell what it would lose")
-		} else {
-			fmt.Fprintf(c.out, "promotion without the source: loses at most what it confirmed in the last %.1f seconds\n", *p.Loss)
-		}
+		printPlan(c, &p)
+		c.printVerdict(&s)
 		return section(c, []string{"GROUP", "STATE", "KNOWN MISSING", "LOSS SECONDS"}, rowsOf(p.Groups, func(g api.LinkLoss) []any {
 			return []any{g.Group, g.State, g.LagEntries, seconds(g.Seconds)}
 		}))
 	})
-	return cmd
+}
+
+func printPlan(c *client, p *api.LinkPlan) {
+	if p.Planned {
+		fmt.Fprintf(c.out, "switchover from %s: can be done, and loses nothing\n", cell(p.Source))
+	} else {
+		fmt.Fprintln(c.out, "switchover: cannot be done")
+	}
+	for _, text := range p.Missing {
+		fmt.Fprintln(c.out, "  "+cell(text))
+	}
+	switch {
+	case p.Role != api.RoleStandby:
+	case p.Loss == nil:
+		fmt.Fprintln(c.out, "failover: the possible loss is not known")
+	default:
+		fmt.Fprintf(c.out, "failover: loses at most what the primary confirmed in the last %.1f seconds\n", *p.Loss)
+	}
 }
 
 func cancelSwitchover() *cobra.Command {
-	return verb("cancel", "Cancel a switchover that is under way; the source goes on serving", cobra.NoArgs,
+	return verb("cancel", "Cancel a switchover in progress; the primary resumes", cobra.NoArgs,
 		func(c *client, _ []string) error { return remove(c, "/api/link/switchover") })
 }

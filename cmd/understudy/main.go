@@ -34,6 +34,9 @@ func main() {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "understudy: "+err.Error())
+	if exit := (exitError{}); errors.As(err, &exit) {
+		os.Exit(exit.code)
+	}
 	if errors.As(err, new(usageError)) {
 		os.Exit(exitUsage)
 	}

@@ -166,7 +166,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 		return nil, err
 	}
 	unkept := keepCrashes(fs, cfg.Data, logger)
-	n, err := node.Start(ctx, node.Options{Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer})
+	n, err := node.Start(ctx, withFaults(node.Options{Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer}))
 	if err == nil && unkept != nil { // otherwise err reports the directory's fault
 		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)
 	}

@@ -11,26 +11,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-func problemsCommand() *cobra.Command {
-	return verb("problems", "Show what is wrong with the cluster, and what to do", cobra.NoArgs, func(c *client, _ []string) error {
-		var all []api.Problem
-		printed, err := c.get("/api/problems", &all)
-		if err != nil || printed {
-			return err
-		}
-		if len(all) == 0 {
-			_, err = fmt.Fprintln(c.out, "all is well")
-			return err
-		}
-		for _, p := range all {
-			if _, err := fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n", p.Severity, cell(p.What), p.ID, moment(p.Since), cell(p.Why), cell(p.Remedy)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
 func historyCommand() *cobra.Command {
 	var ago time.Duration
 	cmd := verb("history", "Show each node's totals of the last hour or day", cobra.NoArgs, func(c *client, _ []string) error {
@@ -56,6 +36,6 @@ func historyCommand() *cobra.Command {
 		}
 		return table(c.out, titles, rows)
 	})
-	cmd.Flags().DurationVar(&ago, "ago", time.Minute, "from how long ago on; by the minute where that is more than an hour")
+	cmd.Flags().DurationVar(&ago, "ago", time.Minute, "how far back to start; beyond one hour there is one sample a minute")
 	return cmd
 }

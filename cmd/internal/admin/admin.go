@@ -45,8 +45,6 @@ type Cluster interface {
 	Certificates() []api.Expiring
 	// Nodes are the members; what only a node itself knows is missing of one that does not answer.
 	Nodes(ctx context.Context) []api.Node
-	// Problems are what is wrong with the cluster, the worst first.
-	Problems(ctx context.Context) []api.Problem
 	// History has the nodes' totals after a time in Unix ms; 0 is an hour ago.
 	History(ctx context.Context, from int64) api.History
 	// Audit lists what the nodes have on record of who did what, the newest first.
@@ -67,6 +65,7 @@ type Login func(user, password string, peer net.Addr) (api.Whoami, error)
 type Options struct {
 	State       State
 	Cluster     Cluster
+	Health      Health
 	Connections Connections
 	Accounts    Accounts
 	Policies    Policies
@@ -82,7 +81,7 @@ type Options struct {
 	Logins      Logins
 	// Nobody says who callers are that show nothing, where they are let in.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
-	Ready  func() error // nil: clients are served
+
 	// Readable returns an error if this node cannot read a vhost. May be nil.
 	Readable func(vhost string) error
 	Metrics  http.Handler // by path, below /metrics too
@@ -143,6 +142,8 @@ func (h *Handler) watchRoutes() router {
 	return router{
 		{"GET", "/health/live", h.live},
 		{"GET", "/health/ready", h.ready},
+		{"GET", "/health/active", h.active},
+		{"GET", "/health/cluster", h.clusterHealth},
 		{"GET", "/health/may-stop", h.mayStop},
 		{"GET", "/metrics", h.o.Metrics.ServeHTTP},
 	}
@@ -192,6 +193,7 @@ func (h *Handler) stateRoutes() router {
 		{"POST", "/api/cluster/members/{id}/promote", h.administrators(h.promoteMember)},
 		{"POST", "/api/cluster/transfer-leader", h.administrators(h.transferLeader)},
 		{"GET", "/api/groups", h.monitors(h.groups)},
+		{"GET", "/api/status", h.status},
 		{"GET", "/api/problems", h.monitors(h.problems)},
 		{"GET", "/api/history", h.monitors(h.history)},
 		{"GET", "/api/audit", h.administrators(h.audit)},

@@ -132,9 +132,20 @@ func (f *fake) Nodes(context.Context) []api.Node {
 	}
 	return []api.Node{{Name: api.NodeName(1), Running: true}, {Name: api.NodeName(2)}}
 }
-func (f *fake) Problems(context.Context) []api.Problem {
-	return []api.Problem{{ID: api.ProblemDisk}}
+func (f *fake) Status(context.Context) api.Status { return f.Assess() }
+func (f *fake) Assess() api.Status {
+	s := f.Service()
+	s.Verdict, s.Problems = api.Critical, []api.Problem{{ID: api.ProblemDisk, What: "a secret"}}
+	return s
 }
+func (f *fake) Service() api.Status {
+	if f.ready != nil {
+		return api.Status{Reason: f.ready.Error()}
+	}
+	return api.Status{Role: api.RolePrimary, Ready: true, Active: true}
+}
+func (f *fake) Plan(context.Context) (p api.LinkPlan) { return p }
+func (f *fake) Forget(context.Context, string) error  { return nil }
 func (f *fake) Audit(_ context.Context, ask api.AuditAsk) []api.AuditLine {
 	return []api.AuditLine{{Event: fmt.Sprintf("%d before %d, changes %v", ask.Count, ask.Before.UnixMilli(), ask.Changes)}}
 }
@@ -203,7 +214,7 @@ func (f *fake) login(user, password string, peer net.Addr) (api.Whoami, error) {
 
 func (f *fake) handler() *Handler {
 	return New(Options{
-		State: f, Cluster: f, Connections: f, Accounts: f, Policies: f, Objects: f, Vhosts: f, Messages: f, Definitions: f, Bridges: f, Sessions: f, Upgrades: f, Login: f.login, Logins: f, Nobody: f.nobody, Ready: func() error { return f.ready },
+		State: f, Cluster: f, Connections: f, Accounts: f, Policies: f, Objects: f, Vhosts: f, Messages: f, Definitions: f, Bridges: f, Sessions: f, Upgrades: f, Login: f.login, Logins: f, Nobody: f.nobody, Health: f,
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "metrics") }),
 		Version: "v", Logger: slog.New(slog.DiscardHandler),
 	})

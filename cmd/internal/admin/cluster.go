@@ -96,20 +96,18 @@ func (h *Handler) whoami(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, r.Context().Value(callerKey{}))
 }
 
-func (h *Handler) cluster(w http.ResponseWriter, _ *http.Request) {
+func (h *Handler) cluster(w http.ResponseWriter, r *http.Request) {
+	h.o.Health.Status(r.Context()) // refreshes the members' states
 	answer(w, http.StatusOK, h.o.Cluster.Cluster())
 }
 
-func (h *Handler) members(w http.ResponseWriter, _ *http.Request) {
+func (h *Handler) members(w http.ResponseWriter, r *http.Request) {
+	h.o.Health.Status(r.Context())
 	answer(w, http.StatusOK, h.o.Cluster.Cluster().Members)
 }
 
 func (h *Handler) groups(w http.ResponseWriter, _ *http.Request) {
 	answer(w, http.StatusOK, h.o.Cluster.Groups())
-}
-
-func (h *Handler) problems(w http.ResponseWriter, r *http.Request) {
-	answer(w, http.StatusOK, h.o.Cluster.Problems(r.Context()))
 }
 
 func (h *Handler) history(w http.ResponseWriter, r *http.Request) {

@@ -11,17 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// live says that the process answers; nothing else.
+// live passes whenever the process answers.
 func (h *Handler) live(w http.ResponseWriter, _ *http.Request) { healthy(w) }
-
-// ready says whether clients are served.
-func (h *Handler) ready(w http.ResponseWriter, _ *http.Request) {
-	if err := h.o.Ready(); err != nil {
-		failed(w, api.Health{Reason: err.Error()})
-		return
-	}
-	healthy(w)
-}
 
 func healthy(w http.ResponseWriter) { passed(w, api.Health{}) }
 
@@ -41,19 +32,19 @@ func (h *Handler) healthRoutes() router {
 	return router{
 		{"GET", checks + "alarms", h.checkAlarms},
 		{"GET", checks + "local-alarms", h.checkLocalAlarms},
-		{"GET", checks + "virtual-hosts", h.checkGroups},
+		{"GET", checks + "virtual-hosts", h.whileActive(h.checkGroups)},
 		{"GET", checks + "metadata-store/initialized", h.ready},
 		{"GET", checks + "metadata-store/initialized/with-data", h.ready},
 		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.checkGroups},
-		{"GET", checks + "ready-to-serve-clients", h.ready},
-		{"GET", checks + "is-in-service", h.ready},
+		{"GET", checks + "ready-to-serve-clients", h.active},
+		{"GET", checks + "is-in-service", h.active},
 		{"GET", checks + "node-is-quorum-critical", h.mayStop},
 		{"GET", checks + "node-is-mirror-sync-critical", h.mayStop},
 		{"GET", checks + "port-listener/{port}", h.checkPort},
 		{"GET", checks + "protocol-listener/{protocol}", h.checkProtocol},
 		{"GET", checks + "certificate-expiration/{within}/{unit}", h.checkCertificates},
-		{"GET", "/api/healthchecks/node", h.checkAlarms},
-		{"GET", "/api/healthchecks/node/{name}", h.checkAlarms},
+		{"GET", "/api/healthchecks/node", h.whileActive(h.checkAlarms)},
+		{"GET", "/api/healthchecks/node/{name}", h.whileActive(h.checkAlarms)},
 		{"GET", "/api/aliveness-test/{vhost}", h.aliveness},
 	}
 }
@@ -222,6 +213,6 @@ func (h *Handler) checkCertificates(w http.ResponseWriter, r *http.Request) {
 // to have a leader, and confirms what it takes.)
 func (h *Handler) aliveness(w http.ResponseWriter, r *http.Request) {
 	if _, ok := h.inVhost(w, r); ok {
-		h.checkGroups(w, r)
+		h.whileActive(h.checkGroups)(w, r)
 	}
 }

@@ -13,12 +13,10 @@ type Link interface {
 	// Promote and Switchover answer once the promoted cluster serves. Errors: Conflict, Unavailable.
 	Promote(ctx context.Context) (api.Promotion, error)
 	Switchover(ctx context.Context, s api.Switchover) (api.Promotion, error)
-	// Begin has a promotion, or with a Switchover that, go on without its caller; LinkPlan tells how far it is. Errors: Conflict.
+	// Begin has a promotion, or with a Switchover that, go on without its caller; the plan has its progress. Errors: Conflict.
 	Begin(planned *api.Switchover) error
 	// Cancel ends a switchover that is under way, whichever node was asked for it; the source goes on serving. Errors: Conflict, Unavailable.
 	Cancel(ctx context.Context) error
-	// LinkPlan says what could be done now.
-	LinkPlan() api.LinkPlan
 	// Promotion is the report; false if there was none.
 	Promotion() (api.Promotion, bool)
 	// HasPublish says whether this cluster has taken a publish of a lost tail: api.Yes, No or Unknown.
@@ -36,12 +34,13 @@ func (h *Handler) linkRoutes() router {
 		{"POST", "/api/link/promote", h.administrators(h.promote)},
 		{"POST", "/api/link/switchover", h.administrators(h.switchover)},
 		{"DELETE", "/api/link/switchover", h.administrators(h.cancelSwitchover)},
+		{"DELETE", "/api/link/readers/{name}", h.administrators(h.forgetReader)},
 	}
 }
 
-// linkPlan tells what a standby can do. The parameters that it has are its source's, the name of the cluster among them.
-func (h *Handler) linkPlan(w http.ResponseWriter, _ *http.Request) {
-	p := h.o.Link.LinkPlan()
+// linkPlan names the primary by the replicated cluster name, if it has one.
+func (h *Handler) linkPlan(w http.ResponseWriter, r *http.Request) {
+	p := h.o.Health.Plan(r.Context())
 	if name := h.clusterName(); p.Source != "" && name != h.o.Cluster.Cluster().ID {
 		p.Source = name
 	}
@@ -54,12 +53,12 @@ func (h *Handler) cancelSwitchover(w http.ResponseWriter, r *http.Request) {
 }
 
 // begin has a promotion go on without its caller, who need not wait for it.
-func (h *Handler) begin(w http.ResponseWriter, planned *api.Switchover) {
+func (h *Handler) begin(w http.ResponseWriter, r *http.Request, planned *api.Switchover) {
 	if err := h.o.Link.Begin(planned); err != nil {
 		done(w, err)
 		return
 	}
-	answer(w, http.StatusAccepted, h.o.Link.LinkPlan())
+	answer(w, http.StatusAccepted, h.o.Health.Plan(r.Context()))
 }
 
 // waits says whether the caller waits for the end.
@@ -77,7 +76,7 @@ func (h *Handler) promotion(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) promote(w http.ResponseWriter, r *http.Request) {
 	h.o.Link.Witness(caller(r).Name, "promotion")
 	if !waits(r) {
-		h.begin(w, nil)
+		h.begin(w, r, nil)
 		return
 	}
 	p, err := h.o.Link.Promote(r.Context())
@@ -99,7 +98,7 @@ func (h *Handler) switchover(w http.ResponseWriter, r *http.Request) {
 	}
 	h.o.Link.Witness(caller(r).Name, "switchover")
 	if !waits(r) {
-		h.begin(w, &s)
+		h.begin(w, r, &s)
 		return
 	}
 	p, err := h.o.Link.Switchover(r.Context(), s)

@@ -379,8 +379,9 @@ type Member struct {
 	Address string   `json:"address"`
 	Role    string   `json:"role"`  // voter or learner
 	Leads   []uint64 `json:"leads"` // groups
-	// Running: registered and not given up by the system group's leader.
-	Running bool `json:"running"`
+	// Running is true if the member has just answered this node. State is as in NodeStatus.
+	Running bool   `json:"running"`
+	State   string `json:"state"`
 	// Alarms: what it is short of, memory or disk.
 	Alarms []string `json:"alarms"`
 }

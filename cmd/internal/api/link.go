@@ -161,6 +161,8 @@ type LinkPlan struct {
 	Missing []string `json:"missing"`
 	// Silent is for how many seconds no node of the source has answered; null before the first answer.
 	Silent *float64 `json:"silent_seconds"`
+	// Refused says that the primary is running, but refuses this standby.
+	Refused bool `json:"refused,omitempty"`
 	// Loss is what a promotion without the source loses at most: what was confirmed there in the last so many seconds. Null where nobody can tell.
 	Loss   *float64   `json:"loss_seconds"`
 	Groups []LinkLoss `json:"groups"`

@@ -16,6 +16,8 @@ type Status struct {
 	// Replication has one row per standby on a primary, and one row for the primary on a standby.
 	Replication []Replication `json:"replication"`
 	Problems    []Problem     `json:"problems"` // as /api/problems
+	// Accepted are warnings that the global parameter accepted-warnings takes out of the verdict.
+	Accepted []Problem `json:"accepted"`
 	// Unknown lists what the node cannot vouch for at present, a sentence each.
 	Unknown []string `json:"unknown"`
 }
@@ -50,6 +52,9 @@ type NodeStatus struct {
 	ContactAge *float64 `json:"contact_age_seconds"`
 	Reason     string   `json:"reason,omitempty"` // why it is not ready or excluded
 }
+
+// Answers reports whether the node is known to be a running member, ready or not.
+func (n NodeStatus) Answers() bool { return n.State == NodeRunning || n.State == NodeNotReady }
 
 // The states of a node.
 const (

@@ -70,6 +70,7 @@ type Config struct {
 	LinkFenceTokenFile  string  `yaml:"link-fence-token-file" as:"tokens"`
 	LinkHoldSeconds     float64 `yaml:"link-hold-seconds" as:"seconds"`
 	LinkHoldDiskPercent int     `yaml:"link-hold-disk-percent" as:"percent"`
+	BackupAgeMax        float64 `yaml:"backup-age-max" as:"seconds"`
 	LinkTLSCert         string  `yaml:"link-tls-cert" as:"path"`
 	LinkTLSKey          string  `yaml:"link-tls-key" as:"path"`
 	LinkTLSCA           string  `yaml:"link-tls-ca" as:"path"`
@@ -172,6 +173,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LinkFenceTokenFile, "link-fence-token-file", c.LinkFenceTokenFile, "file with the tokens that may also drain and fence this cluster, as a switchover does")
 	f.Float64Var(&c.LinkHoldSeconds, "link-hold-seconds", c.LinkHoldSeconds, "log retention for an unreachable standby, in seconds or as a duration such as 6h")
 	f.IntVar(&c.LinkHoldDiskPercent, "link-hold-disk-percent", c.LinkHoldDiskPercent, "disk usage above which no log is retained for standbys, and little for lagging members")
+	f.Float64Var(&c.BackupAgeMax, "backup-age-max", c.BackupAgeMax, "age of the last backup above which it is a problem, in seconds or as a duration such as 26h; 0 for no check")
 	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert, "certificate for replication: the primary's server certificate or a standby's client certificate (PEM; reloaded when it changes)")
 	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "private key of --link-tls-cert (PEM)")
 	f.StringVar(&c.LinkTLSCA, "link-tls-ca", c.LinkTLSCA, "CA that verifies the other cluster; on a primary it makes client certificates mandatory (PEM)")
@@ -213,6 +215,11 @@ func (c Config) Drain() time.Duration { return time.Duration(c.DrainSeconds * fl
 func (c Config) Alarms() alarm.Limits {
 	floors, _ := alarm.ParseFloors(c.DiskFreeMin) // Validate has checked it
 	return alarm.Limits{MemoryHigh: c.MemoryHigh, DiskFree: floors}
+}
+
+// BackupAgeLimit returns the age above which the last backup is a problem, or 0 for no check.
+func (c Config) BackupAgeLimit() time.Duration {
+	return time.Duration(c.BackupAgeMax * float64(time.Second))
 }
 
 // LinkHold returns how long the log is retained for an unreachable standby.

@@ -203,6 +203,9 @@ func (c Config) checkLink(f *Faults) {
 	if !(c.LinkHoldSeconds >= 1 && c.LinkHoldSeconds <= 30*24*3600) {
 		f.add("link-hold-seconds", "%v seconds is out of range: expected 1s to 30d", c.LinkHoldSeconds)
 	}
+	if !(c.BackupAgeMax >= 0 && c.BackupAgeMax <= 366*24*3600) {
+		f.add("backup-age-max", "%v seconds is out of range: expected 0 to 366d", c.BackupAgeMax)
+	}
 	if c.LinkHoldDiskPercent < 1 || c.LinkHoldDiskPercent > 100 {
 		f.add("link-hold-disk-percent", "%d is out of range: expected 1%% to 100%%", c.LinkHoldDiskPercent)
 	}

@@ -16,33 +16,24 @@ import (
 // memberTimeout bounds a change of the membership, in all groups together.
 const memberTimeout = 20 * time.Second
 
-// Cluster is the cluster as the system group has it.
+// Cluster returns the cluster and its members as this node sees them.
 func (c *Cluster) Cluster() api.Cluster {
-	all := c.groups.Statuses()
-	up, short := map[uint64]bool{}, map[uint64]alarm.Alarms{}
-	c.groups.View(groups.System, func(m *core.Machine) {
-		for _, x := range m.Nodes() {
-			up[x.Node], short[x.Node] = x.Up, alarm.Alarms(x.Alarms)
-		}
-	})
-	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups.Data()), Ready: true, Version: c.o.Version, Removed: all[0].Removed}
+	all, service := c.groups.Statuses(), c.Service()
+	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups.Data()), Ready: service.Ready, Version: c.o.Version, Removed: all[0].Removed}
 	if c.o.BackupAge != nil {
 		about.BackupAge = c.o.BackupAge()
 	}
-	if err := c.o.Ready(); err != nil {
-		about.Ready, about.Reason = false, err.Error()
+	if !service.Ready {
+		about.Reason = service.Reason
 	}
 	if full, why := c.raft.ReadOnly(); full {
 		about.ReadOnly = why
 	}
-	if all[0].Standby { // there the source's nodes are registered
-		up, short = c.problems.answering(slices.Concat(all[0].Voters, all[0].Learners)), map[uint64]alarm.Alarms{}
-		up[c.cfg.NodeID] = true
-	}
-	short[c.cfg.NodeID] = c.o.Alarms()
+	alarms := c.memberAlarms()
 	about.Members = make([]api.Member, 0)
-	for _, id := range slices.Concat(all[0].Voters, all[0].Learners) {
-		m := api.Member{ID: id, Address: all[0].Addresses[id], Role: "voter", Running: up[id], Leads: []uint64{}, Alarms: short[id].Names()}
+	for _, n := range service.Nodes {
+		id := n.ID
+		m := api.Member{ID: id, Address: all[0].Addresses[id], Role: "voter", Running: n.Answers(), State: n.State, Leads: []uint64{}, Alarms: alarms[id].Names()}
 		if slices.Contains(all[0].Learners, id) {
 			m.Role = "learner"
 		}
@@ -54,6 +45,20 @@ func (c *Cluster) Cluster() api.Cluster {
 		about.Members = append(about.Members, m)
 	}
 	return about
+}
+
+// memberAlarms returns the members' alarms. The log of a standby has those of its primary's nodes.
+func (c *Cluster) memberAlarms() map[uint64]alarm.Alarms {
+	alarms := map[uint64]alarm.Alarms{}
+	if !c.groups.IsStandby() {
+		c.groups.TryView(groups.System, func(m *core.Machine) {
+			for _, x := range m.Nodes() {
+				alarms[x.Node] = alarm.Alarms(x.Alarms)
+			}
+		})
+	}
+	alarms[c.cfg.NodeID] = c.o.Alarms()
+	return alarms
 }
 
 // Groups are the raft groups as this node sees them.
@@ -92,7 +97,7 @@ func (c *Cluster) PromoteMember(ctx context.Context, id uint64) error {
 func (c *Cluster) RemoveMember(ctx context.Context, id uint64, force bool) error {
 	if !force && c.alone(ctx, id) {
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
-			" if it is gone for good, --force (?force=true) removes it, and those messages are lost", id)}
+			" if it is permanently lost, --force (?force=true) removes it, and those messages are lost", id)}
 	}
 	return c.change(ctx, func(ctx context.Context) error { return c.raft.RemoveMember(ctx, id) })
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/health"
 )
 
 // What nodes ask each other, and what they answer.
@@ -14,6 +15,7 @@ func TestQuestionsBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 	answers := map[string]any{
 		"attached": new([]bool), "attempts": new([]api.LoginAttempts), "audit": new([]api.AuditLine), "close": new(bool), "close-user": new(bool),
 		"connections": new([]api.Connection), "federation-links": new([]api.FederationLink), "history": new([][]float64), "lacking": new([]unsupportedUse), "logins": new([]login),
+		"forget": new(bool), "health": new(health.Report),
 		"node": new(api.Node), "problems": new([]api.Problem), "restart-bridge": new(bool), "shovels": new([]api.Shovel), "users": new(map[string]int),
 	}
 	now := "question " + golden.Fields(new(question))

@@ -51,7 +51,7 @@ type Options struct {
 	Gauges     func() telemetry.Alarms
 	ClientsMax func() int // that may be connected
 	Draining   func() bool
-	Link       func() api.Link
+	Link       Link
 }
 
 // Protocols of listeners, as RabbitMQ names them.
@@ -74,13 +74,15 @@ type Cluster struct {
 	raft     *replication.Node
 	begun    chan struct{} // closed once raft is set
 
-	started   time.Time
-	rates     meter
-	tally     tally
-	logins    logins
-	history   history
-	problems  problems
-	importing sync.Mutex // held while definitions are imported
+	started    time.Time
+	rates      meter
+	tally      tally
+	logins     logins
+	history    history
+	assessment assessment
+	reports    reports
+	guest      guestCheck
+	importing  sync.Mutex // held while definitions are imported
 
 	clusterHistory clusterHistory
 }
@@ -90,7 +92,7 @@ func New(o Options) *Cluster {
 	return &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: o.Audit, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
 		groups: o.Groups, lookInto: o.Groups.View, started: time.Now(), begun: make(chan struct{}), rates: meter{series: map[subject]*series{}},
-		logins: logins{log: o.Logger, asking: make(chan struct{}, 1)},
+		logins: logins{log: o.Logger, asking: make(chan struct{}, 1)}, reports: reports{of: map[uint64]*contact{}},
 	}
 }
 
@@ -103,7 +105,7 @@ func (c *Cluster) Begin(raft *replication.Node) {
 // Run does what goes on beside the requests, until ctx is done.
 func (c *Cluster) Run(ctx context.Context) {
 	var all sync.WaitGroup
-	for _, work := range []func(context.Context){c.sampleQueues, c.shareLogins, c.keepHistory, c.estimateClocks, c.watchProblems} {
+	for _, work := range []func(context.Context){c.sampleQueues, c.shareLogins, c.keepHistory, c.estimateClocks, c.watchHealth} {
 		all.Go(func() { panics.Restart(ctx, c.log, panics.Task, work) })
 	}
 	all.Wait()

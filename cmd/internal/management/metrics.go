@@ -147,3 +147,9 @@ func led[T any](c *Cluster, vhost string, list func(*pace, string) []T) []T {
 	}
 	return list(newPace(), vhost)
 }
+
+// stuck reports whether the group of a vhost is stuck in an entry, or has no replica here.
+func (c *Cluster) stuck(vhost string) bool {
+	home, ok := c.accounts.Vhost(vhost)
+	return ok && !c.groups.TryView(home.Group, func(*core.Machine) {})
+}

@@ -91,7 +91,7 @@ func TestARouteIsExplainedAndNothingPublished(t *testing.T) {
 		{"POST", "/api/definitions?dry-run=true", `{"queues":[{"name":"q","vhost":"/","durable":true,"auto_delete":false,"arguments":{}},{"name":"new","vhost":"/","durable":true,"auto_delete":false,"arguments":{}}]}`, 200,
 			`{"made":[{"kind":"queue","vhost":"/","name":"new"}],"changed":[],"left":1,"left_out":[]}`},
 		{"GET", "/api/queues/%2F/new", "", 404, ""},
-		{"GET", "/api/link/plan", "", 200, `"role":"primary","source":"","planned":false,"missing":["This cluster is no standby."]`},
+		{"GET", "/api/link/plan", "", 200, `"role":"primary","source":"","planned":false,"missing":["This cluster is not a standby."]`},
 		{"POST", "/api/link/switchover?wait=false", "", 409, "not a standby"},
 		{"DELETE", "/api/link/switchover", "", 409, "not a standby"},
 	})

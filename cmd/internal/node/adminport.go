@@ -23,7 +23,7 @@ func (n *Node) serveAdmin() error {
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
-	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchBackup(n.backedUp.age)); err != nil {
+	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	m := n.management
@@ -33,7 +33,7 @@ func (n *Node) serveAdmin() error {
 	metrics.Handle("/metrics/detailed", n.metrics.Detailed(m.Objects()))
 	page := admin.New(admin.Options{
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
-		Sessions: m, Link: n.site, Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Ready: n.Ready,
+		Sessions: m, Link: n.site, Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
 		Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())
@@ -45,7 +45,7 @@ func (n *Node) manage() {
 	n.management = management.New(management.Options{
 		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, Groups: n.groups, Broker: n.broker,
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.site.ReadOnly, Listeners: n.Listeners,
-		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site.Link,
+		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site,
 		AwaitStandby: n.gate.Await, BackupAge: n.backedUp.age, Limits: n.limits,
 	})
 }

@@ -61,7 +61,7 @@ type Options struct {
 	// Wall is this node's contribution to cluster time; nil is the system clock.
 	Wall func() time.Time
 
-	beforeCommand func(rest []byte) // set by tests, to make a group panic or stall
+	BeforeCommand func(rest []byte) // set by tests, to make a group panic or stall
 }
 
 // program describes this binary to the data directory.

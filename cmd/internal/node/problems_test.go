@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/health"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -131,9 +132,9 @@ func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
 			t.Parallel()
 			n := provoke(t)
 			eventually(t, "it is seen", func() bool { // as the node tells the others: people are told of some only after a minute or a week
-				var seen []api.Problem
-				succeed(t, json.Unmarshal(n.management.Answer([]byte(`{"want":"problems"}`)), &seen))
-				return slices.ContainsFunc(seen, func(p api.Problem) bool { return p.ID == id && p.Why != "" && p.Remedy != "" })
+				var seen health.Report
+				succeed(t, json.Unmarshal(n.management.Answer([]byte(`{"want":"health"}`)), &seen))
+				return slices.ContainsFunc(seen.Findings, func(p api.Problem) bool { return p.ID == id && p.Why != "" && p.Remedy != "" })
 			})
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // Site returns the node's part in replication between clusters.
@@ -25,6 +26,7 @@ func (n *Node) openSite() {
 		Ready: n.Ready, Served: n.served.Load, Stopping: n.draining.Load, Promoted: n.serveAsPromoted,
 		Levels: n.levels.status, MembersLevel: n.levels.membersLevel, Readable: n.levels.readable, RoomForSeed: n.alarms.roomForSeed,
 		BackedUp: n.backedUp.note, Spawn: n.spawn,
+		Alert: func() *wire.Alert { return n.management.Alert() },
 		Audit: func(e audit.Event) { n.audit.Keep(e) },
 		CloseClients: func(reason string) {
 			if n.clients != nil {

@@ -19,7 +19,7 @@ const skipFile = "skip-commands"
 // skipper returns the function that selects the commands of skipFile, nil if there are none.
 func (o *Options) skipper(dir *datadir.Dir) (func(core.CommandID, []byte) bool, error) {
 	ids, err := readSkips(dir)
-	if err != nil || len(ids) == 0 && o.beforeCommand == nil {
+	if err != nil || len(ids) == 0 && o.BeforeCommand == nil {
 		return nil, err
 	}
 	return func(id core.CommandID, rest []byte) bool {
@@ -27,8 +27,8 @@ func (o *Options) skipper(dir *datadir.Dir) (func(core.CommandID, []byte) bool, 
 			o.Logger.Warn("a command is skipped", "command_id", id.String(), "file", skipFile)
 			return true
 		}
-		if o.beforeCommand != nil {
-			o.beforeCommand(rest)
+		if o.BeforeCommand != nil {
+			o.BeforeCommand(rest)
 		}
 		return false
 	}, nil

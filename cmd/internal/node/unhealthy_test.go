@@ -19,7 +19,7 @@ import (
 // startPoisoned starts a node that calls effect when it applies a publish of "poison".
 func startPoisoned(t *testing.T, c config.Config, effect func()) *Node {
 	o := options(t, c)
-	o.beforeCommand = func(rest []byte) {
+	o.BeforeCommand = func(rest []byte) {
 		cmd, _, _ := entry.Next(rest)
 		if p, ok := cmd.(*entry.Publish); ok && bytes.HasSuffix(p.Record, []byte("poison")) {
 			effect()

@@ -274,6 +274,7 @@ declare namespace api {
     role: string;
     leads: number[];
     running: boolean;
+    state: string;
     alarms: string[];
   }
   interface NewMember {
@@ -619,6 +620,7 @@ declare namespace api {
     planned: boolean;
     missing: string[];
     silent_seconds: number | null;
+    refused?: boolean;
     loss_seconds: number | null;
     groups: LinkLoss[];
     running: boolean;
@@ -798,6 +800,7 @@ declare namespace api {
     nodes: NodeStatus[];
     replication: Replication[];
     problems: Problem[];
+    accepted: Problem[];
     unknown: string[];
   }
   interface Quorum {

@@ -20,7 +20,7 @@ func (s *Site) serveLink() error {
 	}
 	o := source.Options{
 		Node: s.cfg.NodeID, Logs: map[uint64]source.Log{}, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
-		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log,
+		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.o.Alert,
 	}
 	exports := map[uint64]source.Exporter{}
 	for _, r := range s.groups.Locals() {

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/gate"
 )
@@ -48,6 +49,7 @@ type Options struct {
 	Readable     func(data []byte) error // an error if a member cannot read this entry
 	RoomForSeed  func() error            // an error if the disk has no room for a snapshot
 
+	Alert        func() *wire.Alert // this node's worst problem, for the other cluster
 	Audit        func(audit.Event)
 	BackedUp     func(until int64) // a backup contains everything up to this time, in Unix ms
 	CloseClients func(reason string)
@@ -70,6 +72,8 @@ type Site struct {
 	source     *source.Server // nil if the link port is closed
 	switchover *switchover
 	degraded   degradation
+	progress   progress
+	tail       tail
 
 	follow    *link.Link      // nil if no primary is configured
 	conductor *link.Conductor // likewise
@@ -123,7 +127,7 @@ func (s *Site) Start(work context.Context) error {
 		Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
 		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
 		Groups: s.groups.All(), Replicas: replicas, Active: s.groups.IsStandby,
-		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log,
+		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert,
 	})
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
 	s.recallReport()

@@ -10,18 +10,16 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // Link returns the replication status of this node and its cluster.
 func (s *Site) Link() api.Link {
 	first := s.groups.Link(groups.System)
 	l := api.Link{
-		Role: first.Role.String(), Cluster: s.o.ClusterID(), Generation: first.Generation.Number, GenerationCluster: first.Generation.Cluster,
+		Role: s.role(), Cluster: s.o.ClusterID(), Generation: first.Generation.Number, GenerationCluster: first.Generation.Cluster,
 		Source: first.Source, Fenced: s.groups.Fenced(),
 		Groups: s.linkGroups(), Sources: s.linkSources(), Readers: s.linkReaders(), Holds: []api.LinkHold{},
-	}
-	if s.groups.IsStandby() {
-		l.Role = core.RoleStandby.String()
 	}
 	if l.Fenced {
 		l.FencedReason = first.Fence.Reason()
@@ -29,11 +27,21 @@ func (s *Site) Link() api.Link {
 	l.SplitBrain, l.SplitBrainReason = s.splitBrain()
 	l.Level, l.Switch = s.o.Levels(), s.planned()
 	for _, h := range s.groups.Node().Holds() {
-		l.Holds = append(l.Holds, api.LinkHold{
-			Name: h.Name, State: string(h.State), Holding: h.Holding, Reason: h.Reason, Silent: h.Silent, Held: h.Held, Left: h.Left, Level: h.Level,
-		})
+		l.Holds = append(l.Holds, linkHold(h))
 	}
 	return l
+}
+
+// role returns primary, standby or promoted. A standby is one before it has reached its primary.
+func (s *Site) role() string {
+	if s.groups.IsStandby() {
+		return core.RoleStandby.String()
+	}
+	return s.groups.Link(groups.System).Role.String()
+}
+
+func linkHold(h replication.Hold) api.LinkHold {
+	return api.LinkHold{Name: h.Name, State: string(h.State), Holding: h.Holding, Reason: h.Reason, Silent: h.Silent, Held: h.Held, Left: h.Left, Level: h.Level}
 }
 
 // planned returns the current or last switchover. A primary derives it from its fences, a standby
@@ -78,10 +86,15 @@ func (s *Site) splitBrain() (bool, string) {
 		return false, "" // this cluster serves no client
 	}
 	if why := s.switchover.suspected.Load(); why != nil {
-		return true, "another cluster says that it was promoted in this one's place: " + *why
+		return true, "another cluster claims to have been promoted in this one's place: " + *why
+	}
+	if s.source != nil && !s.groups.IsStandby() {
+		if host := s.source.Contacts().Unfenced; host != "" {
+			return true, "the standby at " + host + " was promoted, and its token may not fence this cluster"
+		}
 	}
 	if s.conductor != nil && first.Role == core.RolePromoted && s.groups.Leads(groups.System) && !s.sourceIsFenced() {
-		return true, "the former source has not confirmed that it is fenced"
+		return true, "the former primary has not confirmed that it is fenced"
 	}
 	return false, ""
 }

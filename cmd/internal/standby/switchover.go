@@ -169,6 +169,7 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 		return wire.FenceAnswer{Reason: err.Error()}, nil
 	}
 	h.suspected.Store(nil)
+	h.s.countTail(f)
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 

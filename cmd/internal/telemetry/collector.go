@@ -61,7 +61,7 @@ func newCollector(id Identity, s Sources) *collector {
 	c.build = prometheus.NewDesc("rabbitmq_build_info", "Versions.",
 		[]string{"rabbitmq_version", "product_name", "product_version"}, nil)
 	c.sizes = prometheus.NewDesc("rabbitmq_message_size_bytes", "Size of the bodies published.", nil, protocol)
-	c.ready = prometheus.NewDesc("understudy_ready", "1 if clients are served.", nil, nil)
+	c.ready = prometheus.NewDesc("understudy_ready", "1 if the node has a quorum and has caught up, also on a standby.", nil, nil)
 	c.rows = slices.Concat(totalRows(), messageRows(), sessionRows(), logRows(), alarmRows())
 	c.groups = groupRows()
 	c.process = c.processRows()
@@ -132,7 +132,7 @@ func totalRows() []row {
 		gauge("rabbitmq_queue_messages", "Messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Ready + t.Unacked }),
 		gauge("rabbitmq_connections", "Client connections.", func(t *Totals) uint64 { return t.Connections }),
 		gauge("rabbitmq_process_open_tcp_sockets", "Sockets of clients.", func(t *Totals) uint64 { return t.Sockets }),
-		gauge("rabbitmq_process_max_tcp_sockets", "Most sockets of clients that the limit of open files has room for.", func(t *Totals) uint64 { return t.SocketsMax }),
+		gauge("rabbitmq_process_max_tcp_sockets", "Maximum number of client sockets within the limit of open files.", func(t *Totals) uint64 { return t.SocketsMax }),
 		gauge("rabbitmq_channels", "Open channels.", func(t *Totals) uint64 { return t.Channels }),
 		global("publishers", "Channels of this node's clients that have published.", func(t *Totals) uint64 { return t.Publishers }),
 		global("consumers", "Consumers of this node's clients.", func(t *Totals) uint64 { return t.OwnConsumers }),
@@ -150,7 +150,7 @@ func sessionRows() []row {
 			func(r *reading) float64 { return float64(value(&r.sessions)) }}
 	}
 	return []row{
-		counter("resumed", "Sessions that went on on another connection.", func(s *Sessions) uint64 { return s.Resumed }),
+		counter("resumed", "Sessions that were resumed on another connection.", func(s *Sessions) uint64 { return s.Resumed }),
 		counter("taken_over", "Sessions that another connection took over.", func(s *Sessions) uint64 { return s.TakenOver }),
 		counter("expired", "Sessions that nobody resumed in time.", func(s *Sessions) uint64 { return s.Expired }),
 		counter("redelivered", "Deliveries sent again after a resume.", func(s *Sessions) uint64 { return s.Redelivered }),
@@ -209,8 +209,8 @@ func (c *collector) processRows() []processRow {
 	return []processRow{
 		{desc("rabbitmq_process_resident_memory_bytes", "Resident memory."), residentBytes},
 		{desc("rabbitmq_process_open_fds", "Open file descriptors."), openFiles},
-		{desc("rabbitmq_process_max_fds", "Most file descriptors that may be open."), maxFiles},
-		{desc("rabbitmq_disk_space_available_bytes", "Free space where the data folder is."), func() (float64, bool) { return diskFree(c.id.Data) }},
+		{desc("rabbitmq_process_max_fds", "Limit of open file descriptors."), maxFiles},
+		{desc("rabbitmq_disk_space_available_bytes", "Free space on the volume of the data directory."), func() (float64, bool) { return diskFree(c.id.Data) }},
 		{desc("rabbitmq_erlang_uptime_seconds", "Time since the node's start (the name is RabbitMQ's)."),
 			func() (float64, bool) { return time.Since(c.started).Seconds(), true }},
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/manual"
 )
 
@@ -26,6 +27,11 @@ func allMetrics(t *testing.T) *Metrics {
 	}
 	if err := m.WatchLink(func() Link {
 		return Link{Groups: []LinkGroup{{}}, Readers: []LinkReader{{}}, Holds: []LinkHold{{}}, Confirms: []LinkConfirms{{}}}
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchHealth(func() string { return "" }, func() api.Status {
+		return api.Status{Nodes: []api.NodeStatus{{}}, Replication: []api.Replication{{LagSeconds: new(0.0)}}, Problems: []api.Problem{{}, {}}}
 	}); err != nil {
 		t.Fatal(err)
 	}

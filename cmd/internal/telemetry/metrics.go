@@ -17,7 +17,7 @@ type Identity struct {
 	Node     string // as listings name it
 	Version  string
 	RabbitMQ string // the RabbitMQ version that clients may take it for
-	Data     string // data folder: its disk's free space is reported
+	Data     string // data directory: its disk's free space is reported
 }
 
 // Messages count what has crossed the node's connections since its start, and what the groups that it leads did by themselves,

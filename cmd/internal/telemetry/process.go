@@ -15,7 +15,7 @@ import (
 type Process struct {
 	ResidentBytes       int64
 	OpenFiles, MaxFiles int
-	DiskFreeBytes       int64 // where the data folder is
+	DiskFreeBytes       int64 // where the data directory is
 	Runnable            int   // goroutines that wait for a processor
 }
 

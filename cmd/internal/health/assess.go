@@ -1,0 +1,222 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// Verdict is the result of an assessment.
+type Verdict struct {
+	api.Status
+	// Findings are all results of this node's own rules, including symptoms and those too young to
+	// be problems. They go to the other members, and into the next assessment as Facts.Earlier.
+	Findings []api.Problem
+}
+
+// rules return the findings of one subject each, without Since.
+var rules = []func(*Facts) []api.Problem{
+	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
+	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
+	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
+	failingBridges, overruns, reachedLimits, staleBackups,
+	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide,
+}
+
+// Assess returns the verdict on a cluster as one of its nodes knows it.
+func Assess(f *Facts) Verdict {
+	v := Verdict{Findings: find(f)}
+	confirmed, pending := ripen(f.Now, merge(f, v.Findings))
+	pending = withoutSymptoms(pending, slices.Concat(confirmed, pending))
+	confirmed = withoutSymptoms(confirmed, confirmed)
+	slices.SortFunc(confirmed, worstFirst)
+
+	v.Status = f.Service()
+	v.Replication, v.Unknown = replications(f), unknowns(f, v.Nodes, pending)
+	v.Problems, v.Accepted = []api.Problem{}, []api.Problem{}
+	for _, p := range confirmed {
+		if kinds[p.ID].acceptable && slices.Contains(f.Accepted, p.ID) {
+			v.Accepted = append(v.Accepted, p)
+		} else {
+			v.Problems = append(v.Problems, p)
+		}
+	}
+	switch {
+	case len(v.Problems) > 0:
+		v.Verdict, v.Summary = v.Problems[0].Severity, v.Problems[0].What
+	case len(v.Unknown) > 0:
+		v.Verdict, v.Summary = api.VerdictUnknown, v.Unknown[0]
+	default:
+		v.Verdict, v.Summary = api.VerdictOK, "All is well"
+	}
+	return v
+}
+
+// find runs the rules and dates their findings.
+func find(f *Facts) (list []api.Problem) {
+	for _, rule := range rules {
+		list = append(list, rule(f)...)
+	}
+	since := map[key]int64{}
+	for i := range f.Earlier {
+		since[keyOf(&f.Earlier[i])] = f.Earlier[i].Since
+	}
+	for i := range list {
+		p := &list[i]
+		p.Since = f.Now.UnixMilli()
+		if at, seen := since[keyOf(p)]; seen {
+			p.Since = min(p.Since, at) // the clock may have been set back
+		}
+	}
+	return list
+}
+
+// key identifies a finding over time and across nodes.
+type key struct{ id, about, node string }
+
+func keyOf(p *api.Problem) key { return key{p.ID, p.About, p.Node} }
+
+// causeOf returns the key that the findings of one cause share, on whichever node.
+func causeOf(p *api.Problem) key {
+	k := keyOf(p)
+	switch kind := kinds[p.ID]; {
+	case p.Node == "" || kind.ownView:
+	case kind.common:
+		k.node = "any"
+	case kind.alike:
+		k.node = p.Why + p.Remedy
+	}
+	return k
+}
+
+// merge combines this node's findings with those of the members that have answered recently.
+func merge(f *Facts, own []api.Problem) (all []api.Problem) {
+	places := map[key]int{}
+	add := func(p api.Problem, counts bool) {
+		at, known := places[causeOf(&p)]
+		switch {
+		case known:
+			join(&all[at], &p)
+		case counts:
+			places[causeOf(&p)] = len(all)
+			if len(p.Nodes) == 0 && p.Node != "" {
+				p.Nodes = []string{p.Node}
+			}
+			p.Nodes = slices.Clone(p.Nodes)
+			all = append(all, p)
+		}
+	}
+	for _, p := range own {
+		add(p, true)
+	}
+	peers := f.answering()
+	for _, m := range peers {
+		for _, p := range m.Report.Findings {
+			add(p, !kinds[p.ID].ownView)
+		}
+	}
+	for i := range all {
+		conclude(&all[i], len(peers)+1)
+	}
+	return all
+}
+
+// join adds another node's finding of the same cause to p.
+func join(p, other *api.Problem) {
+	p.Since = min(p.Since, other.Since)
+	if other.Severity == api.Critical && !kinds[p.ID].ownView {
+		p.Severity = api.Critical
+	}
+	if other.Node != p.Node && !slices.Contains(p.Nodes, other.Node) {
+		p.Nodes = append(p.Nodes, other.Node)
+	}
+}
+
+// conclude has a joined problem name all its nodes. nodes is the number that could have reported it.
+func conclude(p *api.Problem, nodes int) {
+	if p.Node != "" && len(p.Nodes) > 1 {
+		slices.SortFunc(p.Nodes, byNumber)
+		p.What, p.Node = strings.Replace(p.What, p.Node, list(p.Nodes), 1), p.Nodes[0]
+	}
+	if kinds[p.ID].criticalOnAll && p.Node != "" && len(p.Nodes) < nodes {
+		p.Severity = api.Warning
+	}
+}
+
+// ripen separates the problems from the findings that have not lasted long enough yet.
+func ripen(now time.Time, all []api.Problem) (confirmed, pending []api.Problem) {
+	for _, p := range all {
+		switch k := kinds[p.ID]; {
+		case max(0, now.Sub(time.UnixMilli(p.Since))) >= k.delay:
+			confirmed = append(confirmed, p)
+		case !k.canWait:
+			pending = append(pending, p)
+		}
+	}
+	return confirmed, pending
+}
+
+func withoutSymptoms(list, causes []api.Problem) []api.Problem {
+	causes = slices.DeleteFunc(slices.Clone(causes), func(c api.Problem) bool {
+		return kinds[c.ID].explains == nil && kinds[c.ID].explainsOnNode == nil // there may be thousands of bridges
+	})
+	return slices.DeleteFunc(slices.Clone(list), func(p api.Problem) bool {
+		return slices.ContainsFunc(causes, func(c api.Problem) bool { return explains(&c, &p) })
+	})
+}
+
+func worstFirst(a, b api.Problem) int {
+	late := func(p api.Problem) int {
+		if kinds[p.ID].canWait {
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(strings.Compare(a.Severity, b.Severity), late(a)-late(b), cmp.Compare(a.Since, b.Since),
+		strings.Compare(a.ID, b.ID), byNumber(a.Node, b.Node), strings.Compare(a.About, b.About))
+}
+
+// unknowns lists why the absence of problems would not prove that all is well.
+func unknowns(f *Facts, nodes []api.NodeStatus, pending []api.Problem) []string {
+	texts := []string{}
+	for _, p := range pending {
+		texts = append(texts, p.What+" (just observed, may pass)")
+	}
+	for _, n := range nodes {
+		named := slices.ContainsFunc(pending, func(p api.Problem) bool { return slices.Contains(p.Nodes, n.Name) })
+		if n.State == api.NodeUnknown && !named {
+			texts = append(texts, "No current answer from "+n.Name)
+		}
+	}
+	if f.Standby && len(texts) == 0 && f.Link.standbyState().State == api.ReplicationUnknown {
+		texts = append(texts, "The replication lag is not known yet")
+	}
+	return texts
+}
+
+// Report returns what the node tells the other members about an assessment that is age old.
+func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duration) *Report {
+	r := &Report{At: now.UnixMilli(), Age: age.Seconds(), Version: c.Version, NotReady: c.NotReady, Findings: findings, Silence: map[uint64]float64{}}
+	for _, m := range c.Members {
+		if m.ID != c.Self {
+			r.Silence[m.ID] = m.Silence.Seconds()
+		}
+	}
+	return r
+}
+
+// OnClock returns the report with its times on the clock of a node that received it at now. A wrong
+// clock would otherwise hide findings, because they would not seem to have begun yet.
+func (r Report) OnClock(now time.Time) *Report {
+	if ahead := r.At - now.UnixMilli(); max(ahead, -ahead) > replication.SkewMax.Milliseconds() {
+		r.At, r.Findings = now.UnixMilli(), slices.Clone(r.Findings)
+		for i := range r.Findings {
+			r.Findings[i].Since -= ahead
+		}
+	}
+	return &r
+}

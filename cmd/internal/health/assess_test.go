@@ -1,0 +1,526 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+var start = time.Unix(1e9, 0)
+
+// healthy returns the facts of node 1 of a primary with three nodes and a standby.
+func healthy() *Facts {
+	f := &Facts{
+		Now: start, Port: PeerPort{IP: "127.0.0.1"},
+		Cluster:      Cluster{Self: 1, Version: "0.3.0", Groups: []Group{{ID: 0, Leader: 2}, {ID: 1, Leader: 1}}},
+		Certificates: []api.Expiring{{File: "good", NotAfter: start.Add(60 * 24 * time.Hour)}},
+		Link: Link{Retention: time.Hour, Readers: []Reader{
+			{LinkHold: api.LinkHold{Name: "standby-s", Holding: true, Silent: 0.2, Held: 100 << 20, Left: 1 << 40}},
+		}},
+	}
+	for id := uint64(1); id <= 3; id++ {
+		f.Members = append(f.Members, Member{ID: id, Voter: true, Report: &Report{Version: "0.3.0", Silence: map[uint64]float64{1: 0, 2: 0, 3: 0}}})
+	}
+	return f
+}
+
+func asStandby(f *Facts) {
+	f.Standby, f.Link = true, Link{
+		Primary: "0123456789", Sources: []Source{{Address: "a:1", ContactAge: new(0.1)}, {Address: "b:1", ContactAge: new(0.1)}},
+		Followers: []api.LinkGroup{{Group: 1, State: "following", CompleteAge: new(0.2)}},
+	}
+}
+
+func dead(ids ...uint64) func(*Facts) {
+	return func(f *Facts) {
+		for _, id := range ids {
+			f.Members[id-1].Silence, f.Members[id-1].Failed = time.Minute, true
+			for _, m := range f.Members {
+				m.Report.Silence[id] = 60
+			}
+		}
+	}
+}
+
+func leaderless(f *Facts) {
+	f.Groups[0].Leader, f.Groups[1].Leader, f.NotReady = 0, 0, "node is not registered in group 0"
+}
+
+func primaryGone(f *Facts) {
+	f.Link.Sources = []Source{{Address: "a:1", ContactAge: new(247.0), Error: "connection refused"}}
+	f.Link.Followers[0].LagSeconds, f.Link.Followers[0].CompleteAge = 247, new(247.0)
+}
+
+func standbyGone(f *Facts) { f.Link.Readers[0].Silent = 16 }
+
+func policy(degrade int64, degraded bool) func(*Facts) {
+	return func(f *Facts) {
+		f.Link.Policies = []Policy{{core.Confirm{Vhost: "/", Mode: core.ConfirmSync, Degrade: degrade}, "standby-s", degraded}}
+	}
+}
+
+func fenced(f *Facts) {
+	f.Fence = core.Fence{Fenced: true, By: entry.Generation{Number: 1, Cluster: "new"}}
+}
+
+func shovelDown(f *Facts) {
+	f.Bridges = []bridge.Status{{Name: "s", State: bridge.Retrying, Reason: "no route to it"}, {Name: "t", State: "running"}}
+}
+
+func certificate(left time.Duration, err string) func(*Facts) {
+	return func(f *Facts) {
+		f.Certificates = []api.Expiring{{Node: f.name(), File: "c.pem", Listener: "amqp/ssl", NotAfter: start.Add(left), Error: err}}
+	}
+}
+
+func alert(ids ...string) func(*Facts) {
+	return func(f *Facts) {
+		for _, id := range ids {
+			f.Link.Alerts = append(f.Link.Alerts, wire.Alert{Node: "understudy@2", ID: id, What: "its " + id, Remedy: "Its remedy."})
+		}
+	}
+}
+
+func backup(silent float64) func(*Facts) {
+	return func(f *Facts) {
+		f.Link.Readers = append(f.Link.Readers, Reader{LinkHold: api.LinkHold{Name: "backup-b", Holding: true, Silent: silent}, Kind: KindBackup})
+	}
+}
+
+func former(f *Facts) {
+	f.Link.Readers[0].Name, f.Link.Readers[0].Kind, f.Link.Readers[0].Silent = "former-source-p", KindFormerPrimary, 30
+}
+
+// on makes a change on another member too, and has that member report its findings.
+func on(id uint64, changes ...func(*Facts)) func(*Facts) {
+	return func(f *Facts) {
+		theirs := healthy()
+		theirs.Self = id
+		report := f.Members[id-1].Report
+		report.Findings, report.NotReady = Assess(changed(theirs, changes)).Findings, theirs.NotReady
+	}
+}
+
+func changed(f *Facts, changes []func(*Facts)) *Facts {
+	for _, change := range changes {
+		change(f)
+	}
+	return f
+}
+
+// after returns the verdict once the facts have not changed for a while.
+func after(d time.Duration, f *Facts) Verdict {
+	later := *f
+	later.Now, later.Earlier = f.Now.Add(d), Assess(f).Findings
+	return Assess(&later)
+}
+
+// ids lists problems, critical ones with an exclamation mark.
+func ids(problems []api.Problem) string {
+	var all []string
+	for _, p := range problems {
+		if p.What == "" || p.Why == "" || p.Remedy == "" || p.Since == 0 {
+			p.ID += " (incomplete)"
+		}
+		all = append(all, p.ID+map[string]string{api.Critical: "!"}[p.Severity])
+	}
+	return strings.Join(all, " ")
+}
+
+type changes = []func(*Facts)
+
+func stalled(f *Facts)  { f.Groups[1].StalledAt, f.NotReady = 57, "group 1 is stalled" }
+func openPort(f *Facts) { f.Port.IP = "0.0.0.0" }
+func refused(f *Facts)  { f.Link.Refused = "10.0.0.9" }
+func lagging(f *Facts)  { f.Link.Readers[0].Lag = Lag{Entries: 40, Age: 9 * time.Second} }
+func behind(f *Facts)   { f.Link.Followers[0].LagSeconds, f.Link.Followers[0].LagEntries = 9, 40 }
+func halted(f *Facts) {
+	f.Link.Followers[0].State, f.Link.Followers[0].Error = "halted", new("another history")
+}
+
+func rejected(f *Facts) {
+	f.Link.Sources[0] = Source{Address: "a:1", Error: "wrong token", Refused: true}
+}
+
+func outdated(id uint64) func(*Facts) {
+	return func(f *Facts) { f.Members[id-1].Fault = &Exclusion{"node has an older copy", "Start it on its own"} }
+}
+
+var states = []struct {
+	want, says string
+	changes    changes
+}{
+	{"node-silent", "members remove 2", changes{dead(2)}},
+	{"no-leader!", "No quorum: 1 of 3 nodes reachable understudy@1 cannot reach understudy@2 and understudy@3", changes{dead(2, 3), leaderless, shovelDown}},
+	{"node-silent", "", changes{dead(2), func(f *Facts) { f.Accepted = []string{api.ProblemNodeSilent} }}},
+	{"no-leader!", "groups 0 and 1", changes{leaderless}},
+	{"partition", "understudy@1 and understudy@3 cannot", changes{func(f *Facts) { f.Members[2].Silence = time.Minute }}},
+	{"partition", "understudy@2 and understudy@3 cannot", changes{func(f *Facts) { f.Members[1].Report.Silence[3] = 9 }}},
+	{"not-ready", "definitions are being loaded", changes{func(f *Facts) { f.NotReady = "definitions are being loaded" }}},
+	{"not-ready", "understudy@2 is not ready", changes{on(2, leaderless)}},
+	{"not-ready", "self-check has not finished for 9s", changes{func(f *Facts) { f.Members[1].Report.Age = 9 }}},
+	{"node-excluded!", "older copy", changes{outdated(3), dead(3)}},
+	{"node-excluded!", "understudy@1", changes{outdated(1), dead(2, 3), leaderless, func(f *Facts) { f.Groups[1].Error = "excluded" }}},
+	{"memory!", "It uses 5.0 GiB, and --memory-high allows 4.0 GiB", changes{func(f *Facts) { f.Memory = Resource{true, 5 << 30, 4 << 30} }}},
+	{"disk!", "900.0 MiB are free, and --disk-free-min requires 1.0 GiB", changes{func(f *Facts) { f.Disk = Resource{true, 900 << 20, 1 << 30} }}},
+	{"read-only!", "on understudy@3", changes{on(3, leaderless, func(f *Facts) { f.ReadOnly, f.Disk.Alarm = "no room", true })}},
+	{"group-stopped!", "damage", changes{func(f *Facts) { f.Groups[1] = Group{ID: 1, Error: "damage"} }}},
+	{"group-stalled!", "stalled on understudy@1, understudy@2 and understudy@3", changes{stalled, on(3, stalled), on(2, stalled)}},
+	{"stream-damaged!", "has lost 5", changes{func(f *Facts) { f.LostMessages = map[string]uint64{"s": 5} }}},
+	{"panic", "boom", changes{func(f *Facts) {
+		f.Panics = map[panics.Scope]panics.Summary{panics.Task: {Count: 1, Last: start, Value: "boom"}}
+	}}},
+	{"clock-skew", "understudy@3", changes{func(f *Facts) { f.Clocks.Nodes = map[uint64]time.Duration{1: 0, 2: 0, 3: time.Hour} }}},
+	{"cluster-time", "1h0m0s ahead", changes{func(f *Facts) { f.Clocks = Clocks{map[uint64]time.Duration{1: 0, 2: 0}, time.Hour} }}},
+	{"peer-address", "--peer 10.0.0.1:1", changes{func(f *Facts) { f.Members[0].Address, f.Port.Listen = "10.0.0.1:1", "10.0.0.1:2" }}},
+	{"work-limit", "held back", changes{func(f *Facts) {
+		f.Work = map[uint64]core.Work{1: {Held: core.Overrun{Count: 1, Stamp: start.UnixMilli()}}}
+	}}},
+	{"limit-reached", "for x", changes{func(f *Facts) {
+		f.Limits = map[*limits.Limit]limits.Summary{limits.Holds: {Count: 1, Last: start, Subject: "x"}}
+	}}},
+	{"certificate-expires", "c.pem, for amqp/ssl, is valid until 8 October 2001", changes{certificate(29*24*time.Hour, "")}},
+	{"certificate-expires!", "of understudy@1 and understudy@2 expires soon", changes{certificate(time.Hour, ""), on(2, certificate(time.Hour, ""))}},
+	{"certificate-expires!", "has expired", changes{certificate(-time.Hour, "")}},
+	{"certificate-expires!", "permission denied", changes{certificate(-time.Hour, "permission denied")}},
+	{"guest", "users delete guest", changes{func(f *Facts) { f.Guest = true }}},
+	{"port-without-tls", "on understudy@1, understudy@2 and understudy@3", changes{openPort, on(2, openPort), on(3, openPort)}},
+	{"port-without-tls", "--peer-tls-cert", changes{func(f *Facts) { f.Port.IP = "" }}},
+	{"bridge-down", "no route to it", changes{on(2, shovelDown)}},
+	{"bridge-waiting", "full", changes{func(f *Facts) { f.Bridges = []bridge.Status{{State: bridge.Waiting, Reason: "full"}} }}},
+	{"bridge-set-aside", "(2)", changes{func(f *Facts) { f.Bridges = make([]bridge.Status, 1); f.Bridges[0].Aside.Messages = 2 }}},
+	{"backup-stale", "link forget backup-b", changes{backup(20), func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(21.0), time.Second }}},
+	{"backup-stale", "is 2h0m0s old", changes{func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(7200.0), time.Hour }}},
+	{"backup-stale", "No backup is known", changes{func(f *Facts) { f.BackupAgeMax = time.Hour }}},
+	{"hold-running-out", "begins another backup", changes{backup(1801)}},
+
+	{"standby-absent", "has not called for 16s", changes{standbyGone, on(2, standbyGone)}},
+	{"link-refused", "10.0.0.9", changes{standbyGone, refused}},
+	{"standby-lagging", "lag is 9s", changes{lagging}},
+	{"standby-unhealthy", "its no-leader", changes{lagging, alert(api.ProblemNoLeader)}},
+	{"confirms-blocked!", "vhost '/' The link-confirm policy makes them wait for the standby. standby-s has not called", changes{policy(-1, false), standbyGone}},
+	{"confirms-blocked!", "token", changes{policy(-1, true), standbyGone, refused}},
+	{"confirms-blocked!", "lacks 40", changes{policy(60_000, false), lagging}},
+	{"confirms-blocked!", "standby-s is not connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers = nil }}},
+	{"confirms-degraded", "can lose confirmed messages", changes{policy(8000, true), standbyGone}},
+	{"confirms-degraded", "No standby has connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers, f.Link.Policies[0].Standby = nil, "" }}},
+	{"hold-running-out", "for 30m1s", changes{func(f *Facts) { f.Link.Readers[0].Silent = 1801 }}},
+	{"hold-running-out", "has room for 1.0 MiB more", changes{func(f *Facts) { f.Link.Readers[0].Left = 1 << 20 }}},
+	{"hold-running-out!", "silent for", changes{standbyGone, func(f *Facts) { f.Link.Readers[0].Holding, f.Link.Readers[0].Reason = false, "silent for 1h" }}},
+	{"standby-absent", "link rejoin", changes{former}},
+	{"lost-tail", "confirmed after 2001-09-09T01:46:40Z", changes{former, func(f *Facts) {
+		f.Link.Failover = &api.Promotion{At: 2e12, Groups: []api.PromotionGroup{{MissingSince: new(start.UnixMilli())}}}
+	}}},
+	{"split-brain!", "not confirmed", changes{policy(-1, false), standbyGone, on(2, func(f *Facts) { f.Link.SplitBrain = "not confirmed" })}},
+	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
+	{"fenced!", "link cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
+	{"lost-tail!", "at least 1474 messages", changes{fenced, on(2, fenced, func(f *Facts) { f.Link.Unreplicated = 1474 })}},
+
+	{"primary-unreachable!", "for 4m7s: connection refused. A failover now loses at most", changes{
+		asStandby, primaryGone, on(2, asStandby, primaryGone), on(3, asStandby, primaryGone),
+	}},
+	{"primary-unreachable", "confirms are blocked in vhost '/'", changes{asStandby, primaryGone, policy(-1, false)}},
+	{"primary-unreachable", "confirms stop waiting", changes{asStandby, primaryGone, policy(8000, false)}},
+	{"link-refused!", "wrong token", changes{asStandby, primaryGone, rejected}},
+	{"link-refused", "a:1", changes{asStandby, rejected}},
+	{"standby-lagging", "lag is 9s on understudy@1 and understudy@2", changes{asStandby, behind, on(2, asStandby, behind)}},
+	{"link-halted!", "another history", changes{asStandby, behind, on(2, asStandby, halted)}},
+	{"primary-unhealthy!", "its no-leader", changes{asStandby, behind, alert(api.ProblemNoLeader)}},
+	{"primary-unhealthy", "its node-silent", changes{asStandby, alert(api.ProblemNoLeader, api.ProblemNodeSilent)}},
+	{"confirms-blocked!", "On the primary: Its remedy.", changes{asStandby, behind, alert(api.ProblemConfirmsBlocked)}},
+	{"confirms-degraded", "The primary reports", changes{asStandby, behind, alert(api.ProblemConfirmsDegraded)}},
+}
+
+func TestEachProblemIsSeen(t *testing.T) {
+	seen := map[string]bool{api.ProblemVersions: true} // it takes a week: see below
+	for _, c := range states {
+		f := changed(healthy(), c.changes)
+		if first := Assess(f); first.Verdict == api.VerdictOK {
+			t.Errorf("%s: the verdict is ok at first", c.want)
+		}
+		v := after(10*time.Second, f)
+		if ids(v.Problems) != c.want {
+			t.Errorf("got %+v, want %s", v.Problems, c.want)
+			continue
+		}
+		p := v.Problems[0]
+		if text := p.What + " " + p.Why + " " + p.Remedy; !strings.Contains(text, c.says) || v.Verdict != p.Severity || v.Summary != p.What {
+			t.Errorf("%s: %s (%s), want %q", c.want, text, v.Verdict, c.says)
+		}
+		seen[p.ID] = true
+	}
+	for id := range kinds {
+		if !seen[id] {
+			t.Errorf("no state has the problem %s", id)
+		}
+	}
+}
+
+func TestHarmlessStatesAreOK(t *testing.T) {
+	for name, c := range map[string]changes{
+		"primary":                 nil,
+		"standby":                 {asStandby},
+		"no standby":              {func(f *Facts) { f.Link = Link{} }},
+		"sync":                    {policy(-1, false)},
+		"TLS":                     {openPort, func(f *Facts) { f.Port.TLS = true }},
+		"an accepted warning":     {openPort, func(f *Facts) { f.Accepted = []string{api.ProblemPlainPort} }},
+		"an upgrade":              {func(f *Facts) { f.Version = "0.4.0" }},
+		"a running backup":        {backup(1)},
+		"a replaced backup":       {backup(600), func(f *Facts) { f.BackupAge = new(5.0) }},
+		"after failback":          {former, func(f *Facts) { f.Link.Readers = append(f.Link.Readers, healthy().Link.Readers...) }},
+		"a peer's view of guest":  {on(2, func(f *Facts) { f.Guest = true })},
+		"a standby needs no copy": {asStandby, func(f *Facts) { f.BackupAgeMax = time.Hour }},
+	} {
+		if v := after(time.Minute, changed(healthy(), c)); v.Verdict != api.VerdictOK || v.Quorum != (api.Quorum{Voters: 3, Reachable: 3, Tolerates: 1}) {
+			t.Errorf("%s: %+v", name, v.Status)
+		}
+	}
+}
+
+func TestUnknownIsNeverOK(t *testing.T) {
+	for name, c := range map[string]changes{
+		"a member never answered":    {func(f *Facts) { f.Members[1].Report = nil }},
+		"the last question was lost": {func(f *Facts) { f.Members[1].Failed = true }},
+		"the lag is not known":       {asStandby, func(f *Facts) { f.Link.Followers[0].CompleteAge = nil }},
+	} {
+		if v := after(time.Minute, changed(healthy(), c)); v.Verdict != api.VerdictUnknown || len(v.Unknown) != 1 || v.Summary != v.Unknown[0] {
+			t.Errorf("%s: %+v", name, v.Status)
+		}
+	}
+}
+
+// Symptoms hide each other in many combinations. Some problem must always be left.
+func TestNoCombinationOfStatesIsOK(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 2000 {
+		a, b := states[rng.IntN(len(states))], states[rng.IntN(len(states))]
+		f, theirs := changed(healthy(), a.changes), changed(healthy(), b.changes)
+		theirs.Self = 2
+		if f.Members[1].Report.Findings == nil {
+			f.Members[1].Report.Findings = Assess(theirs).Findings
+		}
+		before := fmt.Sprintf("%+v", *f.Members[1].Report)
+		if Assess(f).Verdict == api.VerdictOK || len(after(10*time.Second, f).Problems) == 0 {
+			t.Fatalf("%s here and %s on node 2: no problem", a.want, b.want)
+		}
+		if fmt.Sprintf("%+v", *f.Members[1].Report) != before {
+			t.Fatalf("%s and %s: the facts were changed", a.want, b.want)
+		}
+	}
+}
+
+func TestAProblemIsOneSinceTheFirstNodeHasSeenItAndOnceItHasLasted(t *testing.T) {
+	f := changed(healthy(), changes{leaderless, func(f *Facts) { f.Memory.Alarm, f.Version = true, "new" }})
+	for d, want := range map[time.Duration]string{time.Second: "memory!", 10 * time.Second: "memory! no-leader!", 7 * 24 * time.Hour: "memory! no-leader! versions-mixed"} {
+		if v := after(d, f); ids(v.Problems) != want || v.Problems[0].Since != start.UnixMilli() {
+			t.Errorf("after %v: %+v, want %s", d, v.Problems, want)
+		}
+	}
+	on(2, leaderless)(f)
+	f.Now = start.Add(time.Minute)
+	if v := Assess(f); ids(v.Problems) != "no-leader! memory!" || v.Problems[1].Since != f.Now.UnixMilli() {
+		t.Errorf("with an earlier finding of another node: %+v", v.Problems)
+	}
+}
+
+func TestWhatHasJustBegunIsToldBeforeWhatCanWait(t *testing.T) {
+	f := changed(healthy(), changes{openPort})
+	f.Earlier, f.Now = Assess(f).Findings, start.Add(time.Hour)
+	if got := ids(after(time.Minute, changed(f, changes{dead(3)})).Problems); got != "node-silent port-without-tls" {
+		t.Error(got)
+	}
+}
+
+func TestAnOldReportSaysNothing(t *testing.T) {
+	if got := ids(after(time.Minute, changed(healthy(), changes{on(2, stalled), dead(2)})).Problems); got != "node-silent" {
+		t.Error(got)
+	}
+}
+
+func TestOnAStandbyThoseNodesRunThatAnswer(t *testing.T) {
+	f := changed(healthy(), changes{asStandby, dead(2), func(f *Facts) { f.Members[2].Report = nil }})
+	var got []string
+	for _, n := range f.Service().Nodes {
+		got = append(got, n.State)
+	}
+	if want := []string{api.NodeRunning, api.NodeUnreachable, api.NodeUnknown}; !slices.Equal(got, want) || f.Service().Quorum.Tolerates >= 0 {
+		t.Errorf("states %v, quorum %+v", got, f.Service().Quorum)
+	}
+}
+
+func TestOnlyAReadyNodeOfAPrimaryIsActive(t *testing.T) {
+	for want, c := range map[string]changes{
+		"true true primary ":                                    {dead(2)},
+		"true false standby this cluster is a standby":          {asStandby},
+		"true false fenced this cluster is fenced":              {fenced},
+		"false false primary no quorum: 1 of 3 nodes reachable": {dead(2, 3), leaderless},
+		"false false primary group 1 is stalled":                {stalled},
+	} {
+		s := changed(healthy(), c).Service()
+		if got := fmt.Sprintf("%v %v %s %s", s.Ready, s.Active, s.Role, s.Reason); !strings.HasPrefix(got, want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+func TestAnAlertIsNeverEchoed(t *testing.T) {
+	for want, c := range map[string]changes{
+		api.ProblemNodeSilent:      {asStandby, dead(2), alert(api.ProblemConfirmsBlocked)},
+		api.ProblemConfirmsBlocked: {policy(-1, false), lagging},
+		"":                         {openPort, alert(api.ProblemDisk)},
+	} {
+		v := after(time.Minute, changed(healthy(), c))
+		if a := v.Alert(); (a == nil) != (want == "") || a != nil && a.ID != want {
+			t.Errorf("%+v, want %q", a, want)
+		}
+	}
+}
+
+func TestAPlanSaysWhatATakeOverLacksAndLoses(t *testing.T) {
+	for want, c := range map[string]changes{
+		"":                     nil,
+		"not a standby":        {func(f *Facts) { f.Standby = false }},
+		"answered for 4m7s":    {primaryGone},
+		"refuses replication":  {primaryGone, rejected},
+		"another history":      {on(2, asStandby, halted)},
+		"lag is 9s":            {behind},
+		"its no-leader":        {alert(api.ProblemNoLeader)},
+		"not ready: no quorum": {dead(2, 3), leaderless},
+		"has not caught up":    {func(f *Facts) { f.Link.Followers[0].CompleteAge = nil }},
+	} {
+		p := Plan(changed(healthy(), append(changes{asStandby}, c...)), nil)
+		if p.Planned != (want == "") || len(p.Missing) > 1 || !strings.Contains(strings.Join(p.Missing, ""), want) {
+			t.Errorf("%+v, want %q", p, want)
+		}
+	}
+	f := changed(healthy(), changes{asStandby})
+	f.Link.Followers = append(f.Link.Followers, api.LinkGroup{Group: 2, CompleteAge: new(0.4)})
+	p := Plan(f, errors.New("this token may read"))
+	if p.Planned || !strings.Contains(p.Missing[0], "this token may read") || p.Source != "01234567" || *p.Loss != 0.4 || *p.Silent != 0.1 {
+		t.Errorf("with a token that may not fence: %+v", p)
+	}
+}
+
+func TestSkewNamesTheNodesThatNoMajorityConfirms(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, c := range map[string]struct {
+		ahead   []time.Duration // of node 1's clock
+		cluster time.Duration
+		want    []uint64 // 0 stands for the cluster's time
+	}{
+		"all agree":            {ahead: []time.Duration{0, time.Second, -time.Second}},
+		"another is ahead":     {ahead: []time.Duration{0, 0, day}, want: []uint64{3}},
+		"this one is ahead":    {ahead: []time.Duration{0, -day, -day}, cluster: -day, want: []uint64{1}},
+		"two are up, and vary": {ahead: []time.Duration{0, day}, want: []uint64{1, 2}},
+		"alone":                {ahead: []time.Duration{0}},
+		"the cluster is ahead": {ahead: []time.Duration{0, 0, 0}, cluster: day, want: []uint64{0}},
+	} {
+		f := healthy()
+		f.Clocks = Clocks{map[uint64]time.Duration{}, c.cluster}
+		for i, d := range c.ahead {
+			f.Clocks.Nodes[uint64(i+1)] = d
+		}
+		if got := Assess(f).Findings; !slices.EqualFunc(got, c.want, func(p api.Problem, id uint64) bool {
+			return id == 0 && p.ID == api.ProblemClusterTime || p.ID == api.ProblemClockSkew && p.Node == api.NodeName(id)
+		}) {
+			t.Errorf("%s: %+v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestAClockThatIsAheadHidesNoProblem(t *testing.T) {
+	f, theirs := healthy(), start.Add(time.Hour)
+	f.Members[1].Report = f.Report(theirs, []api.Problem{
+		{ID: api.ProblemBridge, Since: theirs.Add(-time.Minute).UnixMilli()}, {ID: api.ProblemDisk, Since: theirs.Add(time.Second).UnixMilli()},
+	}, 0).OnClock(start)
+	if got := Assess(f).Problems; len(got) != 2 {
+		t.Errorf("%+v, want both", got)
+	}
+}
+
+func TestARecordedAddressThatMayNotLeadToTheNodeIsAProblem(t *testing.T) {
+	for _, c := range []struct {
+		recorded, listen, advertised string
+		problem                      bool
+	}{
+		{"10.0.0.1:7400", "10.0.0.1:7400", "", false},
+		{"10.0.0.1:7400", ":7400", "", false},
+		{"one:7400", "10.0.0.1:7400", "", false},
+		{"proxy:9000", "10.0.0.1:7400", "proxy:9000", false},
+		{"10.0.0.1:7400", "10.0.0.1:7410", "", true},
+		{"10.0.0.1:7400", "10.0.0.9:7400", "", true},
+		{"127.0.0.1:7400", "0.0.0.0:7400", "", true},
+	} {
+		f := &Facts{Port: PeerPort{Listen: c.listen, Advertised: c.advertised}}
+		f.Self, f.Members = 1, []Member{{ID: 1, Address: c.recorded}, {ID: 2, Address: "10.0.0.2:7400"}}
+		if got := misaddressedNode(f); len(got) > 0 != c.problem {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+func TestEveryLimitOfTheMachineIsOneProblemForAnHour(t *testing.T) {
+	names, fields := map[string]bool{}, reflect.TypeFor[core.Limits]().NumField()
+	for i := range fields {
+		with := func(o core.Overrun) (w core.Work) {
+			reflect.ValueOf(&w.Limits).Elem().Field(i).Set(reflect.ValueOf(o))
+			return w
+		}
+		f := healthy()
+		f.Work = map[uint64]core.Work{
+			1: with(core.Overrun{Count: 2, Stamp: start.UnixMilli(), Text: "the newer"}),
+			2: with(core.Overrun{Count: 3, Stamp: start.UnixMilli() - 5, Text: "the older"}),
+		}
+		got := Assess(f).Problems
+		if len(got) != 1 || !strings.Contains(got[0].Why, "@1: 5,") || !strings.Contains(got[0].Why, "the newer") || got[0].Remedy == "" {
+			t.Fatalf("counter %d: problems %+v", i, got)
+		}
+		names[got[0].About] = true
+		if len(after(limitLasts+time.Second, f).Problems) > 0 {
+			t.Errorf("counter %d: the problem does not end", i)
+		}
+	}
+	if len(names) != fields {
+		t.Errorf("%d counters have the names %v", fields, names)
+	}
+}
+
+func TestAnOngoingLimitEndsSoonAfterItsLastReport(t *testing.T) {
+	f := healthy()
+	f.Limits = map[*limits.Limit]limits.Summary{limits.Holds: {Count: 1, Last: start}, limits.Bridges: {Count: 1, Last: start}}
+	for d, want := range map[time.Duration]int{0: 2, time.Minute: 1, 2 * time.Hour: 0} {
+		if got := after(d, f).Problems; len(got) != want {
+			t.Errorf("after %v: problems %+v, want %d", d, got, want)
+		}
+	}
+}
+
+func TestTheLagOfAStandbyIsNeverUnderestimatedAndItsRecordIsBounded(t *testing.T) {
+	const seconds = 10 * marksMax
+	var p Progress
+	for s := range seconds { // entry 100 + s is applied in second s
+		p = p.With(start.Add(time.Duration(s)*time.Second), uint64(100+s), 99)
+	}
+	now := start.Add(seconds * time.Second)
+	for s := range seconds {
+		if lag := p.Behind(now, uint64(99+s)); lag.Age < time.Duration(seconds-s)*time.Second || lag.Entries != uint64(seconds-s) {
+			t.Fatalf("behind second %d: %+v", s, lag)
+		}
+	}
+	if caughtUp := p.With(now, 99+seconds, 99+seconds); len(p) > marksMax || len(caughtUp) > 0 || p.Behind(now, 99+seconds) != (Lag{}) {
+		t.Errorf("%d marks, and %d after catching up", len(p), len(caughtUp))
+	}
+}

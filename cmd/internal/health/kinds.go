@@ -1,0 +1,104 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// settle is the usual delay: longer than an election, a reconnect or a round of reports.
+const settle = 3 * time.Second
+
+// kind says how the findings with one id are treated. The zero kind is a problem at once, on every
+// node; an id from a newer release is treated that way.
+type kind struct {
+	delay time.Duration // for which a finding must last before it is a problem
+	// ownView findings are made by every node for itself, and not taken over from other members.
+	ownView bool
+	// common findings of several nodes have one cause, even if their details differ.
+	common        bool
+	alike         bool // they have one cause if their details are equal
+	criticalOnAll bool // a warning unless every answering node has it
+	canWait       bool // it harms nobody at present, and is listed last
+	acceptable    bool // the operator may declare it intended
+	relayed       bool // the other cluster of a pair is told
+
+	explains       []string // symptoms, on any node
+	explainsOnNode []string // symptoms on the nodes that the problem names
+}
+
+var (
+	// unreplicated are the symptoms of replication that has stopped for a known reason.
+	unreplicated = []string{api.ProblemStandbyAbsent, api.ProblemStandbyLagging, api.ProblemPrimaryUnreachable}
+	unconfirmed  = slices.Concat(unreplicated, []string{api.ProblemLinkRefused})
+	unready      = []string{api.ProblemNotReady}
+)
+
+var kinds = map[string]kind{
+	api.ProblemNodeSilent: {delay: 2 * time.Second, ownView: true, relayed: true},
+	api.ProblemPartition:  {delay: settle, ownView: true, relayed: true, explainsOnNode: unready},
+	api.ProblemNotReady:   {delay: 5 * time.Second, ownView: true, relayed: true},
+	api.ProblemNoLeader: {delay: settle, ownView: true, relayed: true, explains: []string{
+		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemClusterTime, api.ProblemStandbyLagging,
+		api.ProblemBridge, api.ProblemBridgeWaits,
+	}},
+	api.ProblemNodeExcluded: {delay: settle, relayed: true, explainsOnNode: []string{
+		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemGroupStopped, api.ProblemStandbyLagging,
+	}},
+	api.ProblemGroupStopped: {common: true, relayed: true, explainsOnNode: unready},
+	api.ProblemGroupStalled: {common: true, relayed: true, explainsOnNode: []string{api.ProblemNotReady, api.ProblemStandbyLagging}},
+	api.ProblemMemory:       {relayed: true},
+	api.ProblemDisk:         {relayed: true},
+	api.ProblemReadOnly: {relayed: true, explainsOnNode: []string{
+		api.ProblemNotReady, api.ProblemDisk, api.ProblemGroupStalled, api.ProblemStandbyLagging,
+	}},
+	api.ProblemClockSkew:   {delay: settle, relayed: true},
+	api.ProblemClusterTime: {delay: settle},
+	api.ProblemPeerAddress: {},
+	api.ProblemStreamLost:  {},
+	api.ProblemPanic:       {},
+
+	api.ProblemBridge:       {delay: 8 * time.Second},
+	api.ProblemBridgeWaits:  {delay: 5 * time.Second},
+	api.ProblemSetAside:     {},
+	api.ProblemWorkLimit:    {},
+	api.ProblemLimitReached: {},
+	api.ProblemBackupStale:  {delay: settle},
+
+	api.ProblemCertificate: {alike: true, canWait: true},
+	api.ProblemVersions:    {delay: 7 * 24 * time.Hour, ownView: true, canWait: true},
+	api.ProblemGuest:       {ownView: true, canWait: true, acceptable: true},
+	api.ProblemPlainPort:   {common: true, canWait: true, acceptable: true},
+
+	api.ProblemStandbyAbsent:      {delay: settle},
+	api.ProblemPrimaryUnreachable: {delay: settle, common: true, criticalOnAll: true, explainsOnNode: []string{api.ProblemStandbyLagging}},
+	api.ProblemLinkRefused:        {delay: settle, common: true, explains: unreplicated},
+	api.ProblemStandbyLagging:     {delay: settle, common: true},
+	api.ProblemLinkHalted:         {common: true, relayed: true, explains: unconfirmed},
+	api.ProblemHold:               {common: true},
+	api.ProblemStandbyUnhealthy:   {delay: time.Second},
+	api.ProblemPrimaryUnhealthy:   {delay: time.Second},
+	api.ProblemConfirmsBlocked:    {delay: settle, relayed: true, explains: unconfirmed},
+	api.ProblemConfirmsDegraded:   {delay: settle, relayed: true, explains: unconfirmed},
+	api.ProblemFenced:             {delay: settle, relayed: true},
+	api.ProblemLostTail:           {delay: settle, explains: []string{api.ProblemFenced, api.ProblemStandbyAbsent}},
+	api.ProblemSplitBrain: {explains: slices.Concat(unconfirmed, []string{
+		api.ProblemLostTail, api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded,
+	})},
+}
+
+// explains reports whether p is only a symptom of cause.
+func explains(cause, p *api.Problem) bool {
+	k := kinds[cause.ID]
+	named := func(node string) bool { return slices.Contains(cause.Nodes, node) }
+	switch {
+	case slices.Contains(k.explains, p.ID):
+		return true
+	case !slices.Contains(k.explainsOnNode, p.ID) || len(p.Nodes) == 0:
+		return false
+	case p.ID == api.ProblemPartition: // it names both ends
+		return slices.ContainsFunc(p.Nodes, named)
+	}
+	return !slices.ContainsFunc(p.Nodes, func(node string) bool { return !named(node) })
+}

@@ -1,0 +1,117 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+const (
+	// disconnectedAfter is for how long the other cluster may be silent. A standby calls four times
+	// a second; a node of the primary that it does not call hears of it every two seconds.
+	disconnectedAfter = 4 * time.Second
+	// laggingAfter is the replication lag that is a problem.
+	laggingAfter = 5 * time.Second
+)
+
+func replications(f *Facts) []api.Replication {
+	rows := []api.Replication{}
+	switch f.role() {
+	case api.RoleStandby:
+		rows = append(rows, f.Link.standbyState())
+	case api.RolePrimary:
+		for _, r := range f.Link.standbys() {
+			rows = append(rows, f.Link.readerState(r))
+		}
+	}
+	return rows
+}
+
+func splitBrain(f *Facts) []api.Problem {
+	if f.Link.SplitBrain == "" {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemSplitBrain, Severity: api.Critical, What: "Split brain: two clusters may be serving clients",
+		Why: sentence("The reason: " + f.Link.SplitBrain),
+		Remedy: "Stop the former primary, or let the promoted cluster fence it: that needs the network and a token of its --link-fence-token-file. " +
+			"Then list its unreplicated messages: understudy link lost-tail. If it is permanently lost, restart the promoted nodes without --link-source.",
+	}}
+}
+
+const rejoinRemedy = "make it a standby of the promoted cluster: understudy link rejoin"
+
+func fencedCluster(f *Facts) []api.Problem {
+	if f.role() != api.RoleFenced {
+		return nil
+	}
+	p := api.Problem{
+		ID: api.ProblemFenced, Severity: api.Warning, What: "This cluster is fenced and serves no clients",
+		Why:    "Cluster " + f.Fence.By.Cluster + " was promoted in its place.",
+		Remedy: "Send clients to the promoted cluster. After a failover, check for unreplicated messages with understudy link lost-tail. Then " + rejoinRemedy,
+	}
+	switch n := f.Link.Unreplicated; {
+	case f.Fence.By.Number == 0:
+		p.Severity, p.Why = api.Critical, "It was fenced for a switchover, and the standby has not reported its promotion."
+		p.Remedy = "On the standby, check understudy link status. Complete the switchover there, or run: understudy link cancel"
+	case n > 0:
+		p.ID, p.Severity = api.ProblemLostTail, api.Critical
+		p.What = "This cluster is fenced and has unreplicated messages"
+		p.Why += fmt.Sprintf(" It lacks at least %d %s published here.", n, plural(int(min(n, 2)), "message that was", "messages that were"))
+		p.Remedy = "Save or replay them with understudy link lost-tail. Then " + rejoinRemedy
+	}
+	return []api.Problem{p}
+}
+
+// Alert returns the problem that the other cluster of a pair is told, or nil for none.
+func (v *Verdict) Alert() *wire.Alert {
+	for _, p := range v.Problems {
+		if kinds[p.ID].relayed && !(v.Role == api.RoleStandby && aboutConfirms(p.ID)) {
+			return &wire.Alert{Node: v.Node, ID: p.ID, What: p.What, Remedy: p.Remedy}
+		}
+	}
+	return nil
+}
+
+func aboutConfirms(id string) bool {
+	return id == api.ProblemConfirmsBlocked || id == api.ProblemConfirmsDegraded
+}
+
+// alert picks one report of the other cluster, or returns nil. A lost quorum counts only if no
+// node reports anything else, because a node that is cut off from its cluster reports that too.
+func (l *Link) alert() *wire.Alert {
+	if len(l.Alerts) == 0 {
+		return nil
+	}
+	return &l.Alerts[max(0, slices.IndexFunc(l.Alerts, func(t wire.Alert) bool { return t.ID != api.ProblemNoLeader }))]
+}
+
+// otherHasNoQuorum reports whether the other cluster cannot commit, which explains any lag.
+func (l *Link) otherHasNoQuorum() bool {
+	t := l.alert()
+	return t != nil && t.ID == api.ProblemNoLeader
+}
+
+func relayedAlert(f *Facts) []api.Problem {
+	t := f.Link.alert()
+	if t == nil || f.role() == api.RoleFenced {
+		return nil
+	}
+	p, other := api.Problem{ID: api.ProblemStandbyUnhealthy, Severity: api.Warning}, api.RoleStandby
+	if f.Standby {
+		p.ID, other = api.ProblemPrimaryUnhealthy, api.RolePrimary
+		if aboutConfirms(t.ID) {
+			p.ID = t.ID
+		}
+		if t.ID == api.ProblemNoLeader || t.ID == api.ProblemConfirmsBlocked {
+			p.Severity = api.Critical
+		}
+	}
+	p.What = fmt.Sprintf("The %s reports: %s", other, t.What)
+	p.Why = fmt.Sprintf("Its node %s has the problem %s. Run understudy problems there for details.", t.Node, t.ID)
+	p.Remedy = fmt.Sprintf("On the %s: %s", other, t.Remedy)
+	return []api.Problem{p}
+}

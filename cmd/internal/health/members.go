@@ -1,0 +1,267 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+const (
+	// unreachableAfter is for how long a member's answer is trusted. Members are asked every second.
+	unreachableAfter = 3 * time.Second
+	// outdatedAfter is the age at which a member's own assessment no longer says anything.
+	outdatedAfter = 5 * time.Second
+)
+
+// Service returns the part of the status that needs only these facts: role, readiness and members.
+// Assess starts from it, and routes that load balancers poll use it alone.
+func (c *Cluster) Service() api.Status {
+	s := api.Status{Node: c.name(), Role: c.role(), Ready: c.NotReady == "", Reason: c.NotReady, Nodes: []api.NodeStatus{}}
+	running := 0
+	for i := range c.Members {
+		m := &c.Members[i]
+		n := c.status(m)
+		s.Nodes = append(s.Nodes, n)
+		if !m.Voter {
+			continue
+		}
+		s.Quorum.Voters++
+		if n.State == api.NodeRunning {
+			running++
+		}
+		if n.Answers() {
+			s.Quorum.Reachable++
+		}
+	}
+	s.Quorum.Tolerates = running - majority(s.Quorum.Voters)
+	switch {
+	case !s.Ready && !c.excluded() && c.quorumLost():
+		s.Reason = fmt.Sprintf("no quorum: %d of %d nodes reachable", s.Quorum.Reachable, s.Quorum.Voters)
+	case !s.Ready:
+	case s.Role == api.RoleStandby:
+		s.Reason = "this cluster is a standby: it serves no clients until it is promoted"
+	case s.Role == api.RoleFenced:
+		s.Reason = "this cluster is fenced: another cluster serves the clients"
+	default:
+		s.Active = true
+	}
+	return s
+}
+
+func (c *Cluster) name() string { return api.NodeName(c.Self) }
+
+func (c *Cluster) role() string {
+	switch {
+	case c.Standby:
+		return api.RoleStandby
+	case c.Fence.Fenced:
+		return api.RoleFenced
+	}
+	return api.RolePrimary
+}
+
+func majority(voters int) int { return voters/2 + 1 }
+
+func (c *Cluster) status(m *Member) api.NodeStatus {
+	n := api.NodeStatus{ID: m.ID, Name: api.NodeName(m.ID), State: api.NodeRunning}
+	if m.ID == c.Self {
+		n.ContactAge, n.Reason = new(0.0), c.NotReady
+	} else if m.Report != nil {
+		n.ContactAge, n.Reason = new(m.Silence.Seconds()), m.Report.NotReady
+	}
+	switch {
+	case m.Fault != nil:
+		n.State, n.Reason = api.NodeExcluded, m.Fault.Cause
+	case m.ID != c.Self && m.Silence > unreachableAfter:
+		n.State, n.Reason = api.NodeUnreachable, ""
+	case m.ID != c.Self && (m.Report == nil || m.Failed):
+		n.State, n.Reason = api.NodeUnknown, ""
+	case n.Reason != "":
+		n.State = api.NodeNotReady
+	case m.ID != c.Self && duration(m.Report.Age) > outdatedAfter:
+		n.State, n.Reason = api.NodeNotReady, fmt.Sprintf("its self-check has not finished for %v", rounded(m.Report.Age))
+	}
+	return n
+}
+
+// in returns the members that are in one of the states.
+func (c *Cluster) in(states ...string) (members []*Member) {
+	for i := range c.Members {
+		if m := &c.Members[i]; slices.Contains(states, c.status(m).State) {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+// answering returns the other members whose reports are current.
+func (c *Cluster) answering() (members []*Member) {
+	for i := range c.Members {
+		if m := &c.Members[i]; m.ID != c.Self && m.Report != nil && m.Silence <= unreachableAfter {
+			members = append(members, m)
+		}
+	}
+	return members
+}
+
+// excluded reports whether this node cannot take part. Its view of the others is then worthless.
+func (c *Cluster) excluded() bool {
+	return slices.ContainsFunc(c.Members, func(m Member) bool { return m.ID == c.Self && m.Fault != nil })
+}
+
+func voters(members []*Member) (names []string) {
+	for _, m := range members {
+		if m.Voter {
+			names = append(names, api.NodeName(m.ID))
+		}
+	}
+	return names
+}
+
+func (c *Cluster) voterCount() (n int) {
+	for _, m := range c.Members {
+		if m.Voter {
+			n++
+		}
+	}
+	return n
+}
+
+func (c *Cluster) quorumLost() bool {
+	all := c.voterCount()
+	return all > 0 && all-len(voters(c.in(api.NodeUnreachable, api.NodeExcluded))) < majority(all)
+}
+
+// heardByOthers reports whether a member that answers here has just heard from the node.
+func (c *Cluster) heardByOthers(id uint64) bool {
+	return slices.ContainsFunc(c.answering(), func(m *Member) bool {
+		silence, asked := m.Report.Silence[id]
+		return asked && duration(silence)+m.Silence <= unreachableAfter
+	})
+}
+
+func excludedNodes(f *Facts) (found []api.Problem) {
+	for _, m := range f.in(api.NodeExcluded) {
+		found = append(found, api.Problem{
+			ID: api.ProblemNodeExcluded, Severity: api.Critical, Node: api.NodeName(m.ID),
+			What: api.NodeName(m.ID) + " is running, but cannot take part in the cluster",
+			Why:  sentence("The " + m.Fault.Cause), Remedy: sentence(m.Fault.Remedy),
+		})
+	}
+	return found
+}
+
+func unreachableNodes(f *Facts) (found []api.Problem) {
+	for _, m := range f.in(api.NodeUnreachable) {
+		if f.excluded() || f.heardByOthers(m.ID) {
+			continue
+		}
+		found = append(found, api.Problem{
+			ID: api.ProblemNodeSilent, Severity: api.Warning, Node: api.NodeName(m.ID), What: api.NodeName(m.ID) + " is unreachable",
+			Why:    fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.", m.Address, m.Silence.Round(time.Second)),
+			Remedy: fmt.Sprintf("Start the node, or repair the network. If it is permanently lost: understudy members remove %d", m.ID),
+		})
+	}
+	return found
+}
+
+// partitions reports pairs of running nodes that cannot reach each other.
+func partitions(f *Facts) []api.Problem {
+	var pairs, nodes []string
+	cut := func(a, b uint64) {
+		a, b = min(a, b), max(a, b)
+		pairs = append(pairs, api.NodeName(a)+" and "+api.NodeName(b)+" cannot reach each other.")
+		nodes = append(nodes, api.NodeName(a), api.NodeName(b))
+	}
+	for _, m := range f.in(api.NodeUnreachable) {
+		if f.heardByOthers(m.ID) {
+			cut(f.Self, m.ID)
+		}
+	}
+	for _, a := range f.answering() {
+		for _, b := range f.answering() {
+			if duration(a.Report.Silence[b.ID]) > unreachableAfter {
+				cut(a.ID, b.ID)
+			}
+		}
+	}
+	if len(pairs) == 0 || f.excluded() {
+		return nil
+	}
+	slices.Sort(pairs)
+	slices.SortFunc(nodes, byNumber)
+	nodes = slices.Compact(nodes)
+	return []api.Problem{{
+		ID: api.ProblemPartition, Severity: api.Warning, Nodes: nodes, What: "Network partition between " + list(nodes),
+		Why:    strings.Join(slices.Compact(pairs), " ") + " Other nodes reach them.",
+		Remedy: "Check the firewalls and routes between the peer ports of these nodes.",
+	}}
+}
+
+func leaderlessGroups(f *Facts) []api.Problem {
+	var groups []uint64
+	for _, g := range f.Groups {
+		if g.Leader == 0 && g.Error == "" {
+			groups = append(groups, g.ID)
+		}
+	}
+	if len(groups) == 0 || f.excluded() || f.ReadOnly != "" && !f.quorumLost() {
+		return nil
+	}
+	p := api.Problem{
+		ID: api.ProblemNoLeader, Severity: api.Critical,
+		What:   "No leader in Raft " + counted("group", groups) + " on " + f.name(),
+		Why:    "A quorum is reachable, but no election has succeeded. The vhosts of these groups are unavailable on this node.",
+		Remedy: "Check the nodes' logs, disks and load, and the network between their peer ports.",
+	}
+	if f.quorumLost() {
+		p.Nodes = voters(f.in(api.NodeUnreachable, api.NodeExcluded))
+		p.What = fmt.Sprintf("No quorum: %d of %d nodes reachable", f.Service().Quorum.Reachable, f.voterCount())
+		p.Why = fmt.Sprintf("%s cannot reach %s, so it cannot commit anything.", f.name(), list(p.Nodes))
+		p.Remedy = "Start those nodes, or repair the network. If they are permanently lost, promote a standby or run: understudy recover --force-new-cluster"
+	}
+	return []api.Problem{p}
+}
+
+// unreadyNodes keeps the verdict from being ok when no other rule knows why a node is not ready.
+func unreadyNodes(f *Facts) (found []api.Problem) {
+	add := func(name, reason string) {
+		found = append(found, api.Problem{
+			ID: api.ProblemNotReady, Severity: api.Warning, Node: name, What: name + " is not ready", Why: sentence("The reason: " + reason),
+			Remedy: "Wait if the node is starting or catching up. Otherwise check its log, its disk and its network.",
+		})
+	}
+	if f.NotReady != "" { // also if it is no member
+		add(f.name(), f.NotReady)
+	}
+	for _, m := range f.in(api.NodeNotReady) {
+		if m.ID != f.Self {
+			add(api.NodeName(m.ID), f.status(m).Reason)
+		}
+	}
+	return found
+}
+
+func mixedVersions(f *Facts) []api.Problem {
+	nodes := map[string][]string{f.Version: {f.name()}}
+	for _, m := range f.Members {
+		if m.ID != f.Self && m.Report != nil {
+			nodes[m.Report.Version] = append(nodes[m.Report.Version], api.NodeName(m.ID))
+		}
+	}
+	if len(nodes) < 2 {
+		return nil
+	}
+	var parts []string
+	for version, names := range nodes {
+		parts = append(parts, list(names)+" with "+version)
+	}
+	slices.Sort(parts)
+	return []api.Problem{{
+		ID: api.ProblemVersions, Severity: api.Warning, What: "The nodes have run different versions for a week",
+		Why: "There are " + strings.Join(parts, "; ") + ".", Remedy: "Upgrade the remaining nodes, then run: understudy upgrade finish",
+	}}
+}

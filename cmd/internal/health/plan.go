@@ -1,0 +1,63 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// shortID is the length to which the id of a cluster without a name is cut.
+const shortID = 8
+
+// Plan returns what a standby can do now. probe is the result of trying the credentials of a
+// switchover at the primary.
+func Plan(f *Facts, probe error) api.LinkPlan {
+	s, l := f.Service(), &f.Link
+	p := api.LinkPlan{Missing: []string{}, Groups: []api.LinkLoss{}}
+	if !f.Standby {
+		p.Missing = append(p.Missing, "This cluster is not a standby.")
+		return p
+	}
+	p.Source, p.Silent, p.Loss = l.Primary[:min(len(l.Primary), shortID)], l.contactAge(), l.loss()
+	p.Refused = l.refusing() != nil
+	for _, g := range l.Followers {
+		p.Groups = append(p.Groups, api.LinkLoss{Group: g.Group, State: g.State, LagEntries: g.LagEntries, Seconds: g.CompleteAge})
+	}
+	if !s.Ready {
+		p.Missing = append(p.Missing, sentence("This standby is not ready: "+s.Reason))
+	}
+	if why := blocker(f, probe); why != "" {
+		p.Missing = append(p.Missing, why)
+	}
+	p.Planned = len(p.Missing) == 0
+	return p
+}
+
+// blocker returns the first reason why replication does not allow a switchover. Unlike a problem,
+// it counts from its first moment.
+func blocker(f *Facts, probe error) string {
+	l := &f.Link
+	halted := standbySide(f)
+	for _, m := range f.answering() { // only a group's leader notices that it has halted
+		halted = append(halted, m.Report.Findings...)
+	}
+	if i := slices.IndexFunc(halted, func(p api.Problem) bool { return p.ID == api.ProblemLinkHalted }); i >= 0 {
+		return "Replication has halted. " + halted[i].Why
+	}
+	switch s, t := l.standbyState(), l.alert(); {
+	case s.State == api.ReplicationRefused:
+		return sentence("The primary refuses replication: " + l.refusing().Error)
+	case s.State == api.ReplicationDisconnected:
+		return l.silence()
+	case probe != nil:
+		return sentence("The primary would not accept a switchover: " + probe.Error())
+	case t != nil && (t.ID == api.ProblemNoLeader || t.ID == api.ProblemFenced):
+		return sentence("The primary reports: " + t.What)
+	case s.State == api.ReplicationLagging:
+		return fmt.Sprintf("The replication lag is %v. %s", rounded(*s.LagSeconds), l.backlog(s.LagEntries))
+	case s.State == api.ReplicationUnknown:
+		return "The standby has not caught up with the primary yet."
+	}
+	return ""
+}

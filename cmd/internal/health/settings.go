@@ -1,0 +1,103 @@
+package health
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// How long before its expiry a certificate is a warning, and critical.
+const (
+	certificateWarning  = 30 * 24 * time.Hour
+	certificateCritical = 3 * 24 * time.Hour
+)
+
+func expiringCertificates(f *Facts) (found []api.Problem) {
+	for _, c := range f.Certificates {
+		left := c.NotAfter.Sub(f.Now)
+		if left > certificateWarning {
+			continue
+		}
+		p := api.Problem{
+			ID: api.ProblemCertificate, Severity: api.Warning, Node: c.Node, About: c.File, What: "A certificate of " + c.Node + " expires soon",
+			Why:    fmt.Sprintf("%s, for %s, is valid until %s.", c.File, c.Listener, c.NotAfter.UTC().Format("2 January 2006 at 15:04 UTC")),
+			Remedy: "Write a new certificate to the file. It is loaded without a restart.",
+		}
+		if left < certificateCritical {
+			p.Severity = api.Critical
+		}
+		switch {
+		case c.Error != "":
+			p.What, p.Why = "A certificate of "+c.Node+" cannot be read", fmt.Sprintf("It is for %s: %s.", c.Listener, c.Error)
+			p.Remedy = "Write a PEM certificate to " + c.File + " and let the node read it. A restart would fail without it."
+		case left <= 0:
+			p.What = "A certificate of " + c.Node + " has expired"
+		}
+		found = append(found, p)
+	}
+	return found
+}
+
+func defaultUser(f *Facts) []api.Problem {
+	if !f.Guest {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemGuest, Severity: api.Warning, What: "The user guest is still there", Why: "It has its default password, which is public.",
+		Remedy: "Change its password, or delete it: understudy users delete guest",
+	}}
+}
+
+func plainPort(f *Facts) []api.Problem {
+	ip, _ := netip.ParseAddr(f.Port.IP) // a host name counts as open
+	if f.Port.IP == "localhost" || ip.IsLoopback() || f.Port.TLS {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemPlainPort, Severity: api.Warning, Node: f.name(), What: "The peer port is open without TLS on " + f.name(),
+		Why:    "Anyone who reaches it can read and change all messages.",
+		Remedy: "Set --peer-tls-cert, --peer-tls-key and --peer-tls-ca on all nodes, or restrict the port with a firewall.",
+	}}
+}
+
+// misaddressedNode reports a recorded peer address at which the other members may not reach this node.
+func misaddressedNode(f *Facts) []api.Problem {
+	i := slices.IndexFunc(f.Members, func(m Member) bool { return m.ID == f.Self })
+	if i < 0 || len(f.Members) < 2 || f.Port.Listen == "" {
+		return nil
+	}
+	recorded := f.Members[i].Address
+	p := api.Problem{ID: api.ProblemPeerAddress, Severity: api.Warning, Node: f.name(), What: "The other nodes may not reach " + f.name()}
+	rejoin := "remove the node and join it again under a new id, with an empty data directory and the right --peer."
+	switch {
+	case recorded != f.Port.Advertised && !listensAt(f.Port.Listen, recorded):
+		p.Why = fmt.Sprintf("The cluster has recorded it at %s, but it listens at %s (--peer).", recorded, f.Port.Listen)
+		p.Remedy = fmt.Sprintf("Start it with --peer %s, or with --cluster %d=%s if that address leads to it. Otherwise %s", recorded, f.Self, recorded, rejoin)
+	case localOnly(recorded) && slices.ContainsFunc(f.Members, func(m Member) bool { return !localOnly(m.Address) }):
+		p.Why = fmt.Sprintf("The cluster has recorded it at %s, which other hosts cannot dial.", recorded)
+		p.Remedy = "Unless all nodes share a host, " + rejoin
+	default:
+		return nil
+	}
+	return []api.Problem{p}
+}
+
+// listensAt reports whether a listener may accept connections to address. A host name may stand
+// for any address.
+func listensAt(listen, address string) bool {
+	host, port, _ := net.SplitHostPort(listen)
+	wantHost, wantPort, _ := net.SplitHostPort(address)
+	ip, err := netip.ParseAddr(host)
+	wantIP, wantErr := netip.ParseAddr(wantHost)
+	return port == wantPort && (err != nil || wantErr != nil || ip.IsUnspecified() || ip == wantIP)
+}
+
+func localOnly(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	ip, _ := netip.ParseAddr(host)
+	return host == "" || host == "localhost" || ip.IsLoopback() || ip.IsUnspecified()
+}

@@ -1,0 +1,168 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+const haltedState = "halted"
+
+// contactAge returns the seconds since a node of the primary last answered, nil if none ever has.
+func (l *Link) contactAge() (age *float64) {
+	for _, s := range l.Sources {
+		if s.ContactAge != nil && (age == nil || *s.ContactAge < *age) {
+			age = s.ContactAge
+		}
+	}
+	return age
+}
+
+func (l *Link) connected() bool {
+	return slices.ContainsFunc(l.Sources, func(s Source) bool {
+		return !s.Refused && s.ContactAge != nil && duration(*s.ContactAge) <= disconnectedAfter
+	})
+}
+
+// refusing returns a node of the primary that refuses this standby, or nil.
+func (l *Link) refusing() *Source {
+	if i := slices.IndexFunc(l.Sources, func(s Source) bool { return s.Refused }); i >= 0 {
+		return &l.Sources[i]
+	}
+	return nil
+}
+
+// halted returns a group that has stopped replicating permanently, or nil.
+func (l *Link) halted() *api.LinkGroup {
+	if i := slices.IndexFunc(l.Followers, func(g api.LinkGroup) bool { return g.State == haltedState }); i >= 0 {
+		return &l.Followers[i]
+	}
+	return nil
+}
+
+// loss returns the seconds of confirms that a failover would lose at most, nil if that is not known.
+func (l *Link) loss() (seconds *float64) {
+	for _, g := range l.Followers {
+		if g.CompleteAge == nil {
+			return nil
+		}
+		if seconds == nil || *g.CompleteAge > *seconds {
+			seconds = g.CompleteAge
+		}
+	}
+	return seconds
+}
+
+// standbyState returns the state of replication as a standby's node sees it.
+func (l *Link) standbyState() api.Replication {
+	s := api.Replication{Name: l.Primary, Role: api.RolePrimary, ContactAge: l.contactAge()}
+	lag := 0.0
+	for _, g := range l.Followers {
+		lag, s.LagEntries = max(lag, g.LagSeconds), s.LagEntries+g.LagEntries
+	}
+	switch {
+	case l.halted() != nil:
+		s.State = api.ReplicationHalted
+	case !l.connected() && l.refusing() != nil:
+		s.State = api.ReplicationRefused
+	case !l.connected():
+		s.State = api.ReplicationDisconnected
+	case duration(lag) > laggingAfter:
+		s.State, s.LagSeconds = api.ReplicationLagging, &lag
+	case l.loss() == nil:
+		s.State = api.ReplicationUnknown
+	default:
+		s.State, s.LagSeconds = api.ReplicationOK, &lag
+	}
+	return s
+}
+
+// standbySide reports why a standby does not keep up with its primary.
+func standbySide(f *Facts) (found []api.Problem) {
+	if !f.Standby {
+		return nil
+	}
+	l := &f.Link
+	add := func(id, severity, what, why, remedy string) {
+		found = append(found, api.Problem{ID: id, Severity: severity, Node: f.name(), What: what + f.name(), Why: why, Remedy: remedy})
+	}
+	if s := l.refusing(); s != nil {
+		severity, why := api.Warning, sentence(s.Address+": "+s.Error)
+		if !l.connected() {
+			severity, why = api.Critical, why+l.consequences()
+		}
+		add(api.ProblemLinkRefused, severity, "The primary refuses replication to ", why,
+			"Check --link-token-file, --link-source and the --link-tls settings here against those of the primary.")
+	}
+	switch s := l.standbyState(); {
+	case s.State == api.ReplicationHalted:
+		g := l.halted()
+		add(api.ProblemLinkHalted, api.Critical, "Replication has halted on ", sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's"))),
+			"Give the standby a new initial snapshot: start its nodes with empty data directories.")
+	case s.State == api.ReplicationDisconnected:
+		add(api.ProblemPrimaryUnreachable, api.Critical, "The primary is unreachable from ", l.silence()+l.consequences(),
+			"Start the primary, or repair the network. If the primary is lost, make sure that it is stopped, and fail over: understudy link promote")
+	case s.State == api.ReplicationLagging && !l.otherHasNoQuorum():
+		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)), l.backlog(s.LagEntries), lagRemedy)
+	}
+	return found
+}
+
+func errorOf(g *api.LinkGroup, otherwise string) string {
+	if g.Error == nil {
+		return otherwise
+	}
+	return cmp.Or(*g.Error, otherwise)
+}
+
+// silence describes a primary that does not answer.
+func (l *Link) silence() string {
+	text := "No node of the primary has answered since this node started"
+	switch age := l.contactAge(); {
+	case len(l.Sources) == 0:
+		text = "No --link-source is set"
+	case age != nil:
+		text = fmt.Sprintf("No node of the primary has answered for %v", rounded(*age))
+	}
+	if i := slices.IndexFunc(l.Sources, func(s Source) bool { return s.Error != "" }); i >= 0 {
+		text += ": " + l.Sources[i].Error
+	}
+	return sentence(text)
+}
+
+// consequences describes what an outage of replication means. The primary cannot be asked, so the
+// effect on its confirms is derived from the replicated policies.
+func (l *Link) consequences() (text string) {
+	if loss := l.loss(); loss != nil {
+		text = fmt.Sprintf(" A failover now loses at most what the primary confirmed in the last %v.", rounded(*loss+0.5))
+	}
+	var block, degrade []Policy
+	for _, p := range l.Policies {
+		if p.Degrade < 0 {
+			block = append(block, p)
+		} else {
+			degrade = append(degrade, p)
+		}
+	}
+	if len(block) > 0 {
+		text += " If the primary is running, its confirms are blocked in " + vhosts(block) + "."
+	}
+	if len(degrade) > 0 {
+		text += " If the primary is running, its confirms stop waiting for this standby in " + vhosts(degrade) + "."
+	}
+	return text
+}
+
+// backlog describes the lag of a connected standby.
+func (l *Link) backlog(entries uint64) string {
+	text := fmt.Sprintf("The standby is connected, but lacks %d log entries.", entries)
+	if entries == 0 {
+		text = "The primary answers, but has not confirmed that the standby is current. It may have lost its quorum."
+	}
+	if i := slices.IndexFunc(l.Followers, func(g api.LinkGroup) bool { return g.Error != nil }); i >= 0 {
+		text += sentence(fmt.Sprintf(" Raft group %d: %s", l.Followers[i].Group, *l.Followers[i].Error))
+	}
+	return text
+}

@@ -1,0 +1,56 @@
+package standby
+
+import (
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// tailBytesMax bounds how much of each group's log is searched for unreplicated messages.
+const tailBytesMax = 4 << 20
+
+// tail is what a fenced node knows of its unreplicated messages. It is not saved: the promoted
+// cluster repeats its fence every 30 seconds.
+type tail struct {
+	counted   atomic.Bool
+	publishes atomic.Uint64 // a lower bound
+}
+
+// countTail counts, once, the publishes that follow the promoted cluster's positions.
+func (s *Site) countTail(f wire.Fence) {
+	if f.Planned || s.tail.counted.Swap(true) {
+		return
+	}
+	for _, cut := range f.Cuts {
+		g, err := s.groups.Raft(cut.Group)
+		if err != nil {
+			continue
+		}
+		if r, err := g.ReadLink(cut.Index, cut.Term, cut.Hash, tailBytesMax); err == nil {
+			s.tail.publishes.Add(countPublishes(r.Entries, s.groups.Link(cut.Group).Fence.FencedAt))
+		}
+	}
+}
+
+// countPublishes counts the publishes in the entries before the index of the fence.
+func countPublishes(entries []replication.LinkEntry, fence uint64) (n uint64) {
+	for _, x := range entries {
+		if x.Own || x.Index >= fence || entry.IsReplay(x.Data) {
+			continue
+		}
+		e, err := entry.Read(x.Data)
+		if err != nil {
+			continue
+		}
+		for b, ok := e.Next(); ok; b, ok = e.Next() {
+			for cmd, rest, err := entry.Next(b.Commands); err == nil; cmd, rest, err = entry.Next(rest) {
+				if cmd.Kind() == entry.KindPublish {
+					n++
+				}
+			}
+		}
+	}
+	return n
+}

@@ -1,0 +1,87 @@
+package telemetry
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Values of labels that are shown with 0 and 1.
+var (
+	verdicts          = []string{api.VerdictOK, api.VerdictUnknown, api.Warning, api.Critical}
+	nodeStates        = []string{api.NodeRunning, api.NodeNotReady, api.NodeExcluded, api.NodeUnreachable, api.NodeUnknown}
+	replicationStates = []string{
+		api.ReplicationOK, api.ReplicationLagging, api.ReplicationDisconnected, api.ReplicationRefused, api.ReplicationHalted, api.ReplicationUnknown,
+	}
+)
+
+// healthCollector renders the verdict of the health model at each scrape.
+type healthCollector struct {
+	cluster func() string
+	status  func() api.Status
+
+	verdict, problem, active, member, voters, reachable, tolerated, replication, lag *prometheus.Desc
+}
+
+// WatchHealth adds the verdict of the health model. cluster returns the cluster's id.
+func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) error {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("understudy_"+name, help, append(labels, "cluster_id"), nil)
+	}
+	return m.registry.Register(contained{&healthCollector{
+		cluster: cluster, status: status,
+		verdict:     desc("health", "1 for this node's verdict on its cluster: ok, unknown, warning or critical.", "verdict"),
+		problem:     desc("problem", "Current problems, as listed by understudy problems. Absent if there is none.", "problem", "severity", "nodes"),
+		active:      desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
+		member:      desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
+		voters:      desc("quorum_voters", "Voters of the cluster."),
+		reachable:   desc("quorum_reachable_voters", "Voters that this node reaches, itself included."),
+		tolerated:   desc("quorum_tolerated_failures", "Voters that may still fail; negative if the quorum is lost or not known."),
+		replication: desc("replication_state", "1 for the state of replication to each standby, or from the primary.", "remote", "state"),
+		lag:         desc("replication_lag_seconds", "Age of the oldest entry that the standby is missing. Absent if it is not known.", "remote"),
+	}, m.logger})
+}
+
+// Describe implements prometheus.Collector.
+func (c *healthCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{c.verdict, c.problem, c.active, c.member, c.voters, c.reachable, c.tolerated, c.replication, c.lag} {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *healthCollector) Collect(ch chan<- prometheus.Metric) {
+	s, cluster := c.status(), c.cluster()
+	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, slices.Concat(labels, []string{cluster})...)
+	}
+	oneOf := func(d *prometheus.Desc, values []string, is string, labels ...string) {
+		for _, v := range values {
+			gauge(d, truth(v == is), slices.Concat(labels, []string{v})...)
+		}
+	}
+	oneOf(c.verdict, verdicts, s.Verdict)
+	gauge(c.active, truth(s.Active))
+	gauge(c.voters, float64(s.Quorum.Voters))
+	gauge(c.reachable, float64(s.Quorum.Reachable))
+	gauge(c.tolerated, float64(s.Quorum.Tolerates))
+	for _, n := range s.Nodes {
+		oneOf(c.member, nodeStates, n.State, n.Name)
+	}
+	for _, r := range s.Replication {
+		oneOf(c.replication, replicationStates, r.State, r.Name)
+		if r.LagSeconds != nil {
+			gauge(c.lag, *r.LagSeconds, r.Name)
+		}
+	}
+	counts := map[[3]string]float64{} // no label names a vhost or a file: /metrics needs no password
+	for _, p := range s.Problems {
+		counts[[3]string{p.ID, p.Severity, strings.Join(p.Nodes, ",")}]++
+	}
+	for labels, n := range counts {
+		gauge(c.problem, n, labels[:]...)
+	}
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// read asks for path and decodes the answer, whether --json is set or not.
+func (c *client) read(path string, v any) error {
+	asJSON := c.json
+	defer func() { c.json = asJSON }()
+	c.json = false
+	_, err := c.get(path, v)
+	return err
+}
+
+// verdict returns the node's verdict. A release without /api/status lists problems, but misses some
+// outages, so an empty list proves nothing there.
+func (c *client) verdict() (s api.Status, err error) {
+	var problems []api.Problem
+	if err := c.read("/api/problems", &problems); err != nil { // it also refuses a user who may not monitor
+		return s, err
+	}
+	if err := c.read("/api/status", &s); err != nil {
+		s = api.Status{Verdict: api.VerdictUnknown, Problems: problems}
+		s.Unknown = []string{"The node lists no problem, but gives no verdict, as older releases do: " + err.Error()}
+		if len(problems) > 0 {
+			s.Verdict = problems[0].Severity
+		}
+	}
+	return s, nil
+}
+
+// printVerdict prints the problems, or else what is not known, or else that all is well.
+func (c *client) printVerdict(s *api.Status) {
+	for _, p := range s.Problems {
+		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n", cell(p.Severity), cell(p.What), cell(p.ID), moment(p.Since), cell(p.Why), cell(p.Remedy))
+	}
+	switch s.Verdict {
+	case api.VerdictOK:
+		fmt.Fprintln(c.out, "all is well")
+	case api.VerdictUnknown:
+		for _, text := range s.Unknown {
+			fmt.Fprintln(c.out, "unknown: "+cell(text))
+		}
+	}
+	for _, p := range s.Accepted {
+		fmt.Fprintf(c.out, "accepted: %s (%s)\n", cell(p.What), cell(p.ID))
+	}
+}
+
+// checkCodes are the exit codes of problems --check, as monitoring plugins have them.
+var checkCodes = map[string]int{api.VerdictOK: 0, api.Warning: 1, api.Critical: 2, api.VerdictUnknown: 3}
+
+// exitError ends the program with an exit code of its own.
+type exitError struct {
+	error
+	code int
+}
+
+func problemsCommand() *cobra.Command {
+	check := false
+	cmd := verb("problems", "Show the cluster's problems and their remedies", cobra.NoArgs, func(c *client, _ []string) error {
+		s, err := c.verdict()
+		switch {
+		case err != nil && check:
+			return exitError{err, checkCodes[api.VerdictUnknown]}
+		case err != nil:
+			return err
+		case c.json:
+			err = json.NewEncoder(c.out).Encode(s.Problems)
+		default:
+			c.printVerdict(&s)
+		}
+		if check && s.Verdict != api.VerdictOK {
+			return exitError{fmt.Errorf("the verdict is %s", s.Verdict), cmp.Or(checkCodes[s.Verdict], checkCodes[api.VerdictUnknown])}
+		}
+		return err
+	})
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 0 for ok, 1 for a warning, 2 for a critical problem, 3 for unknown or no answer")
+	return cmd
+}
