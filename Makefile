@@ -148,13 +148,16 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
+failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
+ifeq ($(filter $(ONLY),health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
 	$(GO) test ./interop/faults/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),transactions),transactions),)
 	$(GO) test ./interop/faults/transactions -count=1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
+endif
+ifneq ($(filter $(or $(ONLY),health),health),)
+	$(GO) test ./interop/faults/health -count=1 -timeout 40m -v -args -long $(if $(STATE),-state='$(STATE)') $(if $(STRETCH),-stretch=$(STRETCH))
 endif
 ifneq ($(filter $(or $(ONLY),bridges),bridges),)
 	$(GO) test -tags interop ./interop/rabbitmq/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))
@@ -194,7 +197,7 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)
-NEEDS_all := strace:strace openssl:openssl
+NEEDS_all := strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)

@@ -1,0 +1,144 @@
+# Prometheus alert rules for Understudy. List this file under rule_files, and scrape /metrics of every
+# node of the primary and of the standby in a job whose name contains "understudy".
+#
+# The nodes decide what is a problem, and how severe it is, so the alerts always agree with
+# "understudy problems". The label "problem" is a heading of docs/troubleshooting.md.
+# Test after a change: promtool test rules alerts_test.yaml
+groups:
+  - name: understudy
+    rules:
+      - alert: UnderstudyDown
+        expr: up{job=~".*understudy.*"} == 0
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus"
+          remedy: "Start the node, or repair the network."
+
+      - alert: UnderstudyHealthUnknown
+        expr: max by (cluster_id) (understudy_health{verdict="unknown"}) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The health of cluster {{ $labels.cluster_id }} is unknown"
+          remedy: "Run understudy status on each node."
+
+      - alert: UnderstudyQuorumLost
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="no-leader"})
+        for: 10s
+        annotations:
+          summary: "A node of cluster {{ $labels.cluster_id }} has no quorum or no leader"
+          remedy: "Start the unreachable nodes or repair the network: {{ $labels.nodes }}"
+
+      - alert: UnderstudyNodeUnreachable
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"node-silent|partition"})
+        for: 30s
+        annotations:
+          summary: "Unreachable: {{ $labels.nodes }}"
+          remedy: "Start the node, or repair the network between the peer ports."
+
+      - alert: UnderstudyNodeNotServing
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"not-ready|node-excluded|group-stalled|group-stopped"})
+        for: 30s
+        annotations:
+          summary: "Running, but not serving: {{ $labels.nodes }}"
+          remedy: "Check the node's log, disk and data directory."
+
+      - alert: UnderstudyResourceAlarm
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"memory|disk|read-only"})
+        for: 10s
+        annotations:
+          summary: "Out of memory or disk space: {{ $labels.nodes }}"
+          remedy: "Free disk space or memory, or consume or purge queues."
+
+      - alert: UnderstudyClockSkew
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"clock-skew|cluster-time"})
+        for: 30s
+        annotations:
+          summary: "The clocks of cluster {{ $labels.cluster_id }} differ"
+          remedy: "Synchronise the hosts' clocks with NTP."
+
+      - alert: UnderstudyPrimaryUnreachable
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="primary-unreachable"})
+        for: 10s
+        annotations:
+          summary: "Standby {{ $labels.cluster_id }} cannot reach its primary"
+          remedy: "Repair the primary or the network, or fail over with understudy link promote."
+
+      - alert: UnderstudyReplicationStopped
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"standby-absent|link-refused|link-halted|hold-running-out"})
+        for: 30s
+        annotations:
+          summary: "Replication has stopped in cluster {{ $labels.cluster_id }}"
+          remedy: "Start the standby, and check its network and its token."
+
+      - alert: UnderstudyReplicationLag
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="standby-lagging"})
+        for: 30s
+        annotations:
+          summary: "The standby is more than 5 seconds behind"
+          remedy: "Check the bandwidth between the sites, and the standby's disks."
+
+      - alert: UnderstudyOtherSiteUnhealthy
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"standby-unhealthy|primary-unhealthy"})
+        for: 30s
+        annotations:
+          summary: "The counterpart of cluster {{ $labels.cluster_id }} reports a problem"
+          remedy: "Run understudy problems on the other cluster."
+
+      - alert: UnderstudyConfirmsBlocked
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="confirms-blocked"})
+        for: 10s
+        annotations:
+          summary: "Publisher confirms wait for a standby that does not keep up"
+          remedy: "Restore replication, or delete the link-confirm policy."
+
+      - alert: UnderstudyConfirmsDegraded
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="confirms-degraded"})
+        for: 30s
+        annotations:
+          summary: "A failover can lose confirmed messages despite the link-confirm policy"
+          remedy: "Restore replication."
+
+      - alert: UnderstudySplitBrain
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="split-brain"})
+        for: 10s
+        annotations:
+          summary: "Two clusters may be serving clients"
+          remedy: "Stop the former primary, or let the promoted cluster fence it."
+
+      - alert: UnderstudyFormerPrimary
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"fenced|lost-tail"})
+        for: 30s
+        annotations:
+          summary: "A former primary has not rejoined as a standby"
+          remedy: "On the former primary, run understudy link lost-tail and understudy link rejoin."
+
+      - alert: UnderstudyBridgeStuck
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"bridge-down|bridge-waiting|bridge-set-aside"})
+        for: 30s
+        annotations:
+          summary: "A shovel or federation link is stuck on {{ $labels.nodes }}"
+          remedy: "Fix the error that understudy problems shows."
+
+      - alert: UnderstudyBackupStale
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="backup-stale"})
+        for: 30s
+        annotations:
+          summary: "The backup of cluster {{ $labels.cluster_id }} is stale"
+          remedy: "Run understudy backup run, and check the job that should run it."
+
+      # Every problem that has no rule above, including those of later releases.
+      - alert: UnderstudyProblem
+        expr: |
+          max by (cluster_id, problem, severity, nodes) (understudy_problem{
+            problem!~"no-leader|node-silent|partition|not-ready|node-excluded|group-stalled|group-stopped|memory|disk",
+            problem!~"read-only|clock-skew|cluster-time|primary-unreachable|standby-absent|link-refused|link-halted",
+            problem!~"hold-running-out|standby-lagging|standby-unhealthy|primary-unhealthy|confirms-blocked|confirms-degraded",
+            problem!~"split-brain|fenced|lost-tail|bridge-down|bridge-waiting|bridge-set-aside|backup-stale"})
+        for: 1m
+        annotations:
+          summary: "Cluster {{ $labels.cluster_id }} has the problem {{ $labels.problem }}"
+          remedy: "Run understudy problems, which shows the cause and the remedy."

@@ -1,0 +1,105 @@
+# Unit tests of alerts.yaml: promtool test rules alerts_test.yaml
+rule_files: [alerts.yaml]
+evaluation_interval: 5s
+tests:
+  - name: a healthy node, a short outage and another job's target raise nothing
+    interval: 5s
+    input_series:
+      - {series: 'up{job="understudy", instance="a"}', values: 1 1 0 0 0 1x30}
+      - {series: 'up{job="postgres", instance="b"}', values: 0x35}
+      - {series: 'understudy_health{cluster_id="c", verdict="ok"}', values: 1 1 0 0 0 1x30}
+      - {series: 'understudy_health{cluster_id="c", verdict="unknown"}', values: 0 0 1 0x32}
+      - {series: 'understudy_problem{cluster_id="c", problem="node-silent", severity="warning"}', values: _ _ _ 1 1 stale}
+    promql_expr_test:
+      - {expr: 'max_over_time(ALERTS{alertstate="firing"}[3m])', eval_time: 170s, exp_samples: []}
+
+  - name: three nodes that report one problem raise one alert, which ends with the problem
+    interval: 5s
+    input_series:
+      - {series: 'understudy_problem{instance="a", cluster_id="c", problem="disk", severity="critical", nodes="understudy@2"}', values: 1x5 stale}
+      - {series: 'understudy_problem{instance="b", cluster_id="c", problem="disk", severity="critical", nodes="understudy@2"}', values: 1x5 stale}
+      - {series: 'understudy_problem{instance="c", cluster_id="c", problem="disk", severity="critical", nodes="understudy@2"}', values: 1x5 stale}
+    alert_rule_test:
+      - {alertname: UnderstudyResourceAlarm, eval_time: 5s, exp_alerts: []}
+      - alertname: UnderstudyResourceAlarm
+        eval_time: 10s
+        exp_alerts:
+          - exp_labels: {cluster_id: c, problem: disk, severity: critical, nodes: understudy@2}
+            exp_annotations:
+              summary: "Out of memory or disk space: understudy@2"
+              remedy: "Free disk space or memory, or consume or purge queues."
+      - {alertname: UnderstudyResourceAlarm, eval_time: 35s, exp_alerts: []}
+
+  - name: each state raises exactly one alert
+    interval: 5s
+    input_series:
+      - {series: 'up{job="understudy"}', values: 0x20}
+      - {series: 'understudy_health{verdict="unknown"}', values: 1x20}
+      - {series: 'understudy_problem{problem="no-leader"}', values: 1x20}
+      - {series: 'understudy_problem{problem="node-silent"}', values: 1x20}
+      - {series: 'understudy_problem{problem="partition"}', values: 1x20}
+      - {series: 'understudy_problem{problem="not-ready"}', values: 1x20}
+      - {series: 'understudy_problem{problem="node-excluded"}', values: 1x20}
+      - {series: 'understudy_problem{problem="group-stalled"}', values: 1x20}
+      - {series: 'understudy_problem{problem="group-stopped"}', values: 1x20}
+      - {series: 'understudy_problem{problem="memory"}', values: 1x20}
+      - {series: 'understudy_problem{problem="disk"}', values: 1x20}
+      - {series: 'understudy_problem{problem="read-only"}', values: 1x20}
+      - {series: 'understudy_problem{problem="clock-skew"}', values: 1x20}
+      - {series: 'understudy_problem{problem="cluster-time"}', values: 1x20}
+      - {series: 'understudy_problem{problem="primary-unreachable"}', values: 1x20}
+      - {series: 'understudy_problem{problem="standby-absent"}', values: 1x20}
+      - {series: 'understudy_problem{problem="link-refused"}', values: 1x20}
+      - {series: 'understudy_problem{problem="link-halted"}', values: 1x20}
+      - {series: 'understudy_problem{problem="hold-running-out"}', values: 1x20}
+      - {series: 'understudy_problem{problem="standby-lagging"}', values: 1x20}
+      - {series: 'understudy_problem{problem="standby-unhealthy"}', values: 1x20}
+      - {series: 'understudy_problem{problem="primary-unhealthy"}', values: 1x20}
+      - {series: 'understudy_problem{problem="confirms-blocked"}', values: 1x20}
+      - {series: 'understudy_problem{problem="confirms-degraded"}', values: 1x20}
+      - {series: 'understudy_problem{problem="split-brain"}', values: 1x20}
+      - {series: 'understudy_problem{problem="fenced"}', values: 1x20}
+      - {series: 'understudy_problem{problem="lost-tail"}', values: 1x20}
+      - {series: 'understudy_problem{problem="bridge-down"}', values: 1x20}
+      - {series: 'understudy_problem{problem="bridge-waiting"}', values: 1x20}
+      - {series: 'understudy_problem{problem="bridge-set-aside"}', values: 1x20}
+      - {series: 'understudy_problem{problem="backup-stale"}', values: 1x20}
+      - {series: 'understudy_problem{problem="certificate-expires"}', values: 1x20}
+      - {series: 'understudy_problem{problem="of-a-later-release"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, problem) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="UnderstudyDown"}', value: 1}
+          - {labels: '{alertname="UnderstudyHealthUnknown"}', value: 1}
+          - {labels: '{alertname="UnderstudyQuorumLost", problem="no-leader"}', value: 1}
+          - {labels: '{alertname="UnderstudyNodeUnreachable", problem="node-silent"}', value: 1}
+          - {labels: '{alertname="UnderstudyNodeUnreachable", problem="partition"}', value: 1}
+          - {labels: '{alertname="UnderstudyNodeNotServing", problem="not-ready"}', value: 1}
+          - {labels: '{alertname="UnderstudyNodeNotServing", problem="node-excluded"}', value: 1}
+          - {labels: '{alertname="UnderstudyNodeNotServing", problem="group-stalled"}', value: 1}
+          - {labels: '{alertname="UnderstudyNodeNotServing", problem="group-stopped"}', value: 1}
+          - {labels: '{alertname="UnderstudyResourceAlarm", problem="memory"}', value: 1}
+          - {labels: '{alertname="UnderstudyResourceAlarm", problem="disk"}', value: 1}
+          - {labels: '{alertname="UnderstudyResourceAlarm", problem="read-only"}', value: 1}
+          - {labels: '{alertname="UnderstudyClockSkew", problem="clock-skew"}', value: 1}
+          - {labels: '{alertname="UnderstudyClockSkew", problem="cluster-time"}', value: 1}
+          - {labels: '{alertname="UnderstudyPrimaryUnreachable", problem="primary-unreachable"}', value: 1}
+          - {labels: '{alertname="UnderstudyReplicationStopped", problem="standby-absent"}', value: 1}
+          - {labels: '{alertname="UnderstudyReplicationStopped", problem="link-refused"}', value: 1}
+          - {labels: '{alertname="UnderstudyReplicationStopped", problem="link-halted"}', value: 1}
+          - {labels: '{alertname="UnderstudyReplicationStopped", problem="hold-running-out"}', value: 1}
+          - {labels: '{alertname="UnderstudyReplicationLag", problem="standby-lagging"}', value: 1}
+          - {labels: '{alertname="UnderstudyOtherSiteUnhealthy", problem="standby-unhealthy"}', value: 1}
+          - {labels: '{alertname="UnderstudyOtherSiteUnhealthy", problem="primary-unhealthy"}', value: 1}
+          - {labels: '{alertname="UnderstudyConfirmsBlocked", problem="confirms-blocked"}', value: 1}
+          - {labels: '{alertname="UnderstudyConfirmsDegraded", problem="confirms-degraded"}', value: 1}
+          - {labels: '{alertname="UnderstudySplitBrain", problem="split-brain"}', value: 1}
+          - {labels: '{alertname="UnderstudyFormerPrimary", problem="fenced"}', value: 1}
+          - {labels: '{alertname="UnderstudyFormerPrimary", problem="lost-tail"}', value: 1}
+          - {labels: '{alertname="UnderstudyBridgeStuck", problem="bridge-down"}', value: 1}
+          - {labels: '{alertname="UnderstudyBridgeStuck", problem="bridge-waiting"}', value: 1}
+          - {labels: '{alertname="UnderstudyBridgeStuck", problem="bridge-set-aside"}', value: 1}
+          - {labels: '{alertname="UnderstudyBackupStale", problem="backup-stale"}', value: 1}
+          - {labels: '{alertname="UnderstudyProblem", problem="certificate-expires"}', value: 1}
+          - {labels: '{alertname="UnderstudyProblem", problem="of-a-later-release"}', value: 1}

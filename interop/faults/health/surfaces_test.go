@@ -1,0 +1,189 @@
+package health
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+// status is /api/status, which the web UI renders.
+type status struct {
+	Verdict, Role string
+	Active        bool
+	Nodes         []struct{ Name, State string }
+	Replication   []struct{ Name string }
+	Problems      []problem
+	Unknown       []string
+}
+
+type problem struct{ ID, Severity, What, Why, Remedy string }
+
+// want is what one node has to show. The zero value is a green node.
+type want struct {
+	problem string // the only one
+	says    string // in its text or its remedy
+	// down are the members that must not be shown as running. A node that is among them serves
+	// no clients.
+	down []*harness.Node
+}
+
+// expectation returns what a live node has to show.
+type expectation func(n *harness.Node, ofStandby bool) want
+
+func green(*harness.Node, bool) want { return want{} }
+
+// sides expects one thing of the primary's nodes, and another of the standby's.
+func sides(primary, standby want) expectation {
+	return func(_ *harness.Node, ofStandby bool) want {
+		if ofStandby {
+			return standby
+		}
+		return primary
+	}
+}
+
+// check looks at all surfaces of all live nodes: first over HTTP, which is cheap, and then with the
+// command line.
+func (r *rig) check(ctx context.Context, t *testing.T, expect expectation) error {
+	nodes := slices.Concat(live(r.primary), live(r.standby))
+	seen := make([]status, len(nodes))
+	each := func(look func(i int, n *harness.Node, w want) error) error {
+		errs := make([]error, len(nodes))
+		var all sync.WaitGroup
+		for i, n := range nodes {
+			ofStandby := !slices.Contains(r.primary.Running(), n)
+			all.Go(func() {
+				if err := look(i, n, expect(n, ofStandby)); err != nil {
+					errs[i] = fmt.Errorf("node %d (of the standby: %v): %w", n.ID, ofStandby, err)
+				}
+			})
+		}
+		all.Wait()
+		return errors.Join(errs...)
+	}
+	if err := each(func(i int, n *harness.Node, w want) error { return checkStatus(ctx, n, w, &seen[i]) }); err != nil {
+		return err
+	}
+	if err := each(func(i int, n *harness.Node, _ want) error { return checkRoutes(ctx, n, &seen[i]) }); err != nil {
+		return err
+	}
+	return each(func(i int, n *harness.Node, _ want) error { return checkCommands(ctx, t, n, &seen[i]) })
+}
+
+func checkStatus(ctx context.Context, n *harness.Node, w want, s *status) error {
+	if err := n.Get(ctx, "/api/status", s); err != nil {
+		return err
+	}
+	right := s.Verdict == "ok" && len(s.Problems) == 0
+	if w.problem != "" {
+		right = len(s.Problems) == 1 && s.Problems[0].ID == w.problem && s.Verdict == s.Problems[0].Severity &&
+			s.Problems[0].Remedy != "" && strings.Contains(fmt.Sprint(s.Problems[0]), w.says)
+	}
+	for _, m := range s.Nodes {
+		down := slices.ContainsFunc(w.down, func(d *harness.Node) bool { return name(d) == m.Name })
+		right = right && down == (m.State != "running")
+	}
+	if !right || s.Active != (s.Role == "primary" && !slices.Contains(w.down, n)) {
+		return fmt.Errorf("want %q with %q and %d nodes down; /api/status is %+v", w.problem, w.says, len(w.down), *s)
+	}
+	return nil
+}
+
+// checkRoutes compares the other routes and the metrics with a status.
+func checkRoutes(ctx context.Context, n *harness.Node, s *status) error {
+	id := ""
+	texts := []string{fmt.Sprintf(`verdict=%q} 1`, s.Verdict)}
+	if len(s.Problems) > 0 {
+		id = s.Problems[0].ID
+		texts = append(texts, `verdict="ok"} 0`, fmt.Sprintf(`problem=%q`, id))
+	}
+	errs := []error{
+		route(ctx, n, "/metrics", true, texts...), route(ctx, n, "/api/problems", true, id), route(ctx, n, "/health/cluster", id == "", id),
+	}
+	for _, path := range []string{"/health/active", "/api/health/checks/is-in-service", "/api/health/checks/ready-to-serve-clients", "/api/aliveness-test/%2F"} {
+		errs = append(errs, route(ctx, n, path, s.Active))
+	}
+	var members []struct {
+		ID      int
+		Running bool
+	}
+	errs = append(errs, n.Get(ctx, "/api/cluster/members", &members))
+	for i, m := range s.Nodes {
+		if m.Name == name(n) {
+			errs = append(errs, route(ctx, n, "/health/ready", m.State == "running"))
+		}
+		if i >= len(members) || m.State == "unreachable" && members[i].Running || m.State == "running" && !members[i].Running {
+			errs = append(errs, fmt.Errorf("%s is %s, but the members are %+v", m.Name, m.State, members))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func route(ctx context.Context, n *harness.Node, path string, ok bool, texts ...string) error {
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+n.Admin+path, nil)
+	if err != nil {
+		return err
+	}
+	q.Close = true
+	answer, err := http.DefaultClient.Do(q)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	code := map[bool]int{true: http.StatusOK, false: http.StatusServiceUnavailable}[ok]
+	if err != nil || answer.StatusCode != code || !containsAll(string(body), texts) {
+		return fmt.Errorf("%s: want %d with %q, got %s %.300s, %v", path, code, texts, answer.Status, body, err)
+	}
+	return nil
+}
+
+// awaitRoute waits until a route answers with a text.
+func awaitRoute(t *testing.T, n *harness.Node, path, text string) {
+	t.Helper()
+	must(t, harness.Await(harness.Patience, func(ctx context.Context) error { return route(ctx, n, path, true, text) }))
+}
+
+func containsAll(text string, parts []string) bool {
+	return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
+}
+
+// checkCommands compares the output of the command line with a status.
+func checkCommands(ctx context.Context, t *testing.T, n *harness.Node, s *status) error {
+	const well = "all is well"
+	texts := []string{well}
+	if len(s.Problems) > 0 {
+		texts = []string{"(" + s.Problems[0].ID + ",", s.Problems[0].Remedy}
+	}
+	for command, exit := range map[string]int{
+		"status": 0, "link status": 0, "link plan": 0, "problems --check": map[string]int{"ok": 0, "warning": 1, "critical": 2}[s.Verdict],
+	} {
+		out, code := understudy(ctx, t, append(strings.Fields(command), "--admin-url", "http://"+n.Admin)...)
+		if code != exit || !containsAll(out, texts) || len(s.Problems) > 0 && strings.Contains(out, well) {
+			return fmt.Errorf("understudy %s: want exit code %d and %q, got %d:\n%s", command, exit, texts, code, out)
+		}
+	}
+	return nil
+}
+
+// planned reports whether link plan promises a switchover, and why not.
+func planned(t *testing.T, n *harness.Node) (bool, string) {
+	var p struct {
+		Planned bool
+		Missing []string
+	}
+	out, _ := understudy(t.Context(), t, "link", "plan", "--json", "--admin-url", "http://"+n.Admin)
+	if err := json.Unmarshal([]byte(out), &p); err != nil {
+		t.Fatalf("link plan: %v: %s", err, out)
+	}
+	return p.Planned, strings.Join(p.Missing, " ")
+}
