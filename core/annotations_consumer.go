@@ -115,7 +115,8 @@ func (m *Machine) applyModify(x *entry.Modify) {
 	}
 }
 
-// settleRemarked is settleRange for a client that says something of the messages.
+// settleRemarked is settleRange with the annotations b. Requeued messages are delayed until the
+// given stamp.
 func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byte, gathered uint32) {
 	for tag := h.flight.Next(x.First); len(b) > 0 && tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
 		if x.covers(h, tag, gathered) {

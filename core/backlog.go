@@ -132,7 +132,8 @@ func (x *backlogRow) wellFormed() bool {
 	return err == nil && len(rest) == 0 && (isModify || !x.Rest) && x.task == task{}
 }
 
-// enterBacklog has a command of the batch at hand wait. The session's node is told to pause it.
+// enterBacklog appends a command or task to a vhost's backlog, and tells the session's node to
+// pause the session.
 func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
 	row.Vhost, row.Node, row.Incarnation = v.Vhost, m.batch.Node, m.batch.Incarnation
 	if at, ok := v.searchLine(row.Session); ok {
@@ -196,7 +197,8 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// lineOf returns the line in which a command would wait; a nil vhost for a command that never does.
+// lineOf returns the line in which a command would wait. The vhost is nil for a command that never
+// waits.
 func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 	var s *session
 	switch x := cmd.(type) {

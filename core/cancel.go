@@ -39,7 +39,7 @@ func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consum
 	}
 }
 
-// removeConsumer ends a consumer but for unlistConsumer.
+// removeConsumer ends a consumer. The caller removes it from the lists of its queue and channel.
 func (m *Machine) removeConsumer(c *consumer) {
 	q := c.queue
 	m.steps += stepsObject
@@ -93,7 +93,7 @@ func searchConsumer(list []*consumer, number uint32) int {
 	return at
 }
 
-// tellCancelled tells a consumer that its queue is deleted.
+// tellCancelled notifies a consumer that its queue was deleted.
 func (m *Machine) tellCancelled(c *consumer) {
 	if c.Claim || c.channel.Dead {
 		return

@@ -205,7 +205,7 @@ func (m *Machine) forget(h *channel) {
 	m.touch(h)
 }
 
-// release undoes all that a channel holds: its consumers go, its deliveries return to their places.
+// release rolls back a channel's transaction, removes its consumers and requeues its deliveries.
 func (m *Machine) release(h *channel, how ending) {
 	outcome := m.outcome(how)
 	m.rollback(h)
@@ -287,7 +287,8 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 	m.failChannel(h, how)
 }
 
-// fail has a session do nothing more until it is attached anew or ends. To a named one it is like a lost connection.
+// fail handles a connection error: the session's commands are ignored until it resumes or ends. A
+// named session is parked, as if its connection were lost.
 func (m *Machine) fail(s *session) {
 	if s.named() {
 		m.parkAll(s)
@@ -349,7 +350,8 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 	return e
 }
 
-// takeFlight ends a delivery and gives its credit back. It answers the delivery's queue, nil if that was deleted.
+// takeFlight ends a delivery and frees its credit. It returns the delivery and its queue, which is
+// nil if it was deleted.
 func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 	m.steps += stepsDelivery
 	r, _ := h.flight.Take(&m.tagPool, tag)

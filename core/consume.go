@@ -121,7 +121,8 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 	}
 }
 
-// validateConsume answers the queue of a new consumer and the claim that it adopts, which may be nil, or its refusal.
+// validateConsume returns a new consumer's queue and the claim that it adopts, which may be nil, or
+// a refusal.
 func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim *consumer, code Code, text string) {
 	if h.byTag[x.Tag] != nil {
 		return nil, nil, CodeNotAllowed, fmt.Sprintf("attempt to reuse consumer tag '%s'", x.Tag)

@@ -54,7 +54,8 @@ func (h *channel) tellCredit(e *Effect) {
 	e.Tag, e.Count = h.Given, uint32(min(h.Granted-min(h.Given+1, h.Granted), 1<<32-1))
 }
 
-// tellActive tells a consumer whether it is the one that its quorum queue serves. Clients that grant no credit have no word for it.
+// tellActive notifies a consumer whether it is the single active one of its quorum queue. Only AMQP
+// 1.0 can express that.
 func (m *Machine) tellActive(c *consumer) {
 	h, q := c.channel, c.queue
 	if h.Granted == 0 || h.Dead || !q.set.singleActive || !q.set.quorum {
@@ -68,8 +69,8 @@ func (m *Machine) tellActive(c *consumer) {
 	}
 }
 
-// waiting is how many messages are ready for the channel's consumers, and whether none of them waits for the socket, but at most for the
-// client: for credit, or for settlements.
+// waiting returns the number of messages that are ready for the channel's consumers. none reports
+// that no consumer is waiting for its socket; they may still wait for credit or settlements.
 func (h *channel) waiting() (ready uint32, none bool) {
 	none = true
 	for _, c := range h.consumers {

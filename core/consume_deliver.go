@@ -88,7 +88,7 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 	m.touch(q)
 }
 
-// fly enters a delivery of r into the channel's ledger. c is nil for a get.
+// fly records a delivery of r in the channel's ledger, and returns its tag. c is nil for a get.
 func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool) (tag uint64) {
 	m.countDelivery()
 	m.countFlight(h.session, noAck)

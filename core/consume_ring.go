@@ -15,7 +15,7 @@ const (
 // windowed says that the consumer has no prefetch.
 func (c *consumer) windowed() bool { return c.Limit == 0 }
 
-// credit says whether the consumer may get one more delivery.
+// credit reports whether the consumer may get another delivery.
 func (c *consumer) credit() bool {
 	if c.channel.exhausted() || c.paused() {
 		return false

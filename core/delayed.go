@@ -250,8 +250,8 @@ func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
 	m.addDelay(q.vhost, delayedRow{Until: m.header.Stamp + wait, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags})
 }
 
-// dropDelayed ends what waits in a queue that is purged or goes, and counts it: but for the dead letters that only wait for a reader, which are on
-// their way.
+// dropDelayed drops the delayed messages of a purged or deleted queue, and returns their number. It
+// keeps dead letters that only wait to be read.
 func (m *Machine) dropDelayed(q *queue) (n int) {
 	for left := 0; len(q.delayed) > left; {
 		x := q.delayed[left]

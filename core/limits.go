@@ -2,8 +2,9 @@ package core
 
 import "fmt"
 
-// bounds are how much of each thing a vhost or channel may have, so that one client's loop does not become everybody's
-// memory. They are the machine's, the same in every version that reads an entry: replicas must agree on a refusal.
+// bounds limits the objects of a vhost, session or channel, so that one client's loop cannot
+// exhaust the memory. They are fixed per feature level, because all replicas must agree on a
+// refusal.
 type bounds struct {
 	queues           int // per vhost
 	exchanges        int // per vhost

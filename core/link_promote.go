@@ -54,7 +54,7 @@ func (m *Machine) beginPromoted(generation uint64) {
 	m.serve()
 }
 
-// disown detaches every session and forgets the source's nodes.
+// disown detaches every session and forgets the former primary's nodes.
 func (m *Machine) disown() {
 	m.passOverGroup(passDisown, 0)
 	for _, n := range m.nodes {

@@ -114,7 +114,8 @@ func (m *Machine) drainPurges(v *vhost) bool {
 	return true
 }
 
-// takeApart ends what a deleted vhost holds, and the vhost itself; false if the budget did not suffice.
+// takeApart frees the objects of a deleted vhost, and then the vhost. It reports whether it has
+// finished.
 func (m *Machine) takeApart(v *vhost) bool {
 	if len(v.backlog) > 0 {
 		return false

@@ -62,7 +62,7 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	m.touch(c)
 }
 
-// move takes a consumer to another channel. Its deliveries get new tags there, under which they are owed.
+// move transfers a consumer to another channel. Its deliveries get new tags there, and are owed.
 func (m *Machine) move(c *consumer, from, to *channel) {
 	m.steps += from.flight.Len()*stepsVisit + len(from.Runs)
 	from.consumers = without(from.consumers, c)
@@ -100,8 +100,8 @@ func (m *Machine) moveOne(c *consumer, from, to *channel, tag uint64) {
 	m.owe(to, &r)
 }
 
-// adopt gives a consumer that has just begun the deliveries that are left of it, or of those that are gone: they are sent
-// again as far as its prefetch goes. A consumer that needs no acknowledgement gets them anew from the queue.
+// adopt assigns a new consumer the owed deliveries from its queue that have no consumer. They are
+// sent again within its prefetch. A no-ack consumer's deliveries are requeued instead.
 func (m *Machine) adopt(c *consumer) {
 	h := c.channel
 	if !h.Resumed || h.session.Adopt == 0 {

@@ -184,7 +184,7 @@ func (m *Machine) dropWindow(w *window) {
 	m.dedup.windows.tidy()
 }
 
-// forgetPublishes ends what a session remembers.
+// forgetPublishes drops a session's deduplication ids and publishers.
 func (m *Machine) forgetPublishes(s *session) {
 	for len(s.windows) > 0 {
 		m.steps += s.windows[len(s.windows)-1].len() * stepsVisit

@@ -114,8 +114,8 @@ func (m *Machine) resume(s *session, x *entry.Attach) {
 	}
 }
 
-// reclaim makes of what a parked channel holds what it is on a new attachment: its deliveries are owed unless they are kept,
-// and have failed once if their process is gone.
+// reclaim prepares a parked channel for a new connection. Its deliveries become owed unless keep is
+// set. With failed, the client's process has changed, and each counts as a failed delivery.
 func (m *Machine) reclaim(h *channel, keep, failed bool) {
 	h.Owed, h.OwedGets = 0, 0
 	for _, c := range h.consumers {

@@ -19,7 +19,7 @@ func (m *Machine) tellTaken(s *session) {
 	}
 }
 
-// follow refuses a process from now on, since another one has attached.
+// follow refuses a process from now on, because a newer one has attached.
 func (s *session) follow(process string) {
 	digest := processDigest(process)
 	if process == "" || slices.Contains(s.Former, digest) {

@@ -136,7 +136,8 @@ func (m *Machine) NextDeadline() int64 {
 	return at
 }
 
-// nextDue answers what is due next in a heap, as far as the entry's budget goes; nil for nothing.
+// nextDue returns the next due object of a heap. It returns nil if there is none, if the entry's
+// budget is spent, or if a task holds the timers.
 func (m *Machine) nextDue(h *timers) timed {
 	if m.timerHolds > 0 || m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
 		return nil

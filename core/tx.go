@@ -130,7 +130,7 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 	return h
 }
 
-// gather keeps the publish at hand, which is routed, for its commit.
+// gather keeps the current publish, which is already routed, until the commit.
 func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, meta *messageMeta, held []string, wait int64, parts []message.Part) {
 	if len(h.Pending) == txMax {
 		m.live.removeParts(parts)
@@ -165,8 +165,9 @@ func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, meta *me
 	}
 }
 
-// settleLater marks deliveries for a settlement that waits for its commit. It is kept as ranges without those in between that it does not
-// mean: they may be sent again, and settled in another way, before the commit.
+// settleLater reserves deliveries for a settlement at the commit. Its ranges leave out the
+// unsettled deliveries that it does not cover, because those may be sent again and settled
+// differently first.
 func (m *Machine) settleLater(h *channel, x *settlement, said entry.Outcome) {
 	open := false
 	for tag := h.flight.Next(x.First); tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
@@ -217,7 +218,7 @@ func (m *Machine) unmark(h *channel, x *settled) {
 	}
 }
 
-// takeTransaction empties a channel's transaction for the caller to carry out.
+// takeTransaction removes and returns a channel's uncommitted publishes and settlements.
 func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	p, s := h.Pending, h.Settled
 	h.Pending, h.Settled, h.gathered = nil, nil, gathered{}
@@ -242,7 +243,7 @@ func (m *Machine) applyTxCommit(x *entry.TxCommit) {
 	m.reply(h, entry.KindTxCommit, false)
 }
 
-// commit carries out what a channel has gathered.
+// commit applies a channel's transaction: first the publishes, then the settlements.
 func (m *Machine) commit(h *channel) {
 	published, settlements := m.takeTransaction(h)
 	m.freshen(h.session.vhost)

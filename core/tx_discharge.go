@@ -34,7 +34,7 @@ type settledOn struct {
 
 func (x *settledOn) count() int { return int(x.Last + 1 - min(x.First, x.Last+1)) }
 
-// settles reads settlements, or says why one cannot be carried out.
+// settles decodes the settlements of a Discharge, or returns the reason why one is invalid.
 func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string) {
 	deliveries := 0
 	for len(b) > 0 {

@@ -189,8 +189,8 @@ func newVhost(row vhostRow) *vhost {
 	return v
 }
 
-// applyVhostDelete ends a vhost's sessions; it can be found no more, and a new one may have its name. What it holds goes in
-// pieces.
+// applyVhostDelete ends a vhost's sessions and frees its name at once. Ticks free its other
+// objects.
 func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 	v := m.vhostByID(x.ID)
 	if v == nil || v.Deleted {
