@@ -21,13 +21,19 @@ const promoteTimeout = 3 * time.Minute
 func linkCommand() *cobra.Command {
 	status := verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
 	return group("link", "Manage replication to a standby cluster, failover and switchover",
-		status, linkPlan(), promoteCommand(), switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
+		status, linkPlan(), failoverCommand(), promoteCommand(), switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
 }
 
 func promoteCommand() *cobra.Command {
 	var cmd *cobra.Command
-	yes := false
+	yes, force, other := false, false, ""
 	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs, func(c *client, _ []string) error {
+		if force {
+			if err := c.confirmForce(cmd.InOrStdin(), other); err != nil {
+				return err
+			}
+			return c.promote("/api/link/promote?force=true", nil)
+		}
 		if !yes && isTerminal(cmd.InOrStdin()) && isTerminal(c.out) {
 			if err := c.confirmPromotion(cmd.InOrStdin()); err != nil {
 				return err
@@ -40,6 +46,7 @@ understudy link switchover, which loses nothing; on a terminal, this command the
 
 Run it against any node of the standby; repeating it is safe. It returns once clients are served, and reports what may be
 missing. The former primary is fenced as soon as it is reachable.`
+	forceFlags(cmd, &force, &other, "promote although automatic failover does not allow it; confirmed messages may be lost")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for the name of a primary that is running")
 	return cmd
 }
@@ -122,6 +129,7 @@ func linkStatus(c *client, _ []string) error {
 	if err != nil {
 		return err
 	}
+	c.printFailover(l.Failover)
 	fmt.Fprintf(c.out, "%s, generation %d", l.Role, l.Generation)
 	step := ""
 	if l.Switch != nil {

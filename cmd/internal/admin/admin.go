@@ -63,6 +63,7 @@ type Login func(user, password string, peer net.Addr) (api.Whoami, error)
 
 // Options configure a Handler.
 type Options struct {
+	Failover    Failover
 	State       State
 	Cluster     Cluster
 	Health      Health
@@ -105,7 +106,7 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	secured, open, debug := h.authenticated(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.upgradeRoutes())), h.openRoutes(), loopbackOnly(profiles())
+	secured, open, debug := h.authenticated(h.replicated(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.upgradeRoutes()))), h.openRoutes(), loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case path == loginPath:

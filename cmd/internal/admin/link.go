@@ -12,6 +12,8 @@ type Link interface {
 	Link() api.Link
 	// Promote and Switchover answer once the promoted cluster serves. Errors: Conflict, Unavailable.
 	Promote(ctx context.Context) (api.Promotion, error)
+	// ForcePromote is Promote without the consent of automatic failover.
+	ForcePromote(ctx context.Context) (api.Promotion, error)
 	Switchover(ctx context.Context, s api.Switchover) (api.Promotion, error)
 	// Begin has a promotion, or with a Switchover that, go on without its caller; the plan has its progress. Errors: Conflict.
 	Begin(planned *api.Switchover) error
@@ -74,12 +76,16 @@ func (h *Handler) promotion(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) promote(w http.ResponseWriter, r *http.Request) {
-	h.o.Link.Witness(caller(r).Name, "promotion")
-	if !waits(r) {
+	promote, event, force := h.o.Link.Promote, "promotion", r.URL.Query().Get("force") == "true"
+	if force {
+		promote, event = h.o.Link.ForcePromote, "promotion_forced"
+	}
+	h.o.Link.Witness(caller(r).Name, event)
+	if !waits(r) && !force {
 		h.begin(w, r, nil)
 		return
 	}
-	p, err := h.o.Link.Promote(r.Context())
+	p, err := promote(r.Context())
 	if err != nil {
 		done(w, err)
 		return

@@ -39,8 +39,12 @@ var told = map[string]string{
 	"/api/link/promotion":               "the report of the last promotion",
 	"/api/link/publishes":               "whether unreplicated publishes were repeated to this promoted cluster",
 	"/api/link/readers/{name}":          "stops retaining the log for a standby or backup that is permanently gone",
-	"/api/link/promote":                 "failover: promotes this standby",
+	"/api/link/promote":                 "failover: promotes this standby; `?force=true` overrides automatic failover",
 	"/api/link/switchover":              "switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",
+	"/api/link/failover/enable":         "`{\"after_seconds\"}`: enables automatic failover",
+	"/api/link/failover/disable":        "`{\"force\"}`: disables it",
+	"/api/link/failover/pause":          "`{\"for_seconds\"}`: pauses it",
+	"/api/link/failover/resume":         "ends the pause",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
 	"/api/login":                                       "a [cookie login](security.md#browser-logins)",
@@ -85,7 +89,7 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 	h.o.Link = nil // a route that is let in to it shows by what it says
 	open := h.openRoutes()
 	own, known := map[string][]route{}, map[string][]route{}
-	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.upgradeRoutes()) {
+	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.upgradeRoutes()) {
 		switch {
 		case strings.HasPrefix(r.path, "/static/"): // what the web page consists of
 		case inRabbitMQ(t, r.path):
@@ -169,7 +173,7 @@ var (
 
 func TestTheManualInventsNoRoute(t *testing.T) {
 	h := (&fake{}).handler()
-	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.upgradeRoutes(), referenceRoutes(t))
+	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.upgradeRoutes(), referenceRoutes(t))
 	for page, text := range manual.Pages(t) {
 		for _, m := range routeInText.FindAllStringSubmatch(text, -1) {
 			segments, _ := segmentsOf(variable.ReplaceAllString(placeholder.ReplaceAllString(m[1], "/x"), "x"))

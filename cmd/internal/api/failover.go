@@ -1,5 +1,11 @@
 package api
 
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
 // Failover is the state of automatic failover, as one node knows it.
 type Failover struct {
 	Enabled bool `json:"enabled"`
@@ -48,3 +54,34 @@ type FailoverChange struct {
 	// Force disables failover without the consent of the standby or the witness.
 	Force bool `json:"force,omitempty"`
 }
+
+// Check returns an error if the change does not fit a verb: enable, disable, pause or resume.
+func (c FailoverChange) Check(verb string) error {
+	switch {
+	case c.AfterSeconds != 0 && verb != "enable", c.ForSeconds != 0 && verb != "pause", c.Force && verb != "disable":
+		return errors.New("after_seconds belongs to enable, for_seconds to pause, and force to disable")
+	case c.AfterSeconds != 0 && !(c.AfterSeconds >= 3 && c.AfterSeconds <= 600):
+		return fmt.Errorf("a failover after %v seconds is out of range: expected 3s to 10m", c.AfterSeconds)
+	case c.ForSeconds != 0 && !(c.ForSeconds >= 1 && c.ForSeconds <= 365*24*3600):
+		return fmt.Errorf("a pause of %v seconds is out of range: expected 1s to a year", c.ForSeconds)
+	}
+	return nil
+}
+
+// After returns AfterSeconds as a duration.
+func (c FailoverChange) After() time.Duration {
+	return time.Duration(c.AfterSeconds * float64(time.Second))
+}
+
+// For returns ForSeconds as a duration.
+func (c FailoverChange) For() time.Duration {
+	return time.Duration(c.ForSeconds * float64(time.Second))
+}
+
+// The problems of automatic failover.
+const (
+	ProblemExposed        = "exposed"
+	ProblemFailoverPaused = "failover-paused"
+	ProblemWitnessSilent  = "witness-silent"
+	ProblemWitnessRewound = "witness-rewound"
+)

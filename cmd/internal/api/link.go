@@ -4,6 +4,9 @@ import "fmt"
 
 // Link is /api/link: the node's and its cluster's part in the standby link.
 type Link struct {
+	// Failover is absent while automatic failover is off.
+	Failover *Failover `json:"failover,omitempty"`
+
 	Role              string       `json:"role"` // primary, standby, promoted
 	Cluster           string       `json:"cluster"`
 	Generation        uint64       `json:"generation"`                   // promotions up to this cluster's
@@ -107,7 +110,7 @@ type LinkHold struct {
 
 // Promotion is /api/link/promotion and the answer of both kinds of promotion: what this node knew at the cut.
 type Promotion struct {
-	Kind              string           `json:"kind"` // forced or planned
+	Kind              string           `json:"kind"` // forced, planned or automatic
 	Cluster           string           `json:"cluster"`
 	Source            string           `json:"source"`
 	Generation        uint64           `json:"generation"`

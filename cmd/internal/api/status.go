@@ -13,6 +13,8 @@ type Status struct {
 	Reason string       `json:"reason,omitempty"`
 	Quorum Quorum       `json:"quorum"`
 	Nodes  []NodeStatus `json:"nodes"`
+	// Failover is absent while automatic failover is off.
+	Failover *Failover `json:"failover,omitempty"`
 	// Replication has one row per standby on a primary, and one row for the primary on a standby.
 	Replication []Replication `json:"replication"`
 	Problems    []Problem     `json:"problems"` // as /api/problems

@@ -75,6 +75,12 @@ type Config struct {
 	LinkTLSKey          string  `yaml:"link-tls-key" as:"path"`
 	LinkTLSCA           string  `yaml:"link-tls-ca" as:"path"`
 
+	Witness          string `yaml:"witness"`
+	WitnessTokenFile string `yaml:"witness-token-file" as:"path"`
+	WitnessTLSCert   string `yaml:"witness-tls-cert" as:"path"`
+	WitnessTLSKey    string `yaml:"witness-tls-key" as:"path"`
+	WitnessTLSCA     string `yaml:"witness-tls-ca" as:"path"`
+
 	DefaultUser     string `yaml:"default-user"`
 	DefaultPass     string `yaml:"default-pass"` // "" is none, which only guest may have
 	DefaultPassFile string `yaml:"default-pass-file" as:"path"`
@@ -177,6 +183,11 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LinkTLSCert, "link-tls-cert", c.LinkTLSCert, "certificate for replication: the primary's server certificate or a standby's client certificate (PEM; reloaded when it changes)")
 	f.StringVar(&c.LinkTLSKey, "link-tls-key", c.LinkTLSKey, "private key of --link-tls-cert (PEM)")
 	f.StringVar(&c.LinkTLSCA, "link-tls-ca", c.LinkTLSCA, "CA that verifies the other cluster; on a primary it makes client certificates mandatory (PEM)")
+	f.StringVar(&c.Witness, "witness", c.Witness, "store at a third location for automatic failover: consul://HOST:PORT/PATH, etcd://HOST:PORT/PATH or s3://HOST/BUCKET/PATH; etcd+http:// and the like turn TLS off")
+	f.StringVar(&c.WitnessTokenFile, "witness-token-file", c.WitnessTokenFile, "file with Consul's ACL token, USER:PASSWORD for etcd, or ACCESS_KEY:SECRET_KEY for S3")
+	f.StringVar(&c.WitnessTLSCert, "witness-tls-cert", c.WitnessTLSCert, "client certificate for the witness (PEM)")
+	f.StringVar(&c.WitnessTLSKey, "witness-tls-key", c.WitnessTLSKey, "private key of --witness-tls-cert (PEM)")
+	f.StringVar(&c.WitnessTLSCA, "witness-tls-ca", c.WitnessTLSCA, "CA that verifies the witness (PEM; default: the system's CAs)")
 	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser, "administrator created with a new cluster; any name but guest requires a password")
 	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
 	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
@@ -204,7 +215,7 @@ func (c *Config) Files() []*string {
 	return []*string{
 		&c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey, &c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
-		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA,
+		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 	}
 }
 

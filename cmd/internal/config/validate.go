@@ -200,6 +200,7 @@ func (c Config) checkLink(f *Faults) {
 	} else if c.Link != "" {
 		f.add("link", "requires --link-serve-token-file, --link-fence-token-file or --link-tls-ca")
 	}
+	c.checkWitness(f)
 	if !(c.LinkHoldSeconds >= 1 && c.LinkHoldSeconds <= 30*24*3600) {
 		f.add("link-hold-seconds", "%v seconds is out of range: expected 1s to 30d", c.LinkHoldSeconds)
 	}

@@ -24,9 +24,10 @@ type Note struct {
 
 	// The remaining fields count only if Leads is set.
 
-	Witness  bool `json:"witness,omitempty"`  // the witness answers
-	Stranded bool `json:"stranded,omitempty"` // the witness has not answered for waiveAfter
-	Complete bool `json:"complete,omitempty"` // see Site
+	Witness  bool   `json:"witness,omitempty"`  // the witness answers
+	Stranded bool   `json:"stranded,omitempty"` // the witness has not answered for waiveAfter
+	Complete bool   `json:"complete,omitempty"` // see Site
+	Hosts    string `json:"hosts,omitempty"`
 	// Replayed is the guard that the standby has in every group, or 0.
 	Replayed uint64 `json:"replayed,omitempty"`
 	Bid      uint64 `json:"bid,omitempty"`
@@ -67,6 +68,9 @@ func (n *Node) Observe(s *Site, now Time) {
 	}
 	if s.Standby {
 		return
+	}
+	if n.Peer.Cluster != "" && n.Peer.Cluster == s.Source { // the former primary is not a standby
+		n.Peer, n.PeerAt = Note{}, 0
 	}
 	if !within(n.Exposed, exposureMemory, now) {
 		n.Exposure = 0
@@ -158,7 +162,7 @@ func (n *Node) Note(s *Site, now Time) Note {
 	note := Note{Cluster: s.Cluster, Record: n.Known, Settings: s.State.Settings, Sound: s.sound(now)}
 	if n.Leads != 0 {
 		note.Leads, note.Witness, note.Stranded = true, n.reaches(s, now), n.stranded(now)
-		note.Complete = s.Complete && !s.Diverged
+		note.Complete, note.Hosts = s.Complete && !s.Diverged, s.Hosts
 		note.Replayed, note.Bid, note.Waiver = s.common().Number, s.State.Bid, s.State.Waiver
 	}
 	return note

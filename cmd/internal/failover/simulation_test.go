@@ -52,14 +52,15 @@ const (
 
 type simulation struct {
 	rules
-	random   *rand.Rand
-	now      Time
-	places   [2]*simCluster
-	clusters []*simCluster
-	record   Record
-	until    [faultKinds][2]Time
-	events   []simEvent
-	calm     bool
+	random    *rand.Rand
+	now       Time
+	places    [2]*simCluster
+	clusters  []*simCluster
+	record    Record
+	until     [faultKinds][2]Time
+	events    []simEvent
+	calm      bool
+	violation string
 }
 
 type simEvent struct {
@@ -229,7 +230,7 @@ func (x *simulation) runNode(place, i int) (violation string) {
 		n.busy = x.now + simStep
 		x.act(place, n, a)
 	}
-	return ""
+	return x.violation
 }
 
 // send delivers to a node's present process, unless the link is cut.
@@ -285,6 +286,9 @@ func (x *simulation) callWitness(place int, n *simNode, write Record) {
 
 func (x *simulation) act(place int, n *simNode, a Action) {
 	c := x.places[place]
+	if a.Guard.Holds() && a.Guard.Standby == c.site.Source {
+		x.violation = "the former primary is taken for the standby"
+	}
 	if a.Kind == Write {
 		x.callWitness(place, n, a.Record)
 		return

@@ -24,7 +24,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups,
-	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide,
+	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover,
 }
 
 // Assess returns the verdict on a cluster as one of its nodes knows it.
@@ -37,7 +37,7 @@ func Assess(f *Facts) Verdict {
 
 	v.Status = f.Service()
 	v.Replication, v.Unknown = replications(f), unknowns(f, v.Nodes, pending)
-	v.Problems, v.Accepted = []api.Problem{}, []api.Problem{}
+	v.Problems, v.Accepted, v.Failover = []api.Problem{}, []api.Problem{}, f.Link.Automatic
 	for _, p := range confirmed {
 		if kinds[p.ID].acceptable && slices.Contains(f.Accepted, p.ID) {
 			v.Accepted = append(v.Accepted, p)

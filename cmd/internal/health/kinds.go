@@ -83,6 +83,10 @@ var kinds = map[string]kind{
 	api.ProblemConfirmsDegraded:   {delay: settle, relayed: true, explains: unconfirmed},
 	api.ProblemFenced:             {delay: settle, relayed: true},
 	api.ProblemLostTail:           {delay: settle, explains: []string{api.ProblemFenced, api.ProblemStandbyAbsent}},
+	api.ProblemExposed:            {delay: settle, ownView: true, explains: []string{api.ProblemConfirmsDegraded}},
+	api.ProblemFailoverPaused:     {ownView: true},
+	api.ProblemWitnessSilent:      {delay: settle, common: true, relayed: true},
+	api.ProblemWitnessRewound:     {common: true, relayed: true},
 	api.ProblemSplitBrain: {explains: slices.Concat(unconfirmed, []string{
 		api.ProblemLostTail, api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded,
 	})},

@@ -59,10 +59,11 @@ func (c *Cluster) facts() *health.Facts {
 
 func (c *Cluster) clusterFacts() health.Cluster {
 	system := c.groups.Status(groups.System)
-	f := health.Cluster{Self: c.cfg.NodeID, Version: c.o.Version, Standby: system.Standby, Fence: c.groups.Link(groups.System).Fence}
+	f := health.Cluster{Self: c.cfg.NodeID, Version: c.o.Version, Standby: system.Standby}
 	if err := c.o.Ready(); err != nil {
 		f.NotReady = err.Error()
 	}
+	f.Fence = c.groups.Link(groups.System).Fence // after Ready: a node without a lease becomes ready when it is fenced
 	faults := map[uint64]*health.Exclusion{}
 	for _, x := range c.raft.Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}

@@ -23,7 +23,8 @@ func (n *Node) serveAdmin() error {
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
-	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
+	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics),
+		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	m := n.management
@@ -33,7 +34,7 @@ func (n *Node) serveAdmin() error {
 	metrics.Handle("/metrics/detailed", n.metrics.Detailed(m.Objects()))
 	page := admin.New(admin.Options{
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
-		Sessions: m, Link: n.site, Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
+		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
 		Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())

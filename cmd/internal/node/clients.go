@@ -45,7 +45,7 @@ func (n *Node) openClients() error {
 			Flow:            n.broker.Flow(),
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
-			Hosts:           n.hosts,
+			Hosts:           func() []string { return append(n.hosts(), n.site.Failover().StandbyHosts()...) },
 			Announce:        n.announcer.sayToQueue,
 			Occupied:        holders.occupied,
 			Look:            n.look(),

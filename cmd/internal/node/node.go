@@ -329,7 +329,10 @@ func (n *Node) startRaft(listen string) error {
 		Logger: n.log,
 		Fatal:  n.o.Fatal,
 		Wall:   n.o.Wall,
-		Answer: func(_ uint64, question []byte) []byte {
+		Answer: func(from uint64, question []byte) []byte {
+			if answer, about := n.site.Failover().AnswerPeer(from, question); about {
+				return answer
+			}
 			if answer, about := n.streams.answer(question); about {
 				return answer
 			}
@@ -361,6 +364,7 @@ func (n *Node) observer() replication.Observer {
 	return replication.Observer{
 		Covered: func(name string, group, index uint64) { n.gate.Covered(name, group, index) },
 		Registered: func(group, incarnation uint64) {
+			n.gate.Refresh(group) // a snapshot may have changed the guard
 			n.broker.Registered(group, incarnation)
 			n.groups.SetRegistered(group, true)
 		},
@@ -405,7 +409,7 @@ func (n *Node) Ready() error {
 	if n.loader.pending.Load() != nil {
 		return errors.New("definitions are being loaded")
 	}
-	return nil
+	return n.site.Failover().Refusal()
 }
 
 // Groups returns the Raft groups of the node.

@@ -515,7 +515,33 @@ declare namespace api {
     owner?: string;
     digest?: string;
   }
+  interface Failover {
+    enabled: boolean;
+    protected: boolean;
+    summary: string;
+    reason?: string;
+    since: number;
+    after_seconds: number;
+    paused: boolean;
+    paused_until?: number;
+    active?: string;
+    standby?: string;
+    lossy_vhosts: string[];
+    witness: FailoverWitness;
+  }
+  interface FailoverWitness {
+    url: string;
+    state: string;
+    error?: string;
+    contact_age_seconds: number | null;
+  }
+  interface FailoverChange {
+    after_seconds?: number;
+    for_seconds?: number;
+    force?: boolean;
+  }
   interface Link {
+    failover?: Failover;
     role: string;
     cluster: string;
     generation: number;
@@ -798,6 +824,7 @@ declare namespace api {
     reason?: string;
     quorum: Quorum;
     nodes: NodeStatus[];
+    failover?: Failover;
     replication: Replication[];
     problems: Problem[];
     accepted: Problem[];

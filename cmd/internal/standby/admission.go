@@ -45,6 +45,9 @@ func (s *Site) Admit(ctx context.Context) error {
 	if err := s.park(ctx); err != nil {
 		return err
 	}
+	if err := s.failover.Refusal(); err != nil {
+		return &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
+	}
 	if !s.groups.Registered(groups.System) {
 		return &session.Error{Code: core.CodeConnectionForced, Text: ErrUnregistered.Error()}
 	}

@@ -19,7 +19,8 @@ func (s *Site) serveLink() error {
 		return err
 	}
 	o := source.Options{
-		Node: s.cfg.NodeID, Logs: map[uint64]source.Log{}, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
+		Failover: s.failover,
+		Node:     s.cfg.NodeID, Logs: map[uint64]source.Log{}, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.o.Alert,
 	}
 	exports := map[uint64]source.Exporter{}

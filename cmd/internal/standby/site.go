@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -68,6 +69,8 @@ type Site struct {
 	groups *groups.Set
 	gate   *gate.Gate
 
+	failover *driver.Driver
+
 	server     *http.Server
 	source     *source.Server // nil if the link port is closed
 	switchover *switchover
@@ -95,6 +98,7 @@ func New(o Options) *Site {
 		Cluster: o.ClusterID, Changed: s.gateChanged,
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect,
 	})
+	s.failover = s.newFailover()
 	return s
 }
 
@@ -108,9 +112,13 @@ func (s *Site) Switch() source.Switch { return s.switchover }
 // Start serves standbys and replicates from a primary, as configured, until work ends.
 func (s *Site) Start(work context.Context) error {
 	s.takeover.work = work
+	if err := s.failover.Open(); err != nil {
+		return err
+	}
 	if err := s.serveLink(); err != nil {
 		return err
 	}
+	s.o.Spawn(work, panics.Link, s.failover.Run)
 	s.o.Spawn(work, panics.Task, s.watchGate)
 	if len(s.cfg.LinkSources()) == 0 {
 		return nil
@@ -127,6 +135,7 @@ func (s *Site) Start(work context.Context) error {
 		Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
 		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
 		Groups: s.groups.All(), Replicas: replicas, Active: s.groups.IsStandby,
+		Failover: s.failover.Note, Heard: s.failover.Heard,
 		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert,
 	})
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)

@@ -25,7 +25,7 @@ func (s *Site) Link() api.Link {
 		l.FencedReason = first.Fence.Reason()
 	}
 	l.SplitBrain, l.SplitBrainReason = s.splitBrain()
-	l.Level, l.Switch = s.o.Levels(), s.planned()
+	l.Level, l.Switch, l.Failover = s.o.Levels(), s.planned(), s.failover.Status()
 	for _, h := range s.groups.Node().Holds() {
 		l.Holds = append(l.Holds, linkHold(h))
 	}
@@ -93,7 +93,8 @@ func (s *Site) splitBrain() (bool, string) {
 			return true, "the standby at " + host + " was promoted, and its token may not fence this cluster"
 		}
 	}
-	if s.conductor != nil && first.Role == core.RolePromoted && s.groups.Leads(groups.System) && !s.sourceIsFenced() {
+	if s.conductor != nil && first.Role == core.RolePromoted && s.groups.Leads(groups.System) && !s.sourceIsFenced() &&
+		!s.failover.Automatic() { // then the former primary cannot confirm
 		return true, "the former primary has not confirmed that it is fenced"
 	}
 	return false, ""

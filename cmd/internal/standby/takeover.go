@@ -62,7 +62,10 @@ func (t *takeover) state() (running bool, err error) {
 
 // Promote makes the standby a primary, and returns once it serves.
 func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
-	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
+	if err := s.failover.MayPromote(ctx); err != nil {
+		return api.Promotion{}, err
+	}
+	return s.ForcePromote(ctx)
 }
 
 // Switchover drains and fences the primary, then promotes this cluster, and returns once it serves.

@@ -35,6 +35,9 @@ func allMetrics(t *testing.T) *Metrics {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.WatchFailover(func() *Failover { return &Failover{WitnessAge: new(0.0)} }); err != nil {
+		t.Fatal(err)
+	}
 	m.WatchSpans(func() (x Spans) { return })
 	m.Step("publish", 0, [16]byte{})
 	scrape(t, m, emptySources)

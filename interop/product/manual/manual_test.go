@@ -24,6 +24,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
 	"make demo":                   "cmd/understudy runs the demo",
+	"understudy link failover":    "interop/faults/witness starts the stores",
 	"make release":                "interop/product/release makes a release",
 	"sudo apt install":            "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":      "interop/product/release installs the package",

@@ -86,15 +86,18 @@ type sample struct {
 	at      failover.Time
 }
 
-// New returns a Driver. It contacts nobody yet. Errors: the witness settings are wrong.
-func New(o Options) (*Driver, error) {
-	d := &Driver{o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{}}
-	if o.Witness.URL == "" {
-		return d, nil
+// New returns a Driver. Call Open and then Run once the Raft groups have started.
+func New(o Options) *Driver {
+	return &Driver{o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{}}
+}
+
+// Open reads the site's state, and contacts nobody. Errors: the witness settings are wrong.
+func (d *Driver) Open() (err error) {
+	if d.o.Witness.URL != "" {
+		d.witness, err = witness.Open(d.o.Witness)
 	}
-	var err error
-	d.witness, err = witness.Open(o.Witness)
-	return d, err
+	d.refresh()
+	return err
 }
 
 func (d *Driver) now() failover.Time { return clockStart + time.Since(d.began) }
@@ -106,9 +109,8 @@ func (d *Driver) snapshot() (failover.Site, failover.Node) {
 	return d.site, d.node
 }
 
-// Run works until ctx ends. The Raft groups must have started.
+// Run works until ctx ends.
 func (d *Driver) Run(ctx context.Context) {
-	d.refresh()
 	var tasks sync.WaitGroup
 	for _, t := range []struct {
 		step     func(context.Context, *failover.Site)
@@ -117,7 +119,7 @@ func (d *Driver) Run(ctx context.Context) {
 	}{
 		{d.observe, stepInterval, true},
 		{d.joinRace, shareInterval, true},
-		{d.act, stepInterval, false},
+		{d.act, stepInterval, true}, // a standby learns from a note that failover is enabled
 		{d.poll, readInterval, false},
 		{d.prove, shareInterval, false},
 		{d.share, shareInterval, false},

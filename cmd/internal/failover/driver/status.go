@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 )
 
 const (
@@ -60,8 +61,21 @@ func (d *Driver) Automatic() bool {
 
 func automatic(s *failover.Site) bool { return !s.Standby && s.State.Won }
 
+// StandbyHosts returns the client addresses of the standby that may take over.
+func (d *Driver) StandbyHosts() []string {
+	s, n := d.snapshot()
+	if s.Standby || !s.State.Settings.Enabled || n.Peer.Hosts == "" {
+		return nil
+	}
+	return strings.Split(n.Peer.Hosts, ",")
+}
+
 // Refusal returns why this node must serve no client although it is a primary's, or nil.
 func (d *Driver) Refusal() error {
+	// After a restart, the node may have replayed its log since the last observation.
+	if s, _ := d.snapshot(); !s.Standby && (s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard) {
+		d.refresh()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.refusal()

@@ -1,0 +1,103 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Failover is automatic failover between two sites. Errors: api.Conflict, api.Unavailable.
+type Failover interface {
+	Enable(ctx context.Context, after time.Duration) error
+	Disable(ctx context.Context, force bool) error
+	Pause(ctx context.Context, length time.Duration) error
+	Resume(ctx context.Context) error
+	// AwaitStandby returns once a failover would keep everything that this node has applied.
+	AwaitStandby(ctx context.Context) error
+}
+
+func (h *Handler) failoverRoutes() router {
+	change := func(verb string, run func(context.Context, api.FailoverChange) error) route {
+		return route{"POST", "/api/link/failover/" + verb, h.administrators(func(w http.ResponseWriter, r *http.Request) {
+			var c api.FailoverChange
+			if !decodeStrictly(w, r, &c) {
+				return
+			}
+			err := c.Check(verb)
+			if err == nil {
+				event := "failover_" + verb
+				if c.Force {
+					event += "_forced"
+				}
+				h.o.Link.Witness(caller(r).Name, event)
+				err = run(r.Context(), c)
+			}
+			done(w, err)
+		})}
+	}
+	return router{
+		change("enable", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Enable(ctx, c.After()) }),
+		change("disable", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Disable(ctx, c.Force) }),
+		change("pause", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Pause(ctx, c.For()) }),
+		change("resume", func(ctx context.Context, _ api.FailoverChange) error { return h.o.Failover.Resume(ctx) }),
+	}
+}
+
+// standbyTimeout is how long the answer to a change waits for the standby.
+const standbyTimeout = 10 * time.Second
+
+// siteOnly are the routes whose changes a standby does not take over. Some of them are needed to
+// repair replication.
+var siteOnly = []string{"/api/link/", "/api/cluster/", "/api/rebalance/", "/api/upgrade/", "/api/connections/", "/api/auth/"}
+
+var errUnreplicated = errors.New("the change was made on this site, but the standby does not have it yet, so a failover would undo it: " +
+	"check `understudy link status`, and repeat the request")
+
+// replicated delays the success of a change until a failover would keep the change.
+func (h *Handler) replicated(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		local := slices.ContainsFunc(siteOnly, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
+		if h.o.Failover != nil && !local && r.Method != http.MethodGet && r.Method != http.MethodHead {
+			w = &heldAnswer{ResponseWriter: w, await: func() error {
+				ctx, cancel := context.WithTimeout(r.Context(), standbyTimeout)
+				defer cancel()
+				return h.o.Failover.AwaitStandby(ctx)
+			}}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// heldAnswer calls await before it sends a success, and sends an error instead if that fails.
+type heldAnswer struct {
+	http.ResponseWriter
+	await           func() error
+	begun, replaced bool
+}
+
+func (a *heldAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+func (a *heldAnswer) WriteHeader(status int) {
+	if a.begun {
+		return
+	}
+	if a.begun, a.replaced = true, status/100 == 2 && a.await() != nil; a.replaced {
+		a.Header().Del("Content-Length")
+		a.Header().Del("Location")
+		done(a.ResponseWriter, api.Unavailable{Err: errUnreplicated})
+		return
+	}
+	a.ResponseWriter.WriteHeader(status)
+}
+
+func (a *heldAnswer) Write(b []byte) (int, error) {
+	if a.WriteHeader(http.StatusOK); a.replaced {
+		return len(b), nil
+	}
+	return a.ResponseWriter.Write(b)
+}

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+const (
+	// failoverTimeout is how long a change of automatic failover is waited for.
+	failoverTimeout = 40 * time.Second
+	// protectTimeout is how long enable and resume wait for the pair to be protected.
+	protectTimeout = 10 * time.Second
+)
+
+func failoverCommand() *cobra.Command {
+	var after, length time.Duration
+	var force bool
+	var other string
+	enable := verb("enable", "Let the standby take over by itself when the primary is lost", cobra.NoArgs, func(c *client, _ []string) error {
+		return c.changeFailover("enable", api.FailoverChange{AfterSeconds: after.Seconds()})
+	})
+	enable.Long = `Let the standby take over by itself when the primary is lost. Run it against the primary. Every node of both sites needs
+the setting witness, and the standby needs a token that may fence. The witness is tested from both sites first.
+
+From then on, a vhost without a link-confirm policy is synchronous. Run it again if the witness has lost its record.`
+	enable.Flags().DurationVar(&after, "after", 3*time.Second, "how long the primary must be unreachable before the standby takes over, 3s to 10m")
+
+	var disable *cobra.Command
+	disable = verb("disable", "Turn automatic failover off", cobra.NoArgs, func(c *client, _ []string) error {
+		if force {
+			if err := c.confirmForce(disable.InOrStdin(), other); err != nil {
+				return err
+			}
+		}
+		return c.changeFailover("disable", api.FailoverChange{Force: force})
+	})
+	forceFlags(disable, &force, &other, "serve without the consent of the standby or the witness; if the standby has taken over, both sites confirm")
+
+	pause := verb("pause", "Keep the standby from taking over during maintenance", cobra.NoArgs, func(c *client, _ []string) error {
+		return c.changeFailover("pause", api.FailoverChange{ForSeconds: length.Seconds()})
+	})
+	pause.Flags().DurationVar(&length, "for", 0, "end the pause after this time, such as 2h (default: until it is resumed)")
+
+	resume := verb("resume", "End a pause of automatic failover", cobra.NoArgs, func(c *client, _ []string) error {
+		return c.changeFailover("resume", api.FailoverChange{})
+	})
+	return group("failover", "Manage automatic failover between two sites", enable, disable, pause, resume)
+}
+
+func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
+	cmd.Flags().BoolVar(force, "force", false, usage)
+	cmd.Flags().StringVar(other, "other-site", "", "cluster ID of the other site, which --force otherwise asks for")
+}
+
+// changeFailover makes a change, and prints the state that results.
+func (c *client) changeFailover(verb string, change api.FailoverChange) error {
+	if err := change.Check(verb); err != nil {
+		return usageError{err}
+	}
+	c.timeout = failoverTimeout
+	if _, err := c.do(http.MethodPost, "/api/link/failover/"+verb, change); err != nil {
+		return err
+	}
+	for end := time.Now().Add(protectTimeout); ; time.Sleep(200 * time.Millisecond) {
+		var l api.Link
+		if err := c.read("/api/link", &l); err != nil {
+			return err
+		}
+		switch f := l.Failover; {
+		case f != nil && !f.Protected && !f.Paused && time.Now().Before(end):
+			continue
+		case c.json:
+			return json.NewEncoder(c.out).Encode(f)
+		case f == nil:
+			fmt.Fprintln(c.out, "Automatic failover is off.")
+		default:
+			c.printFailover(f)
+		}
+		return nil
+	}
+}
+
+// printFailover prints whether the loss of the primary would lose anything, if failover is on.
+func (c *client) printFailover(f *api.Failover) {
+	switch {
+	case f == nil:
+	case f.Protected:
+		fmt.Fprintln(c.out, "protected: "+cell(f.Summary))
+	default:
+		fmt.Fprintf(c.out, "not protected since %s: %s\n", moment(f.Since), cell(f.Summary))
+	}
+}
+
+// confirmForce returns an error unless the operator names the other site, by the flag or when asked.
+func (c *client) confirmForce(in io.Reader, named string) error {
+	var l api.Link
+	if err := c.read("/api/link", &l); err != nil || l.Failover == nil {
+		return err
+	}
+	other, loss := l.Failover.Standby, "messages that are confirmed here from now on are missing there"
+	if l.Role == api.RoleStandby {
+		other, loss = l.Source, "messages that it confirmed without this standby are lost"
+	}
+	if other == "" { // the witness names no standby that could take over
+		return nil
+	}
+	warning := fmt.Sprintf("--force overrides automatic failover. If the other site, cluster %s, is running, both sites may confirm (split brain), and %s.", other, loss)
+	if named == "" && isTerminal(in) {
+		fmt.Fprintf(c.progress, "%s\nType that cluster's ID to continue: ", warning)
+		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
+	}
+	if strings.TrimSpace(named) != other {
+		return fmt.Errorf("nothing was changed: %s To continue, add --other-site %s", warning, other)
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package link
+
+import (
+	"testing"
+
+	"github.com/understudy-mq/understudy/link/source"
+)
+
+// noteTaker records the note of the last beat.
+type noteTaker struct{ notes chan string }
+
+func (n noteTaker) Beat(standby string, note []byte) { n.notes <- standby + ": " + string(note) }
+func (noteTaker) Answer() []byte                     { return []byte("answer") }
+
+func TestFailoverNotesPassOnlyWithATokenThatMayFence(t *testing.T) {
+	primary := noteTaker{make(chan string, 2)}
+	n := serve(t, newHistory(), func(o *source.Options) {
+		o.Open, o.Read, o.Fence, o.Failover = false, tokensOf(t, "read"), tokensOf(t, "fence"), primary
+	})
+	for token, want := range map[string]string{"read": "", "fence": "answer"} {
+		l, heard := linkWithToken(t, token, n.address()), ""
+		l.o.Failover, l.o.Heard = func(string) []byte { return []byte(token) }, func(_ string, note []byte) { heard = string(note) }
+		if err := l.beat(t.Context(), 0, nil); err != nil || heard != want {
+			t.Errorf("with the token %q, the standby heard %q: %v", token, heard, err)
+		}
+	}
+	if len(primary.notes) != 1 || <-primary.notes != standbyID+": fence" {
+		t.Error("the primary did not take exactly the note that came with the fence token")
+	}
+}
