@@ -148,8 +148,8 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
+failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
+ifeq ($(filter $(ONLY),witness health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
 	$(GO) test ./interop/faults/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
@@ -158,6 +158,11 @@ ifneq ($(filter $(or $(ONLY),transactions),transactions),)
 endif
 ifneq ($(filter $(or $(ONLY),health),health),)
 	$(GO) test ./interop/faults/health -count=1 -timeout 40m -v -args -long $(if $(STATE),-state='$(STATE)') $(if $(STRETCH),-stretch=$(STRETCH))
+endif
+ifneq ($(filter $(or $(ONLY),witness),witness),)
+	@$(MAKE) --no-print-directory clients FOR=witness
+	$(GO) test ./cmd/internal/failover -count=1 -timeout 40m -v -args -long
+	$(GO) test -tags interop ./interop/faults/witness -count=1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(STRETCH),-stretch=$(STRETCH))
 endif
 ifneq ($(filter $(or $(ONLY),bridges),bridges),)
 	$(GO) test -tags interop ./interop/rabbitmq/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))
@@ -197,7 +202,8 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)
-NEEDS_all := strace:strace promtool:prometheus openssl:openssl
+NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
+NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)

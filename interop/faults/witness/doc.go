@@ -1,0 +1,15 @@
+// Package witness tests automatic failover with real nodes and real stores: the acceptance cases of
+// link/DESIGN.md's rules, by number.
+//
+// Guarantees: without -long, one pair of single nodes fails over on loopback, with Debian's etcd.
+// With -long, each site has three nodes in a network namespace of its own, 20 ms from the other,
+// and partitions drop IP packets. Consul and MinIO come from conda-forge. Every server listens on a
+// loopback address and ends with its test.
+//
+// Not guaranteed: the time bounds on a busy host; -stretch multiplies them, and the failover
+// timeout. -long needs root and /dev/net/tun.
+//
+// Concurrency: the tests run one at a time.
+//
+// Not a supported API: the package has only tests.
+package witness

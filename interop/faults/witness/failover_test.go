@@ -1,0 +1,27 @@
+package witness
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAnUnattendedFailoverWithEtcdLosesNothing(t *testing.T) {
+	r := protectedPair(t, startEtcd)
+	if out := r.must(first, "link", "status"); !strings.HasPrefix(out, "protected: If this site is lost now, the other takes over and nothing is lost.") {
+		t.Errorf("link status begins otherwise:\n%s", out)
+	}
+	r.refuses(second, "--force", "link", "promote")
+	r.refuses(second, "is a standby", "link", "failover", "pause")
+	l := r.startLoad("/", "q", false)
+	r.awaitProtected()
+	r.sites[first].KillAll()
+	r.within("clients are served again", l.awaitConfirm(second, time.Now()), 5)
+	l.verify()
+	r.awaitOutput(second, "(automatic)", "link", "promote")
+	if n := r.metric(second, "understudy_link_failovers_total"); n != 1 {
+		t.Errorf("%v failovers were counted", n)
+	}
+	r.restart(first)
+	r.await(first, "superseded", func(s status) bool { return s.Fenced || s.Role == "standby" })
+}

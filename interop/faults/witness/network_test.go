@@ -1,0 +1,168 @@
+package witness
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A party has the address 127.SUBNET.PARTY.1. A site's admin ports are on .2, which is never cut.
+type party byte
+
+const (
+	first party = iota + 1 // the site that begins as the primary
+	second
+	clients
+	third // the witness
+)
+
+// oneWayDelay is half the round trip between the sites.
+const oneWayDelay = 10 * time.Millisecond
+
+// network carries the IP packets of both sites, through TUN devices and this process.
+type network struct {
+	subnet  int
+	devices [clients + 1]*os.File
+	holders [second + 1]string // the process that holds each site's namespace
+
+	mu  sync.Mutex
+	cut map[[2]party]bool
+}
+
+var subnets int
+
+func (n *network) address(p party, host int) string {
+	return fmt.Sprintf("127.%d.%d.%d", n.subnet, p, host)
+}
+
+// inNamespace runs the test binary again in a new network namespace, and returns its exit code.
+func inNamespace() int {
+	self := exec.Command(os.Args[0], os.Args[1:]...)
+	self.Env, self.Stdout, self.Stderr = append(os.Environ(), insideVariable+"=1"), os.Stdout, os.Stderr
+	self.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	if err := self.Run(); err != nil {
+		fmt.Fprintln(os.Stderr, "the tests in a network namespace, which need root:", err)
+		return 1
+	}
+	return 0
+}
+
+const insideVariable = "UNDERSTUDY_IN_NAMESPACE"
+
+// narrowLoopback frees 127.1.0.0 and above for other devices. It is a shell script.
+const narrowLoopback = `ip link set lo up; ip addr replace 127.0.0.1/24 dev lo; ip addr del 127.0.0.1/8 dev lo 2>/dev/null || true
+echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
+`
+
+func run(t *testing.T, argv ...string) {
+	t.Helper()
+	if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v\n%s", argv, err, out)
+	}
+}
+
+func (n *network) enter(p party) []string { return []string{"nsenter", "-t", n.holders[p], "-n"} }
+
+func newNetwork(t *testing.T) *network {
+	subnets = subnets%250 + 1
+	n := &network{subnet: subnets, cut: map[[2]party]bool{}}
+	for p := first; p <= clients; p++ {
+		name, other := fmt.Sprintf("tun%d-%d", n.subnet, p), n.address(p, 2)
+		n.devices[p] = openTUN(t, name)
+		var enter []string
+		if p == clients {
+			other = n.address(third, 1)
+		} else {
+			holder := exec.Command("sleep", "infinity")
+			holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+			start(t, holder)
+			n.holders[p] = strconv.Itoa(holder.Process.Pid)
+			run(t, "ip", "link", "set", name, "netns", n.holders[p])
+			enter = n.enter(p)
+		}
+		run(t, append(enter, "sh", "-ec", narrowLoopback+fmt.Sprintf(`ip link set %[1]s mtu 32000 txqueuelen 4096 up
+ip addr add %[2]s/32 dev %[1]s scope global; ip addr add %[3]s/32 dev %[1]s scope global
+ip route add 127.%[4]d.0.0/16 dev %[1]s src %[2]s`, name, n.address(p, 1), other, n.subnet))...)
+	}
+	for p := first; p <= clients; p++ {
+		go n.forward(p)
+	}
+	return n
+}
+
+func openTUN(t *testing.T, name string) *os.File {
+	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	check(t, err)
+	request, err := unix.NewIfreq(name)
+	check(t, err)
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	check(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
+	device := os.NewFile(uintptr(fd), name)
+	t.Cleanup(func() { _ = device.Close() })
+	return device
+}
+
+// forward delivers the packets that a party sends, until its device is closed.
+func (n *network) forward(p party) {
+	type packet struct {
+		due  time.Time
+		data []byte
+	}
+	delayed := make(chan packet, 1<<14)
+	defer close(delayed)
+	go func() {
+		for x := range delayed {
+			time.Sleep(time.Until(x.due))
+			_, _ = n.devices[x.data[18]].Write(x.data)
+		}
+	}()
+	for b := make([]byte, 1<<16); ; {
+		size, err := n.devices[p].Read(b)
+		if err != nil {
+			return
+		}
+		from, to := party(b[14]), party(b[18]) // of the IPv4 header's source and destination
+		switch {
+		case size < 20 || b[0]>>4 != 4 || to < first || to > third:
+		case b[15] != 2 && b[19] != 2 && n.isCut(from, to):
+		case from <= second && to <= second:
+			delayed <- packet{time.Now().Add(oneWayDelay), append([]byte(nil), b[:size]...)}
+		default:
+			_, _ = n.devices[min(to, clients)].Write(b[:size])
+		}
+	}
+}
+
+func (n *network) isCut(from, to party) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.cut[[2]party{from, to}]
+}
+
+// drop loses every packet in one direction.
+func (n *network) drop(from, to party) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.cut[[2]party{from, to}] = true
+}
+
+// isolate loses every packet between a party and the others.
+func (n *network) isolate(p party, others ...party) {
+	for _, o := range others {
+		n.drop(p, o)
+		n.drop(o, p)
+	}
+}
+
+func (n *network) heal() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.cut)
+}
