@@ -240,7 +240,8 @@ func (g *group) refresh() {
 	g.g.View(func(m *core.Machine) { g.link, g.confirms = m.Link(), m.Confirms() })
 	g.set(g.gate.o.Now())
 	g.release()
-	g.on.Store(len(g.confirms) > 0 || g.link.Guard.Holds())
+	leftOver := g.link.Guard.Off && g.link.Confirms != entry.GateOff // by failover; Decide turns it off
+	g.on.Store(len(g.confirms) > 0 || g.link.Guard.Holds() || leftOver)
 	now := g.link
 	changed := now.Confirms != was.Confirms || now.ConfirmsFor != was.ConfirmsFor
 	if changed {

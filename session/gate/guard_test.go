@@ -53,3 +53,14 @@ func TestUnderAnOddGuardAConfirmOfADeletedVhostStaysHeld(t *testing.T) {
 	r.gate.Refresh(dataGroup)
 	r.wantHeard("the standby has neither the message nor the deletion")
 }
+
+func TestWhenFailoverEndsOnlyAPolicyKeepsTheGateUp(t *testing.T) {
+	for want, policy := range map[entry.GateState][]any{entry.GateOff: nil, entry.GateUp: {"link-confirm", "sync"}} {
+		r := newRig(t, policy...)
+		r.guard(1)
+		r.apply(r.data.Control(&entry.LinkGuard{Guard: entry.Guard{Number: 2, Off: true}}))
+		if r.pass(time.Second); r.state() != want {
+			t.Errorf("with the policy %v, the gate is %d", policy, r.state())
+		}
+	}
+}

@@ -76,7 +76,7 @@ type Config struct {
 	LinkTLSCA           string  `yaml:"link-tls-ca" as:"path"`
 
 	Witness          string `yaml:"witness"`
-	WitnessTokenFile string `yaml:"witness-token-file" as:"path"`
+	WitnessTokenFile string `yaml:"witness-token-file" as:"tokens"`
 	WitnessTLSCert   string `yaml:"witness-tls-cert" as:"path"`
 	WitnessTLSKey    string `yaml:"witness-tls-key" as:"path"`
 	WitnessTLSCA     string `yaml:"witness-tls-ca" as:"path"`

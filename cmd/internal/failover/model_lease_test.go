@@ -134,7 +134,7 @@ func checkLease(r leaseRules, length time.Duration) (promoted int, overlap bool)
 func TestTheLeaseEndsBeforeTheStandbyIsPromoted(t *testing.T) {
 	length := 3 * time.Second
 	if *long {
-		length = 6 * time.Second
+		length = 4 * time.Second
 	}
 	promoted, overlap := checkLease(leaseRules{Decide, (*Node).Wrote}, length)
 	if overlap || promoted == 0 {

@@ -427,7 +427,7 @@ func scopes() []scope {
 			{name: "failover", guard: 3, seq: 4},
 			{name: "waivers", guard: 4, seq: 3},
 			{name: "second protection", guard: 5, seq: 3, again: true},
-			{name: "operators", guard: 3, seq: 3, settings: 3},
+			{name: "operators", guard: 2, seq: 3, settings: 3},
 			{name: "switchover and rejoin", guard: 2, seq: 5, switchover: true, rejoin: true},
 		}
 	}

@@ -225,6 +225,10 @@ var states = []struct {
 		f.Link.Failover = &api.Promotion{At: 2e12, Groups: []api.PromotionGroup{{MissingSince: new(start.UnixMilli())}}}
 	}}},
 	{"split-brain!", "not confirmed", changes{policy(-1, false), standbyGone, on(2, func(f *Facts) { f.Link.SplitBrain = "not confirmed" })}},
+	{"exposed", "its summary", changes{exposed, standbyGone, policy(0, true)}},
+	{"failover-paused", "failover resume", changes{exposed, func(f *Facts) { f.Link.Automatic.Paused = true }}},
+	{"witness-silent", "etcd://w:1/mq cannot be used: its error", changes{witnessIs(api.WitnessUnreachable)}},
+	{"witness-rewound!", "failover enable", changes{witnessIs(api.WitnessRewound)}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
 	{"fenced!", "link cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
 	{"lost-tail!", "at least 1474 messages", changes{fenced, on(2, fenced, func(f *Facts) { f.Link.Unreplicated = 1474 })}},

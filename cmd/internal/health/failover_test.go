@@ -32,3 +32,13 @@ func TestEachStateOfAutomaticFailoverHasItsProblem(t *testing.T) {
 		}
 	}
 }
+
+func exposed(f *Facts) {
+	f.Link.Automatic = &api.Failover{Summary: "its summary", Since: f.Now.UnixMilli(), Witness: api.FailoverWitness{State: api.WitnessOK}}
+}
+
+func witnessIs(state string) func(*Facts) {
+	return func(f *Facts) {
+		f.Link.Automatic = &api.Failover{Protected: true, Witness: api.FailoverWitness{URL: "etcd://w:1/mq", State: state, Error: "its error"}}
+	}
+}

@@ -2,6 +2,7 @@ package witness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -10,10 +11,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 // answerBytesMax bounds an answer of the store.
@@ -55,7 +57,7 @@ func newClient(at location, o Options) (*client, error) {
 func tlsConfig(o Options) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if o.CA != "" {
-		pem, err := os.ReadFile(o.CA)
+		pem, err := textfile.ReadPEM(o.CA)
 		if err != nil {
 			return nil, fmt.Errorf("--witness-tls-ca: %w", err)
 		}
@@ -67,8 +69,10 @@ func tlsConfig(o Options) (*tls.Config, error) {
 		return config, nil
 	}
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(o.Cert, o.Key)
-		if err != nil {
+		cert, certErr := textfile.ReadPEM(o.Cert)
+		key, keyErr := textfile.ReadPEM(o.Key)
+		pair, err := tls.X509KeyPair(cert, key)
+		if err = cmp.Or(certErr, keyErr, err); err != nil {
 			return nil, fmt.Errorf("--witness-tls-cert and --witness-tls-key: %w", err)
 		}
 		return &pair, nil
@@ -82,7 +86,7 @@ func (c *client) token() (string, error) {
 	if c.tokenFile == "" {
 		return "", nil
 	}
-	b, err := os.ReadFile(c.tokenFile)
+	b, err := textfile.Read(c.tokenFile)
 	if err != nil {
 		return "", fmt.Errorf("--witness-token-file: %w", err)
 	}
