@@ -168,12 +168,13 @@ func (n *Node) Note(s *Site, now Time) Note {
 	return note
 }
 
-// HearStandby takes a standby's note on a primary node. It reports whether the sender is the
-// standby of the guard: the acknowledgements of any other do not extend the lease.
-func (n *Node) HearStandby(s *Site, note Note, at Time) (guarded bool) {
+// HearStandby takes a standby's note on a primary node. It reports whether the sender's
+// acknowledgements extend the lease: it is the standby of the guard, or the candidate for the next
+// guard, whose lease must be running before that guard is committed.
+func (n *Node) HearStandby(s *Site, note Note, at Time) (counts bool) {
 	n.Learn(s, note.Record, at)
 	top := s.top()
-	guarded = note.Cluster == top.Standby
+	guarded := note.Cluster == top.Standby
 	if top.Holds() && !guarded {
 		return false
 	}
@@ -184,7 +185,7 @@ func (n *Node) HearStandby(s *Site, note Note, at Time) (guarded bool) {
 		n.Peer, n.PeerAt, n.Steady = Note{Cluster: note.Cluster}, 0, 0
 	}
 	n.hear(note, at)
-	return guarded
+	return true
 }
 
 // HearPrimary takes the primary's note on a standby node, and reports whether to acknowledge it.

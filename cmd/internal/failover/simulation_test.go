@@ -60,6 +60,7 @@ type simulation struct {
 	until     [faultKinds][2]Time
 	events    []simEvent
 	calm      bool
+	quiet     Time // for how long the sites have been linked since the faults ended
 	violation string
 }
 
@@ -218,6 +219,8 @@ func (x *simulation) runNode(place, i int) (violation string) {
 			return "both sites serve"
 		}
 		x.work(c)
+	} else if current && !c.site.Stopped && !c.site.Standby && x.quiet > 15*time.Second {
+		return "the primary refuses clients although all is well"
 	}
 	if c.site.Standby && x.now/simStep%2 == 0 {
 		x.beat(place, n, 0)
@@ -334,6 +337,9 @@ func (x *simulation) audit() string {
 func (x *simulation) step() (violation string) {
 	x.now += simStep
 	x.disturb()
+	if x.quiet += simStep; !x.calm || !x.linked() {
+		x.quiet = 0
+	}
 	events := x.events
 	x.events = nil
 	for _, e := range events {

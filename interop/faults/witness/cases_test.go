@@ -109,6 +109,11 @@ func TestCase03ACutLinkOrADeadStandbyOnlyPausesConfirms(t *testing.T) {
 			if l.verify(); l.connections != 2 {
 				t.Errorf("two clients made %d connections", l.connections)
 			}
+			for _, n := range r.sites[first].Members() {
+				if strings.Contains(n.LogTail(1<<24), "refuses clients") {
+					t.Errorf("node %d lost its lease", n.ID)
+				}
+			}
 		})
 	}
 }

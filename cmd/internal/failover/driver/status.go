@@ -28,6 +28,7 @@ type history struct {
 	standby, protected bool
 	since              time.Time // when protected last changed
 	closed             failover.Time
+	leased             bool   // this process has had a lease
 	witness            string // its state
 	refused            string // why the last failed write did
 	refusedAt          failover.Time
@@ -194,7 +195,7 @@ func (d *Driver) report() {
 		h.counts.Failovers++
 	}
 	if refusal == nil {
-		h.closed = 0
+		h.closed, h.leased = 0, h.leased || d.node.Lease != 0
 	} else if now-h.closed >= closeInterval {
 		h.closed = now
 	}
@@ -222,6 +223,7 @@ func (d *Driver) announce(was, is *history, f *api.Failover, refusal error) {
 		d.o.Audit("failover_exposed", f.Summary)
 	}
 	switch {
+	case !was.leased: // the node is starting
 	case is.closed != 0 && was.closed == 0:
 		log.Warn("automatic failover: this node refuses clients", "reason", refusal)
 		d.o.Audit("failover_lease_ended", refusal.Error())
