@@ -1,9 +1,11 @@
 package endpoint
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,6 +67,9 @@ type Status struct {
 	Blocked  atomic.Bool   // publishes are kept back
 	Channels atomic.Int32  // that are open
 	FrameMax atomic.Uint32 // as agreed
+
+	// ClosedByClient is set when the client has begun an orderly close.
+	ClosedByClient atomic.Bool
 
 	pacer pacing.Pacer
 	owed  uint64 // the reader's
@@ -184,18 +189,26 @@ func (c *Conn) expire() {
 	c.expiring.Do(func() { time.AfterFunc(c.opts.CloseTimeout, func() { c.contained(c.end) }) })
 }
 
-// part lets the last frames out, and the client read them: to close a socket with unread input would reset it.
+// part writes the last frames and reads until the client closes the socket or CloseTimeout ends:
+// closing a socket with unread input would reset it.
+//
+// The side that began the close also ends the stream first. A client that closes in order would
+// take an end of stream directly after the reply for a lost connection (amqp091-go does).
 func (c *Conn) part() {
 	c.expire()
 	c.out.finish()
 	<-c.written
-	if w, ok := c.nc.(interface{ CloseWrite() error }); ok {
+	if !c.status.ClosedByClient.Load() {
+		w, ok := c.nc.(interface{ CloseWrite() error })
+		if !ok {
+			return
+		}
 		_ = w.CloseWrite()
-	} else {
-		return
 	}
-	_ = c.nc.SetReadDeadline(time.Now().Add(c.opts.CloseTimeout))
-	_, _ = io.Copy(io.Discard, c.nc)
+	for err := os.ErrDeadlineExceeded; errors.Is(err, os.ErrDeadlineExceeded); { // Call interrupts a read
+		_ = c.nc.SetReadDeadline(time.Time{})
+		_, err = io.Copy(io.Discard, c.nc)
+	}
 }
 
 // Events takes what the machine told. It never blocks.

@@ -107,8 +107,8 @@ type Options struct {
 	LoginDelay       time.Duration // before a refused login is answered; 500 ms
 	OccupiedWait     time.Duration // that a declaration waits for an occupied queue at most; 10 s
 
-	Product     string // "Understudy"
-	Version     string
+	Product     string // "RabbitMQ"; see Identity
+	Version     string // of this program
 	Platform    string
 	ClusterName func() string
 	// Announce sends a message of the broker's own to a queue, soon; may be nil. It must not block.
@@ -131,7 +131,7 @@ func (o *Options) EnsureDefaults() {
 	defaults(&o.CloseTimeout, 3*time.Second)
 	defaults(&o.LoginDelay, 500*time.Millisecond)
 	defaults(&o.OccupiedWait, 10*time.Second)
-	defaults(&o.Product, "Understudy")
+	defaults(&o.Product, compatibleProduct)
 	defaults(&o.Platform, "Go")
 	if o.Occupied == nil {
 		o.Occupied = func(string, string) func(context.Context) { return nil }
@@ -159,6 +159,22 @@ func (o *Options) EnsureDefaults() {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+}
+
+// The product and version whose behaviour the endpoints match. The version has no suffix, because
+// some clients cannot parse one (kombu).
+const (
+	compatibleProduct = "RabbitMQ"
+	compatibleVersion = "4.3.5"
+)
+
+// Identity returns the product and version that clients of every protocol are told. Clients choose
+// features by both, so the product RabbitMQ always has a version of RabbitMQ.
+func (o *Options) Identity() (product, version string) {
+	if o.Product == compatibleProduct {
+		return compatibleProduct, compatibleVersion
+	}
+	return o.Product, o.Version
 }
 
 func defaults[T comparable](field *T, value T) {

@@ -13,15 +13,17 @@ const (
 	Plain    = "PLAIN"
 	AMQPlain = "AMQPLAIN"
 	External = "EXTERNAL"
+	// Anonymous logs in as guest with the password guest, so it fails wherever that login fails.
+	Anonymous = "ANONYMOUS"
 )
 
 // Mechanisms is what a server offers, in the form of connection.start: separated by spaces. EXTERNAL is for clients whose
 // certificate says who they are.
 func Mechanisms(certified bool) string {
 	if certified {
-		return Plain + " " + AMQPlain + " " + External
+		return Plain + " " + AMQPlain + " " + Anonymous + " " + External
 	}
-	return Plain + " " + AMQPlain
+	return Plain + " " + AMQPlain + " " + Anonymous
 }
 
 // ErrMechanism says that a mechanism is not offered.
@@ -44,6 +46,8 @@ func Parse(mechanism string, response []byte, certified bool) (Credentials, erro
 		if certified {
 			return Credentials{External: true}, nil
 		}
+	case Anonymous:
+		return Credentials{User: "guest", Password: "guest"}, nil
 	case Plain:
 		return plain(response)
 	case AMQPlain:

@@ -53,7 +53,7 @@ func TestExternalIsForClientsWithACertificate(t *testing.T) {
 			t.Errorf("response %q: %+v, %v", response, got, err)
 		}
 	}
-	if with, without := Mechanisms(true), Mechanisms(false); with != "PLAIN AMQPLAIN EXTERNAL" || without != "PLAIN AMQPLAIN" {
+	if with, without := Mechanisms(true), Mechanisms(false); with != "PLAIN AMQPLAIN ANONYMOUS EXTERNAL" || without != "PLAIN AMQPLAIN ANONYMOUS" {
 		t.Errorf("offered %q with a certificate, %q without", with, without)
 	}
 }

@@ -71,18 +71,70 @@ func TestBigFramesKeepEveryBound(t *testing.T) {
 	begun := func(c uint16, frames int) []byte {
 		return slices.Concat(frame(c, &wire.BasicPublish{}), header(c, 6*size+1), bytes.Repeat(wire.AppendBody(nil, c, make([]byte, size)), frames))
 	}
+	var channels []uint16
+	var tooMany []byte
+	for c := uint16(1); c <= assemblies+1; c++ {
+		channels, tooMany = append(channels, c), append(tooMany, begun(c, 6)...)
+	}
 	for text, in := range map[string][]byte{
 		"but the content header announced": begun(1, 7),
-		"incomplete messages":              slices.Concat(begun(1, 6), begun(2, 6), begun(3, 6), begun(4, 6), begun(5, 1)),
+		"incomplete messages":              tooMany,
 		"expected method frame":            wire.AppendBody(nil, 1, make([]byte, size)),
 		"expected content body":            wire.AppendHeader(begun(1, 1), 1, classBasic, 1, make([]byte, size)),
 		"CHANNEL_ERROR":                    wire.AppendBody(nil, 900, make([]byte, size)),
 		"FRAME_ERROR":                      wire.AppendBody(begun(1, 1), 1, make([]byte, 2*size)),
 	} {
-		g := opened(t, 1, 2, 3, 4, 5)
+		g := opened(t, channels...)
 		g.opts.MaxMessageBytes = 6*size + 1
 		if got := g.in(in); len(got) != 1 || !strings.Contains(got[0], text) {
 			t.Errorf("%q, want %q", got, text)
 		}
+	}
+}
+
+// counting is a session that counts the bytes of each channel's fragments and publishes.
+type counting struct {
+	endpoint.Session
+	bytes     map[uint16]int
+	published int
+}
+
+func (c *counting) Fragment(channel uint16, piece []byte) { c.bytes[channel] += len(piece) }
+
+func (c *counting) FragmentOf(channel uint16, pieces [][]byte) {
+	c.Fragment(channel, slices.Concat(pieces...))
+}
+
+func (c *counting) Publish(channel uint16, _, _ bool, rec *message.Record) {
+	if c.bytes[channel]+len(rec.Body) == int(rec.BodySize) {
+		c.published++
+	}
+}
+
+func TestManyChannelsInterleaveLargeMessagesInBoundedMemory(t *testing.T) {
+	const piece, size = 4000, 150 * 4000
+	var channels []uint16
+	for c := range uint16(assemblies) {
+		channels = append(channels, c+1)
+	}
+	g := opened(t, channels...)
+	g.opts.MaxMessageBytes = size
+	counted := &counting{Session: g.session, bytes: map[uint16]int{}}
+	g.recv.session.Session = counted
+	for _, c := range channels {
+		g.in(frame(c, &wire.BasicPublish{}), header(c, size))
+	}
+	for range size / piece {
+		buffered := 0
+		for _, c := range channels {
+			want(t, "frames", g.in(wire.AppendBody(nil, c, make([]byte, piece))))
+			buffered += len(g.recv.channels[c].content.body)
+		}
+		if limit := assembliesBuffered*size + len(channels)*uncopiedFrameBytes; buffered > limit {
+			t.Fatalf("%d bytes are buffered, want at most %d", buffered, limit)
+		}
+	}
+	if counted.published != len(channels) {
+		t.Errorf("%d whole messages, want %d", counted.published, len(channels))
 	}
 }

@@ -56,7 +56,7 @@ type Options struct {
 	Flow         *session.Flow
 
 	MaxMessageBytes  uint64
-	AssemblyBytes    uint64        // ignored: unfinished messages may take 4 x MaxMessageBytes
+	AssemblyBytes    uint64        // ignored: incomplete messages buffer about 4 x MaxMessageBytes
 	ChannelMax       uint16        // proposed to clients; 2047, which is also the maximum
 	FrameMax         uint32        // proposed to clients; 131072, which is also the maximum
 	Heartbeat        time.Duration // proposed to clients, in whole seconds; 60 s
@@ -79,7 +79,7 @@ func (o *Options) EnsureDefaults() {
 	e := o.endpoint()
 	*o = Options{
 		Attach: o.Attach, Authenticate: e.Authenticate, Certified: e.Certified, Occupied: e.Occupied, Flow: e.Flow,
-		MaxMessageBytes: e.MaxMessageBytes, AssemblyBytes: assemblies * e.MaxMessageBytes,
+		MaxMessageBytes: e.MaxMessageBytes, AssemblyBytes: assembliesBuffered * e.MaxMessageBytes,
 		ChannelMax: cmp.Or(o.ChannelMax, channelMax), FrameMax: cmp.Or(o.FrameMax, frameMax), Heartbeat: cmp.Or(o.Heartbeat, heartbeatInterval),
 		HandshakeTimeout: e.HandshakeTimeout, CloseTimeout: e.CloseTimeout, LoginDelay: e.LoginDelay, OccupiedWait: e.OccupiedWait,
 		Product: e.Product, Version: e.Version, Platform: e.Platform,

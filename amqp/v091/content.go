@@ -11,8 +11,11 @@ const (
 	classBasic = 60
 	// fragmentBytes is the largest body, or piece of one, in a single command.
 	fragmentBytes = 512 << 10
-	// assemblies limits a connection's incomplete messages, in multiples of the maximum size.
-	assemblies = 4
+	// assemblies limits a connection's incomplete messages, in multiples of the maximum size. Most
+	// of their bytes are in the log, as fragments.
+	assemblies = 50
+	// assembliesBuffered is the part of assemblies above which channels buffer no whole fragments.
+	assembliesBuffered = 4
 	// emptyFramesMax limits the empty body frames of one message, which make no progress.
 	emptyFramesMax = 16
 	// namesKeptBytes limits the scratch space that a channel keeps between messages.
@@ -194,6 +197,9 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	}
 	if a.received == a.size {
 		r.finishPublish(ch, a.body)
+	} else if len(a.body) >= uncopiedFrameBytes && r.content.bytes > assembliesBuffered*r.opts.MaxMessageBytes {
+		r.session.Fragment(ch.number, a.body)
+		a.fragmented, a.body = true, nil
 	}
 	return nil
 }

@@ -40,13 +40,15 @@ func (r *receiver) serverProperties() message.Table {
 	} {
 		capabilities = append(capabilities, message.Field{Key: name, Value: true})
 	}
+	product, version := r.opts.Identity()
 	return message.Table{
 		{Key: "capabilities", Value: capabilities},
 		{Key: "cluster_name", Value: r.opts.ClusterName()},
 		{Key: "information", Value: "https://github.com/understudy-mq/understudy"},
 		{Key: "platform", Value: r.opts.Platform},
-		{Key: "product", Value: r.opts.Product},
-		{Key: "version", Value: r.opts.Version},
+		{Key: "product", Value: product},
+		{Key: "understudy", Value: r.opts.Version},
+		{Key: "version", Value: version},
 		{Key: "x-session-version", Value: int32(1)},
 	}
 }

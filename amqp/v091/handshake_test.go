@@ -19,7 +19,7 @@ func TestHandshakeOfAClientOpensTheConnection(t *testing.T) {
 	g := newRig(t)
 	g.recv.Start()
 	start := strings.Join(g.frames(), "\n")
-	for _, part := range []string{"ConnectionStart VersionMinor=9", `Mechanisms="PLAIN AMQPLAIN"`, `Locales="en_US"`, "authentication_failure_close", "Understudy"} {
+	for _, part := range []string{"ConnectionStart VersionMinor=9", `Mechanisms="PLAIN AMQPLAIN ANONYMOUS"`, `Locales="en_US"`, "authentication_failure_close", "RabbitMQ"} {
 		if !strings.Contains(start, part) {
 			t.Errorf("connection.start lacks %s: %s", part, start)
 		}
@@ -179,7 +179,7 @@ func TestExternalLogsInWhoTheCertificateNames(t *testing.T) {
 	g := newRig(t)
 	g.cert = "O=org,CN=bob"
 	g.recv.Start()
-	if start := strings.Join(g.frames(), ""); !strings.Contains(start, `Mechanisms="PLAIN AMQPLAIN EXTERNAL"`) {
+	if start := strings.Join(g.frames(), ""); !strings.Contains(start, `Mechanisms="PLAIN AMQPLAIN ANONYMOUS EXTERNAL"`) {
 		t.Errorf("offered: %s", start)
 	}
 	want(t, "start-ok", g.in(frame(0, &wire.ConnectionStartOk{Mechanism: "EXTERNAL", Response: []byte("\x00*\x00*")})),

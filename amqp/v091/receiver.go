@@ -327,6 +327,7 @@ func (r *receiver) closedByClient(m *wire.ConnectionClose) {
 		}
 		r.session.End()
 	}
+	r.shared.ClosedByClient.Store(true)
 	r.out.Notify(&wire.ConnectionCloseOk{})
 	r.phase = finished
 }

@@ -112,7 +112,10 @@ func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
 // lead finds out where a link leads, and has its answer say so.
 func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	if l.publisher {
-		return l.leadTo(x, answer)
+		if f := l.leadTo(x, answer); f != nil {
+			return f
+		}
+		return r.mayPublish(&l.at)
 	}
 	if x.Source == nil {
 		return r.lookUp(l, answer)
@@ -124,6 +127,18 @@ func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	f := r.readSource(l, &source)
 	answer.Source = wire.Append(nil, &source)
 	return f
+}
+
+// mayPublish refuses a sender whose target would refuse every message, so that an application
+// learns of a missing permission when it starts. Each message is checked again.
+func (r *receiver) mayPublish(at *place) *fault {
+	if at.management || at.coordinator || at.byTo || at.bySubject {
+		return nil
+	}
+	if text := r.session.Forbids(&message.Record{Exchange: []byte(at.exchange), RoutingKey: []byte(at.key)}); text != "" {
+		return refuse(unauthorized, "%s", text)
+	}
+	return nil
 }
 
 func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {

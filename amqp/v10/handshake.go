@@ -25,22 +25,13 @@ const (
 	loginUncertain = 4 // it may be tried again
 )
 
-// anonymous is who a client is that does not say: the user that everybody's password is known of, which may log in from
-// the same machine alone. Where that has another password, or is gone, there are no such clients.
-var anonymous = sasl.Credentials{User: "guest", Password: "guest"}
-
-const mechanismAnonymous = "ANONYMOUS"
-
-// apiVersion is the version of RabbitMQ whose behaviour over AMQP 1.0 is met. Its client libraries look for it.
-const apiVersion = "4.3.5"
-
 // Start implements endpoint.Receiver.
 func (r *receiver) Start() {
 	if r.phase == awaitOpen {
 		r.out.Notify(rawNotice(Header))
 		return
 	}
-	names := []amqp10.Symbol{sasl.Plain, mechanismAnonymous}
+	names := []amqp10.Symbol{sasl.Plain, sasl.Anonymous}
 	if r.world.Certified() {
 		names = append(names, sasl.External)
 	}
@@ -57,10 +48,7 @@ func (r *receiver) login(code wire.Code, list []byte) *fault {
 	if err := wire.DecodeList(list, &x); err != nil {
 		return malformed(err)
 	}
-	credentials, err := anonymous, error(nil)
-	if x.Mechanism != mechanismAnonymous {
-		credentials, err = sasl.Parse(string(x.Mechanism), x.Response, r.world.Certified())
-	}
+	credentials, err := sasl.Parse(string(x.Mechanism), x.Response, r.world.Certified())
 	if err == nil {
 		r.user, err = r.world.Login(credentials)
 	} else {
@@ -100,6 +88,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 		return malformed(err)
 	}
 	if r.user == "" {
+		anonymous, _ := sasl.Parse(sasl.Anonymous, nil, false) // never fails
 		name, err := r.world.Login(anonymous)
 		if err != nil {
 			return refuse(unauthorized, "authentication is required (use SASL): %v", err)
@@ -151,11 +140,12 @@ func about(grant session.Grant) amqp10.Map {
 // opened is our open. Behind a refusal it says that no connection comes of it.
 func (r *receiver) opened(failed bool) *wire.Open {
 	symbol := func(key string, value any) amqp10.Pair { return amqp10.Pair{Key: amqp10.Symbol(key), Value: value} }
+	product, version := r.opts.Identity()
 	x := &wire.Open{
 		ContainerID: r.opts.ClusterName(), MaxFrameSize: frameMax, ChannelMax: channelMax, IdleTimeOut: wire.Some(uint32(idleTimeOut.Milliseconds())),
 		OfferedCapabilities: []amqp10.Symbol{"ANONYMOUS-RELAY"},
 		Properties: amqp10.Map{
-			symbol("product", "RabbitMQ"), symbol("version", apiVersion+"+understudy."+r.opts.Version), symbol("platform", r.opts.Platform),
+			symbol("product", product), symbol("version", version), symbol("platform", r.opts.Platform),
 			symbol("node", r.opts.ClusterName()), symbol("understudy", r.opts.Version),
 		},
 	}

@@ -210,6 +210,7 @@ func (r *receiver) closed() {
 			}
 		}
 		r.session.End()
+		r.shared.ClosedByClient.Store(true)
 		r.out.Notify(closeNotice{&wire.Close{}})
 	}
 	r.phase = finished

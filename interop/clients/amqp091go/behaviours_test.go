@@ -43,7 +43,7 @@ func TestBehaviours(t *testing.T) {
 		{"purge, if-unused and if-empty", purgeAndConditions},
 		{"exchanges bound to exchanges", exchangeToExchange},
 		{"100,000 messages wait and are consumed in order", backlog},
-		{"the product is Understudy", product},
+		{"the product is RabbitMQ", product},
 	})
 }
 
@@ -523,8 +523,8 @@ func backlog(t *testing.T, b broker) {
 
 func product(t *testing.T, b broker) {
 	props := b.connect(t).Properties
-	if props["product"] != "Understudy" && os.Getenv(otherBroker) == "" {
-		t.Errorf("product %v", props["product"])
+	if props["product"] != "RabbitMQ" || props["understudy"] == nil && os.Getenv(otherBroker) == "" {
+		t.Errorf("server properties %v", props)
 	}
 	able, _ := props["capabilities"].(amqp.Table)
 	for _, name := range []string{"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify", "per_consumer_qos", "authentication_failure_close"} {

@@ -71,8 +71,7 @@ func TestReadmeNamesEveryListedTest(t *testing.T) {
 	}
 }
 
-// copyModule copies the client's module and tells it what it takes for fixed: the port of the HTTP API, and that the
-// tests which do nothing unless the product is RabbitMQ are meant for us too.
+// copyModule copies the client's module and patches the port of the HTTP API.
 func copyModule(t *testing.T, node *harness.Node) string {
 	t.Helper()
 	module := "github.com/rabbitmq/amqp091-go"
@@ -93,9 +92,7 @@ func copyModule(t *testing.T, node *harness.Node) string {
 	}
 	replace(t, to, "recovery_test.go", `"15672"`, `"`+port+`"`)
 	replace(t, to, "internal/utils/http.go", "localhost:15672", "127.0.0.1:"+port)
-	replace(t, to, "integration_test.go", `server == "RabbitMQ"`, `server == "Understudy"`)
 	replace(t, to, "integration_test.go", "j < 10000;", fmt.Sprintf("j < %d;", programs.ChannelsInTurn))
-	replace(t, to, "integration_test.go", `product.(string) == "RabbitMQ"`, `product.(string) == "Understudy"`)
 	return to
 }
 

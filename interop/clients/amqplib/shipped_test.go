@@ -50,7 +50,7 @@ func TestShippedTestsOfAmqplibPass(t *testing.T) {
 	t.Logf("%d shipped tests pass", passed)
 }
 
-// copyPackage copies the package and tells it what it takes for fixed: the port and the product's name.
+// copyPackage copies the package and patches its default port.
 func copyPackage(t *testing.T, modules string, node *harness.Node) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -58,7 +58,6 @@ func copyPackage(t *testing.T, modules string, node *harness.Node) string {
 		t.Fatal(err)
 	}
 	replace(t, filepath.Join(dir, "lib", "connect.js"), "5672", port(t, node))
-	replace(t, filepath.Join(dir, "test", "connect.test.js"), "'RabbitMQ'", "'Understudy'")
 	return dir
 }
 

@@ -73,3 +73,9 @@ func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
 		worker.Ends()
 	}
 }
+
+// Celery 5.7 stalls behind delayed tasks with RabbitMQ too, so this test uses 5.5.
+func TestCeleryRunsATaskBehindTenWithACountdown(t *testing.T) {
+	older := programs.Python(t, "celery-5.5.3-5.5.4", "celery==5.5.3", "kombu==5.5.4")
+	older.Start(t, []string{"AMQP_URL=" + programs.Broker(t)}, "celery-countdown").Says("ran at once")
+}
