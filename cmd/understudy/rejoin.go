@@ -31,12 +31,21 @@ type rejoin struct {
 	seed, json  bool
 }
 
+// offlineRejoinFlags select the rejoin of a stopped node.
+var offlineRejoinFlags = []string{"data", "source", "seed", "link-token-file", "link-tls-ca", "link-tls-cert", "link-tls-key"}
+
 func rejoinCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "rejoin --data DIR --source HOST:LINKPORT,... --link-token-file FILE",
-		Short: "Prepare a stopped node of a former primary to become a standby of the new primary",
-		Long: `Prepare a stopped node of a former primary to become a standby of the new primary. The new primary must
-serve replication (--link-serve-token-file).
+		Use:   "rejoin [--data DIR --source HOST:LINKPORT,... --link-token-file FILE]",
+		Short: "Make a former primary the standby of the new primary",
+		Long: `Make a former primary the standby of the new primary, after a switchover or failover.
+
+Without --data and --source, send it to the new primary (--admin-url) while both clusters run. The nodes
+of the former primary rejoin inside their processes, and the command returns when all are voters of the
+new standby. Both sites need a link port with --link-fence-token-file. Each node exports its unreplicated
+messages to lost-tail-ID.jsonl in its data directory, and keeps its old data in former/ID for 7 days.
+
+With --data and --source, it prepares one stopped node instead, as follows.
 
 If possible, the node is rewound: its state at the promotion is rebuilt from its own disk and verified
 against the new primary, so that only later changes are replicated. This requires that the node's log
@@ -57,9 +66,14 @@ are printed. If it is interrupted, run it again.`,
 	f.StringVar(&j.tls.Cert, "link-tls-cert", "", "client certificate (PEM)")
 	f.StringVar(&j.tls.Key, "link-tls-key", "", "private key of --link-tls-cert (PEM)")
 	f.BoolVar(&j.seed, "seed", false, "do not rewind the node; start from an initial snapshot of the new primary")
-	f.BoolVar(&j.json, "json", false, "print JSON")
+	c := &client{}
+	c.flags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		j.data = filepath.Clean(*data)
+		if !slices.ContainsFunc(offlineRejoinFlags, f.Changed) {
+			c.out, c.progress, c.status = cmd.OutOrStdout(), cmd.ErrOrStderr(), reporterFor(cmd)
+			return c.rejoinRunning(cmd.Context())
+		}
+		j.data, j.json = filepath.Clean(*data), c.json
 		if err := j.check(*sources); err != nil {
 			return usageError{err}
 		}

@@ -91,28 +91,50 @@ func serve(cfg config.Config, warnings []string, restless error) error {
 		debug.SetMemoryLimit(int64(limit)) // collect garbage before it raises the alarm
 	}
 	signals := stops()
-	n, err := start(cfg, logger, signals)
-	if errors.As(err, new(definitions.Faults)) || errors.As(err, new(config.Faults)) {
-		return usageError{err}
+	for {
+		n, err := start(cfg, logger, signals)
+		if errors.As(err, new(definitions.Faults)) || errors.As(err, new(config.Faults)) {
+			return usageError{err}
+		}
+		if err != nil {
+			return err
+		}
+		if rejoining := awaitStop(n, signals); !rejoining {
+			tell(needs(cfg.Drain()+heraldMore) + "STOPPING=1")
+			return drain(n, cfg, signals, logger)
+		}
+		if err := stopToRejoin(n); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
+}
+
+// awaitStop announces the node once it serves. It returns at a signal, or with true when the node
+// has to start again as a standby.
+func awaitStop(n *node.Node, signals <-chan os.Signal) (rejoining bool) {
 	up, ends := context.WithCancel(context.Background())
 	defer ends()
 	go herald(up, n)
-	select {
-	case <-n.Started():
-		fmt.Println("ready:", n.Describe())
-		if os.Getenv("GOMAXPROCS") == "" {
-			go fitProcessors(up)
+	for started := n.Started(); ; started = nil {
+		select {
+		case <-started:
+			fmt.Println("ready:", n.Describe())
+			if os.Getenv("GOMAXPROCS") == "" {
+				go fitProcessors(up)
+			}
+		case <-signals:
+			return false
+		case <-n.Rejoining():
+			return true
 		}
-		<-signals
-	case <-signals:
 	}
-	ends()
-	tell(needs(cfg.Drain()+heraldMore) + "STOPPING=1")
-	return drain(n, cfg, signals, logger)
+}
+
+// stopToRejoin stops a node completely. If that fails the process ends, and its next start rejoins.
+func stopToRejoin(n *node.Node) error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return n.Stop(ctx)
 }
 
 // echo is the time in which a further signal counts as a duplicate. Some supervisors signal both
@@ -166,7 +188,9 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 		return nil, err
 	}
 	unkept := keepCrashes(fs, cfg.Data, logger)
-	n, err := node.Start(ctx, withFaults(node.Options{Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer}))
+	n, err := node.Start(ctx, withFaults(node.Options{
+		Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
+	}))
 	if err == nil && unkept != nil { // otherwise err reports the directory's fault
 		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)
 	}

@@ -31,6 +31,7 @@ var told = map[string]string{
 	"/api/groups":                       "each Raft group's leader, progress and fingerprint",
 	"/api/status":                       "the [verdict](monitoring.md): role, quorum, node states, replication lag and problems",
 	"/api/upgrade":                      "each node's version, and the deadline for a downgrade",
+	"/api/link/rejoin":                  "makes the former primary a standby, and reports how far it is",
 	"/api/upgrade/finish":               "finalizes the upgrade",
 	"/api/sessions":                     "named sessions",
 	"/api/sessions/{vhost}":             "a vhost's named sessions",
@@ -89,7 +90,7 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 	h.o.Link = nil // a route that is let in to it shows by what it says
 	open := h.openRoutes()
 	own, known := map[string][]route{}, map[string][]route{}
-	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.upgradeRoutes()) {
+	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes()) {
 		switch {
 		case strings.HasPrefix(r.path, "/static/"): // what the web page consists of
 		case inRabbitMQ(t, r.path):
@@ -173,7 +174,7 @@ var (
 
 func TestTheManualInventsNoRoute(t *testing.T) {
 	h := (&fake{}).handler()
-	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.upgradeRoutes(), referenceRoutes(t))
+	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), referenceRoutes(t))
 	for page, text := range manual.Pages(t) {
 		for _, m := range routeInText.FindAllStringSubmatch(text, -1) {
 			segments, _ := segmentsOf(variable.ReplaceAllString(placeholder.ReplaceAllString(m[1], "/x"), "x"))

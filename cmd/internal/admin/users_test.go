@@ -79,6 +79,7 @@ func TestTagsSayWhatACallerMayDo(t *testing.T) {
 		{"GET", "/api/nodes", []string{api.TagMonitoring}},
 		{"GET", "/api/groups", []string{api.TagMonitoring}},
 		{"GET", "/api/upgrade", []string{api.TagMonitoring}},
+		{"POST", "/api/link/rejoin", nil},
 		{"POST", "/api/upgrade/finish", nil},
 		{"GET", "/api/users", nil},
 		{"GET", "/api/permissions", nil},

@@ -102,5 +102,7 @@ const (
 	ProblemConfirmsBlocked    = "confirms-blocked"
 	ProblemConfirmsDegraded   = "confirms-degraded"
 	ProblemFenced             = "fenced"
+	ProblemRejoinBlocked      = "rejoin-blocked"
+	ProblemLostTailFile       = "lost-tail-file"
 	ProblemLostTail           = "lost-tail"
 )

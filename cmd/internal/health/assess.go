@@ -24,7 +24,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups,
-	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover,
+	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, blockedRejoin, lostTailFiles,
 }
 
 // Assess returns the verdict on a cluster as one of its nodes knows it.

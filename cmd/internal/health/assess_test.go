@@ -229,6 +229,8 @@ var states = []struct {
 	{"failover-paused", "failover resume", changes{exposed, func(f *Facts) { f.Link.Automatic.Paused = true }}},
 	{"witness-silent", "etcd://w:1/mq cannot be used: its error", changes{witnessIs(api.WitnessUnreachable)}},
 	{"witness-rewound!", "failover enable", changes{witnessIs(api.WitnessRewound)}},
+	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) { f.Rejoin = api.Rejoin{State: api.RejoinBlocked, Reason: "wrong token"} }}},
+	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
 	{"fenced!", "link cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
 	{"lost-tail!", "at least 1474 messages", changes{fenced, on(2, fenced, func(f *Facts) { f.Link.Unreplicated = 1474 })}},

@@ -21,6 +21,10 @@ type Facts struct {
 
 	Cluster
 	Link Link
+	// Rejoin is the state of the former primary's rejoin, and LostTails are the paths of the files
+	// that this node exported when it rejoined.
+	Rejoin    api.Rejoin
+	LostTails []string
 
 	Memory, Disk Resource
 	ReadOnly     string // why the node cannot write; empty if it can

@@ -87,6 +87,8 @@ var kinds = map[string]kind{
 	api.ProblemFailoverPaused:     {ownView: true},
 	api.ProblemWitnessSilent:      {delay: settle, common: true, relayed: true},
 	api.ProblemWitnessRewound:     {common: true, relayed: true},
+	api.ProblemRejoinBlocked:      {delay: settle, ownView: true, explains: []string{api.ProblemStandbyAbsent}},
+	api.ProblemLostTailFile:       {common: true, acceptable: true},
 	api.ProblemSplitBrain: {explains: slices.Concat(unconfirmed, []string{
 		api.ProblemLostTail, api.ProblemConfirmsBlocked, api.ProblemConfirmsDegraded,
 	})},

@@ -48,6 +48,9 @@ func (c *Cluster) facts() *health.Facts {
 	if full, why := c.raft.ReadOnly(); full {
 		f.ReadOnly = why
 	}
+	if c.o.Rejoin != nil {
+		f.Rejoin, f.LostTails = c.o.Rejoin()
+	}
 	if c.o.BackupAge != nil {
 		f.BackupAge = c.o.BackupAge()
 	}

@@ -43,6 +43,8 @@ type Options struct {
 	// AwaitStandby returns once the standby has the group's present state, if the vhost's policy
 	// asks for that. May be nil.
 	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
+	// Rejoin returns the state of a rejoin, and this node's exported lost tails. May be nil.
+	Rejoin func() (api.Rejoin, []string)
 	// BackupAge returns the age of the last good backup in seconds, nil for none. May be nil.
 	BackupAge func() *float64
 	// Of this node:

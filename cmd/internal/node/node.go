@@ -27,6 +27,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
@@ -60,6 +61,9 @@ type Options struct {
 	Newer uint64
 	// Wall is this node's contribution to cluster time; nil is the system clock.
 	Wall func() time.Time
+	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
+	Export      rejoin.Export
+	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter
 
 	BeforeCommand func(rest []byte) // set by tests, to make a group panic or stall
 }
@@ -97,6 +101,7 @@ type Node struct {
 	gate       *gate.Gate
 
 	management *management.Cluster
+	rejoin     *rejoin.Service
 	tasks
 
 	adminTLS       *tls.Config // nil: the admin port is plain
@@ -130,6 +135,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return nil, err
+	}
+	if err := rejoin.Prepare(ctx, dir, &o.Config, o.Export, o.Logger); err != nil {
+		return nil, errors.Join(err, dir.Close())
 	}
 	n := newNode(o, dir)
 	n.findPlace(ctx)
@@ -188,7 +196,7 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openClients(); err != nil {
 		return err
 	}
-	if err := n.openBridges(); err != nil {
+	if err := errors.Join(n.openBridges(), n.openRejoin()); err != nil {
 		return err
 	}
 	n.backedUp.load()
@@ -337,6 +345,9 @@ func (n *Node) startRaft(listen string) error {
 				return answer
 			}
 			if answer, about := n.backedUp.answer(question); about {
+				return answer
+			}
+			if answer, about := n.rejoin.Answer(question); about {
 				return answer
 			}
 			return n.management.Answer(question)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -32,6 +33,9 @@ func (n *Node) openSite() {
 			if n.clients != nil {
 				n.clients.CloseAll(reason)
 			}
+		},
+		Routes: func() map[string]http.HandlerFunc {
+			return map[string]http.HandlerFunc{rejoin.Pattern: n.rejoin.ServeHTTP}
 		},
 		Serve: func(h http.Handler, secure *tls.Config) *http.Server {
 			return n.serveHTTP(protocolLink, h, secure, n.shares.Link)

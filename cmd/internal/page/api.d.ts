@@ -793,6 +793,12 @@ declare namespace api {
   interface NewLimit {
     value: number | null;
   }
+  interface Rejoin {
+    state: string;
+    reason?: string;
+    former?: string;
+    standby?: string;
+  }
   interface Route {
     queues: string[];
     exchanges: string[];

@@ -43,6 +43,9 @@ func (s *Site) serveLink() error {
 		}
 	}
 	s.source = source.New(o)
+	for pattern, handler := range s.o.Routes() {
+		s.source.HandleFencing(pattern, handler)
+	}
 	s.server = s.o.Serve(s.source, secure)
 	return nil
 }

@@ -69,21 +69,28 @@ var ErrLagged = errors.New("this node was lagging when its cluster was lost")
 // cluster's. The former directory keeps its content, and o.To appears only when it is complete.
 // Errors: ErrNoRewind; ErrLagged; temporary ones, such as an unreachable cluster or a full disk.
 func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
-	secure, err := ClientTLS(o.TLS, o.Logger)
+	standby := uuid.NewString()
+	told, err := AskCuts(ctx, o, standby)
 	if err != nil {
 		return nil, err
 	}
-	standby := uuid.NewString()
+	return RewindTo(ctx, o, standby, told)
+}
+
+// AskCuts asks the promoted cluster where the former primary was cut, and makes it retain its log
+// for the standby with the given id. Errors other than ErrNoRewind are temporary.
+func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, error) {
+	secure, err := ClientTLS(o.TLS, o.Logger)
+	if err != nil {
+		return link.Cuts{}, err
+	}
 	told, err := link.AskCuts(ctx, link.SeedOptions{
 		Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: ReaderName(standby), Standby: standby,
 	}, o.Dir.Identity().ClusterID)
 	if errors.Is(err, link.ErrRefused) {
 		err = fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return RewindTo(ctx, o, standby, told)
+	return told, err
 }
 
 // RewindTo is Rewind with the promoted cluster's answer at hand. standby is the new cluster id.

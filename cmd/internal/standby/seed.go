@@ -63,6 +63,11 @@ func writeSeed(dir *datadir.Dir, r *Seed) error {
 	return nil
 }
 
+// ExpectSeed makes FetchSeed download an initial snapshot for the standby with the given id.
+func ExpectSeed(dir *datadir.Dir, standby string) error {
+	return writeSeed(dir, &Seed{Standby: standby})
+}
+
 // seeded returns a group's first position, if the directory started from an initial snapshot.
 func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 	r, err := readSeed(dir)

@@ -54,6 +54,8 @@ type Options struct {
 	Audit        func(audit.Event)
 	BackedUp     func(until int64) // a backup contains everything up to this time, in Unix ms
 	CloseClients func(reason string)
+	// Routes are further routes of the link port, by pattern, for callers that may fence.
+	Routes func() map[string]http.HandlerFunc
 	// Serve serves the link port, with TLS if the configuration is not nil.
 	Serve func(http.Handler, *tls.Config) *http.Server
 	// Spawn runs a task that the node waits for when it stops, and restarts it after a panic.

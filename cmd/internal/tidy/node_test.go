@@ -9,7 +9,7 @@ import (
 )
 
 // partsOfNode are the packages that were split from cmd/internal/node.
-var partsOfNode = []string{"cmd/internal/datadir", "cmd/internal/groups", "cmd/internal/login", "cmd/internal/standby"}
+var partsOfNode = []string{"cmd/internal/datadir", "cmd/internal/groups", "cmd/internal/login", "cmd/internal/rejoin", "cmd/internal/standby"}
 
 func TestNodeHasAtMost100Methods(t *testing.T) {
 	methods := 0

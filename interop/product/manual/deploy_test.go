@@ -41,8 +41,8 @@ func deploy(t *testing.T, all map[string]*page) {
 	d.section("standby", "Switchover")
 
 	d.section("standby", "Failback")
-	d.exchangeSites() // "Repeat the standby set-up on these nodes, with the two sites' addresses exchanged."
-	d.section("standby", "Set up a standby")
+	d.exchangeSites()
+	d.follow("sh", "export UNDERSTUDY_ADMIN_URL=https://10.0.1.1:15672") // the rejoined standby
 
 	d.follow("sh", "# on each node\nsystemctl kill")
 	d.section("standby", "Failover")

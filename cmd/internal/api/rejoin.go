@@ -1,0 +1,18 @@
+package api
+
+// The states of a Rejoin.
+const (
+	RejoinNone    = "none"    // none was requested
+	RejoinWaiting = "waiting" // for the former primary to be reachable and fenced
+	RejoinBlocked = "blocked" // an operator has to act
+	RejoinRunning = "running"
+	RejoinDone    = "done"
+)
+
+// Rejoin is /api/link/rejoin: how far this cluster's former primary is with becoming its standby.
+type Rejoin struct {
+	State   string `json:"state"`
+	Reason  string `json:"reason,omitempty"`  // what it waits for, or why it is blocked
+	Former  string `json:"former,omitempty"`  // the former primary's cluster id
+	Standby string `json:"standby,omitempty"` // its new cluster id
+}

@@ -1,0 +1,29 @@
+package health
+
+import (
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+func blockedRejoin(f *Facts) []api.Problem {
+	if f.Rejoin.State != api.RejoinBlocked || f.role() != api.RolePrimary {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemRejoinBlocked, Severity: api.Warning, What: "The former primary cannot rejoin as a standby",
+		Why: sentence("The reason: " + f.Rejoin.Reason), Remedy: "Fix that on the former primary. The rejoin then continues by itself.",
+	}}
+}
+
+func lostTailFiles(f *Facts) []api.Problem {
+	if len(f.LostTails) == 0 {
+		return nil
+	}
+	return []api.Problem{{
+		ID: api.ProblemLostTailFile, Severity: api.Warning, Node: api.NodeName(f.Self),
+		What:   api.NodeName(f.Self) + " saved unreplicated messages when it rejoined",
+		Why:    "They are in " + strings.Join(f.LostTails, ", ") + ". They may never have been confirmed.",
+		Remedy: "Review them, replay them with understudy link lost-tail if necessary, and then move the files away on every node.",
+	}}
+}

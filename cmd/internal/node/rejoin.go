@@ -1,0 +1,25 @@
+package node
+
+import (
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
+)
+
+// Rejoining is closed once this node of a former primary has agreed to become a standby. The caller
+// then stops it, and calls Start again with the same options.
+func (n *Node) Rejoining() <-chan struct{} { return n.rejoin.Accepted() }
+
+func (n *Node) openRejoin() (err error) {
+	o := rejoin.Options{
+		Config: n.cfg, Dir: n.dir, Groups: n.groups, Logger: n.log, Ready: n.Ready, RepickAfter: n.o.repickAfter,
+		Automatic: func() bool { return n.site.Failover().Enabled() },
+		Audit:     func(e audit.Event) { n.audit.Keep(e) },
+	}
+	for _, l := range n.listeners {
+		if l.protocol == protocolLink {
+			o.LinkAddress = l.Addr().String()
+		}
+	}
+	n.rejoin, err = rejoin.New(o)
+	return err
+}

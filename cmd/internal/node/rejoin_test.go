@@ -1,0 +1,143 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link"
+)
+
+// site returns the settings of a cluster whose nodes serve replication, and their link addresses.
+func site(t *testing.T, nodes int, token string) ([]config.Config, string) {
+	list, links := nodetest.Together(t, nodes), loopback.Addresses(t, nodes)
+	for i := range list {
+		list[i].Groups, list[i].Link, list[i].LinkFenceTokenFile = 1, links[i], token
+	}
+	return list, strings.Join(links, ",")
+}
+
+func tokenIn(t *testing.T, path, token string) string {
+	t.Helper()
+	succeed(t, os.WriteFile(path, []byte(token), 0o600))
+	return path
+}
+
+func accepts(n *Node) bool {
+	select {
+	case <-n.Rejoining():
+		return true
+	default:
+		return false
+	}
+}
+
+// The new primary knows only one address of the former one, and its first plan is not carried out
+// until it has been replaced.
+func TestARejoinReplacesASilentFirstNodeWhichJoinsLater(t *testing.T) {
+	t.Parallel()
+	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
+	a, _ := site(t, 3, token)
+	b, _ := site(t, 1, token)
+	b[0].Standby, b[0].LinkSource, b[0].LinkTokenFile = true, a[0].Link, token
+	o := options(t, b[0])
+	o.repickAfter = 2 * time.Second
+	former, primary := []*Node{start(t, a[0]), start(t, a[1]), start(t, a[2])}, startWith(t, o)
+	ready(t, former[0], former[1], former[2], primary)
+	eventually(t, "the feature level is raised", func() bool { return primary.groups.Level(groups.System) >= entry.LevelGuards })
+	send(t, dial(t, former[0]), "work", "before")
+	follows(t, former[0], primary)
+	_, err := primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+	succeed(t, err)
+	succeed(t, primary.rejoin.Request(t.Context(), "test"))
+
+	eventually(t, "a node accepts", func() bool { return slices.ContainsFunc(former, accepts) })
+	silent := slices.IndexFunc(former, accepts)
+	stop(t, former[silent])
+	replaced := primary.rejoin.Status().Standby
+	restartThose := func(skip int) {
+		for i, n := range former {
+			if i != skip && accepts(n) {
+				stop(t, n)
+				former[i] = start(t, a[i])
+			}
+		}
+	}
+	eventually(t, "the other two are voters of a standby", func() bool {
+		restartThose(silent)
+		n := former[(silent+1)%3]
+		return n.groups.IsStandby() && len(n.groups.Status(1).Voters) == 2
+	})
+	if s := primary.rejoin.Status(); s.State != api.RejoinRunning || s.Standby == replaced {
+		t.Fatalf("%+v, and the first plan was for %s", s, replaced)
+	}
+	former[silent] = start(t, a[silent])
+	eventually(t, "the rejoin is done", func() bool {
+		restartThose(-1)
+		return primary.rejoin.Status().State == api.RejoinDone
+	})
+	send(t, dial(t, primary), "work", "after")
+	for _, n := range former {
+		if follows(t, primary, n); n.ClusterID() != primary.rejoin.Status().Standby {
+			t.Errorf("%s is in cluster %s", n.Name(), n.ClusterID())
+		}
+	}
+}
+
+func TestARejoinWaitsForARequestAndForATokenThatTheNewPrimaryAccepts(t *testing.T) {
+	t.Parallel()
+	a, b := both(t)
+	a.LinkTokenFile = tokenIn(t, filepath.Join(t.TempDir(), "token"), "wrong")
+	former, primary := start(t, a), start(t, b)
+	ready(t, former, primary)
+	follows(t, former, primary)
+	for _, n := range []*Node{former, primary} {
+		talk(t, n, []exchange{{"POST", "/api/link/rejoin", "", 409, "not a promoted primary"}})
+	}
+
+	// A cluster that serves refuses a plan, and so does any cluster without the token.
+	offer := map[string]any{
+		"former": former.ClusterID(), "primary": primary.ClusterID(), "generation": entry.Generation{Number: 1}, "sources": []string{b.Link},
+		"plan": map[string]any{"standby": uuid.NewString(), "first": 1, "members": map[string]string{"1": a.Peer}},
+	}
+	for file, allowed := range map[string]bool{a.LinkFenceTokenFile: true, a.LinkTokenFile: false} {
+		var reply map[string]any
+		caller := link.NewCaller(file, nil)
+		err := caller.Call(t.Context(), a.Link, "/link/v1/rejoin", offer, &reply)
+		if caller.Close(); (err == nil) != allowed || reply["willing"] != nil || reply["blocked"] != nil {
+			t.Errorf("with the right token %v: %v, %v", allowed, reply, err)
+		}
+	}
+
+	_, err := primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+	succeed(t, err)
+	eventually(t, "the fence is permanent", func() bool { return former.groups.Link(groups.System).Fence.By.Number > 0 })
+	talk(t, primary, []exchange{{"GET", "/api/link/rejoin", "", 200, `"none"`}, {"POST", "/api/link/rejoin", "", 204, ""}})
+	eventually(t, "it is blocked", func() bool { return primary.rejoin.Status().State == api.RejoinBlocked })
+	if reason := primary.rejoin.Status().Reason; accepts(former) || !strings.Contains(reason, "--link-token-file") {
+		t.Fatalf("accepted %v: %s", accepts(former), reason)
+	}
+	eventually(t, "it is a problem", func() bool {
+		_, text := ask(t, primary, "/api/problems")
+		return strings.Contains(text, `"rejoin-blocked"`)
+	})
+	tokenIn(t, a.LinkTokenFile, "secret")
+	eventually(t, "the node accepts", func() bool { return accepts(former) })
+	stop(t, former)
+	succeed(t, os.RemoveAll(filepath.Join(a.Data, datadir.ImagesDir))) // so that it needs a snapshot
+	former = start(t, a)
+	eventually(t, "the rejoin is done", func() bool { return primary.rejoin.Status().State == api.RejoinDone })
+	follows(t, primary, former)
+}

@@ -1,0 +1,161 @@
+package rejoin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// Pattern is the pattern under which the link port serves ServeHTTP, to callers that may fence.
+const Pattern = "POST " + route
+
+// ServeHTTP answers an offer, and accepts its plan if the node may.
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var o offer
+	if wire.ReadJSON(r.Body, &o) != nil {
+		wire.WriteJSON(w, http.StatusBadRequest, wire.Refusal{Reason: "the body is not an offer to rejoin"})
+		return
+	}
+	a := reply{Node: s.groups.Self(), Cluster: s.o.Dir.Identity().ClusterID}
+	if o.Former != "" {
+		s.describe(&a)
+	}
+	if s.mayLeave(&o) {
+		a.Links = s.links(r.Context())
+		if err := s.consider(r.Context(), o); err != nil {
+			a.Blocked = err.Error()
+		} else {
+			a.Willing = true
+		}
+	}
+	wire.WriteJSON(w, http.StatusOK, a)
+}
+
+func (s *Service) describe(a *reply) {
+	system := s.groups.Status(groups.System)
+	a.Fenced, a.Members, a.Voters = s.superseded(), map[uint64]string{}, len(system.Voters)
+	for _, id := range s.groups.Members() {
+		a.Members[id] = system.Addresses[id]
+	}
+	for _, status := range s.groups.Statuses() {
+		a.Applied, a.Voters = a.Applied+status.Applied, min(a.Voters, len(status.Voters))
+	}
+	if s.o.Ready() != nil {
+		a.Voters = 0
+	}
+	a.Complete = a.Voters > 0 && s.joined != nil && len(s.missingVoters()) == 0
+}
+
+// superseded reports whether the cluster is fenced permanently, because another one was promoted.
+func (s *Service) superseded() bool { return s.groups.Link(groups.System).Fence.By.Number > 0 }
+
+// mayLeave reports whether the offer is about this node's cluster, and that cluster cannot serve
+// clients through this node.
+func (s *Service) mayLeave(o *offer) bool {
+	own, system := s.o.Dir.Identity().ClusterID, s.groups.Status(groups.System)
+	if o.Former == "" || o.Primary == own {
+		return false
+	}
+	if own == o.Former { // a node that returns late has missed the fence, and finds no leader
+		return s.superseded() || system.Leader == 0 && o.Generation.Over(s.groups.Link(groups.System).Generation)
+	}
+	// The standby of a plan may be replaced until it has two voters.
+	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&
+		len(system.Voters) < 2 && o.Plan != nil && o.Plan.Attempt > s.joined.Plan.Attempt
+}
+
+// consider checks that this node can replicate from the promoted cluster, and then accepts the
+// offer's plan if it has one.
+func (s *Service) consider(ctx context.Context, o offer) (err error) {
+	if o.Sources, err = s.reach(ctx, &o); err != nil || o.Plan == nil {
+		return err
+	}
+	s.leaving.Lock()
+	defer s.leaving.Unlock()
+	select {
+	case <-s.accepted:
+		return nil
+	default:
+	}
+	id := s.o.Dir.Identity()
+	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID}
+	if err := r.check(); err != nil {
+		return err
+	}
+	if err := r.write(s.o.Dir); err != nil {
+		return fmt.Errorf("cannot save the plan: %w", err)
+	}
+	s.log.Warn("this node of the former primary rejoins as a standby", "primary", o.Primary, "standby", o.Plan.Standby, "first_node", o.Plan.First)
+	s.o.Audit(audit.Event{Event: "rejoin", Text: fmt.Sprintf("cluster %s becomes standby %s of cluster %s", o.Former, o.Plan.Standby, o.Primary)})
+	close(s.accepted)
+	return nil
+}
+
+// reach returns the addresses under which this node finds the promoted cluster. The configured ones
+// come first, because behind NAT the cluster does not know its own.
+func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
+	cause := errors.New("it has no link port")
+	for _, addresses := range [][]string{s.o.Config.LinkSources(), o.Sources} {
+		errs := make([]error, len(addresses))
+		each(s.log, addresses, func(i int, address string) {
+			ctx, cancel := context.WithTimeout(ctx, callTimeout/4) // the caller is waiting
+			defer cancel()
+			r, err := s.call(ctx, address, offer{})
+			if errs[i] = err; err == nil && r.Cluster != o.Primary {
+				errs[i] = fmt.Errorf("%s belongs to cluster %s", address, r.Cluster)
+			}
+		})
+		if slices.Contains(errs, nil) {
+			return addresses, nil
+		}
+		cause = cmp.Or(append(errs, cause)...)
+	}
+	return nil, fmt.Errorf("cannot replicate from the new primary: %w. It needs a token that may fence, in --link-token-file or else "+
+		"--link-fence-token-file, and can be given the addresses in --link-source", cause)
+}
+
+// missingVoters returns the members of this node's plan that are neither voters everywhere nor
+// removed by an operator.
+func (s *Service) missingVoters() (ids []uint64) {
+	statuses := s.groups.Statuses()
+	for _, id := range slices.Sorted(maps.Keys(s.joined.Plan.Members)) {
+		votes := !slices.ContainsFunc(statuses, func(g replication.Status) bool { return !slices.Contains(g.Voters, id) })
+		if !votes && !slices.Contains(statuses[groups.System].Removed, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// addMembers adds the plan's other nodes as learners, and promotes those that have caught up. The
+// leader of the system group does it.
+func (s *Service) addMembers(ctx context.Context) {
+	if s.joined == nil || !s.groups.Leads(groups.System) || s.o.Ready() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	raft := s.groups.Node()
+	for _, id := range s.missingVoters() {
+		member := !slices.ContainsFunc(s.groups.Statuses(), func(g replication.Status) bool { return g.Addresses[id] == "" })
+		var err error
+		if !member {
+			err = raft.AddMember(ctx, id, s.joined.Plan.Members[id])
+		} else if raft.Reachable(id) {
+			err = raft.PromoteMember(ctx, id)
+		}
+		if err != nil {
+			s.log.Debug("a node of the rejoined cluster is not a voter yet", "node", id, "error", err)
+		}
+	}
+}

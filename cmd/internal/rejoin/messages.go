@@ -1,0 +1,104 @@
+package rejoin
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// route is the link port's route for offers.
+const route = "/link/v1/rejoin"
+
+// plan describes the standby cluster that a former primary becomes.
+type plan struct {
+	Standby string            `json:"standby"` // its new cluster id
+	First   uint64            `json:"first"`   // the node that rewinds; the others join it
+	Members map[uint64]string `json:"members"` // peer addresses by node id
+	Attempt int               `json:"attempt"` // counts replaced plans
+}
+
+// offer is the promoted cluster's request to a node of its former primary. The zero offer only asks
+// for the node's cluster id.
+type offer struct {
+	Former     string            `json:"former,omitempty"`
+	Primary    string            `json:"primary,omitempty"`
+	Generation entry.Generation  `json:"generation,omitzero"`
+	Sources    []string          `json:"sources,omitempty"` // the promoted cluster's link addresses
+	Cuts       map[uint64]uint64 `json:"cuts,omitempty"`    // the last replicated entry, by group
+	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
+}
+
+// reply is a node's answer to an offer.
+type reply struct {
+	Node    uint64 `json:"node"`
+	Cluster string `json:"cluster"`
+	// Willing means that the node would accept a plan. Otherwise Blocked may name an obstacle that
+	// needs an operator.
+	Willing bool   `json:"willing,omitempty"`
+	Blocked string `json:"blocked,omitempty"`
+	Fenced  bool   `json:"fenced,omitempty"`
+	Applied uint64 `json:"applied,omitempty"` // the sum over all groups
+	// Members and Links are the peer and link addresses of the node's cluster.
+	Members map[uint64]string `json:"members,omitempty"`
+	Links   []string          `json:"links,omitempty"`
+	// Voters are the voters of every group, if the node is ready. Complete means that no member of
+	// the plan remains to be added.
+	Voters   int  `json:"voters,omitempty"`
+	Complete bool `json:"complete,omitempty"`
+}
+
+// recordFile is the node's record of the last plan that it has accepted.
+const recordFile = "rejoin.json"
+
+// record is the content of recordFile.
+type record struct {
+	offer
+	Node   uint64 `json:"node"`
+	Groups int    `json:"groups"` // data groups
+	// Left is the cluster that the node has left: Former, or the standby of a replaced plan.
+	Left string `json:"left"`
+}
+
+// readRecord returns the record, or nil if there is none.
+func readRecord(dir *datadir.Dir) (*record, error) {
+	b, err := dir.ReadFile(recordFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	r := new(record)
+	if err == nil {
+		err = errors.Join(jsontext.Explain(json.Unmarshal(b, r)), r.check())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read %s: %w; replace this node with an empty --data", dir.Path(recordFile), err)
+	}
+	return r, nil
+}
+
+// check refuses an incomplete record. Its ids become file names.
+func (r *record) check() error {
+	if r.Plan == nil || r.Plan.Members[r.Node] == "" || r.Plan.Members[r.Plan.First] == "" || len(r.Sources) == 0 {
+		return fmt.Errorf("the plan does not list node %d, its first node or the primary", r.Node)
+	}
+	for _, id := range []string{r.Former, r.Left, r.Plan.Standby} {
+		if uuid.Validate(id) != nil {
+			return fmt.Errorf("%q is not a cluster id", id)
+		}
+	}
+	return nil
+}
+
+func (r *record) write(dir *datadir.Dir) error {
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return dir.Replace(recordFile, append(b, '\n'))
+}

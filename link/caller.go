@@ -1,0 +1,29 @@
+package link
+
+import (
+	"context"
+	"crypto/tls"
+
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// Caller sends JSON requests to link ports, for routes that other packages add.
+type Caller struct{ c *client }
+
+// NewCaller returns a Caller that presents the first token of a file. secure is nil without TLS.
+func NewCaller(tokenFile string, secure *tls.Config) *Caller {
+	return &Caller{newClient(tokenFile, secure, nil)}
+}
+
+// Call posts request to a path, and decodes a successful response. Errors name the remedy.
+func (x *Caller) Call(ctx context.Context, address, path string, request, response any) error {
+	answer, err := x.c.post(ctx, address, path, request)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	return wire.ReadJSON(answer.Body, response)
+}
+
+// Close closes the idle connections.
+func (x *Caller) Close() { x.c.http.CloseIdleConnections() }
