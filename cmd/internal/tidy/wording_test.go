@@ -75,6 +75,7 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"cmd/internal/bridge", "", "source", "the source of a shovel"},
 	{"docs/bridges.md", "", "source", "the source of a shovel"},
 	{"cmd/understudy/bindings.go", "SOURCE", "source", "a released column title: a binding's source exchange"},
+	{"core/doc.go", "the dispatch of commands", "machine", "a file name, in the index of files"},
 	{"link/source/doc.go", "Package source", "source", "a released package name"},
 	{"link/source", "the source is the standby itself", "source", "released standbys compare this text"},
 	{"cmd/understudy", "publishes that only the former source ", "source", "stored in a vhost's description, which identifies it"},
@@ -82,11 +83,11 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 }
 
 // unconverted are the directories whose texts are still being rewritten.
-var unconverted = []string{"amqp", "cmd", "core", "deploy", "docs/reference.md", "docs/backup.md", "docs/standby.md", "internal", "interop", "link", "replication", "session"}
+var unconverted = []string{"cmd/internal/page", "interop/product/page", "docs/standby.md"}
 
 // names matches text that keeps its spelling: code spans of one word, subcommands, URLs, link
 // targets, flags, paths, qualified and hyphenated names, and terms that contain a retired word.
-var names = regexp.MustCompile("`[^`\\s]+`" + `|\]\([^)]*\)|\{\w+\}|(^|\s)--?[a-z][\w-]*|\w+([-_/.=]+\w+)+|\w+=|` +
+var names = regexp.MustCompile("`[^`\\s]+`" + `|\]\([^)]*\)|\{\w+\}(/\w+)*|(^|\s)--?[a-z][\w-]*|\w+([-_/.=]+\w+)+|\w+=|` +
 	`(?i:migrate follow|(state|virtual)[\s-]machines?|certificate\sauthorit\w+)`)
 
 type wordRule struct {

@@ -40,7 +40,7 @@ var elsewhere = map[string]string{
 // before lists commands that prepare the state that a block needs, by a prefix of its first command.
 var before = map[string]string{
 	"understudy queues move dead":           "understudy queues add dead",
-	"understudy queues messages orders":     "understudy queues add orders",
+	"understudy queues show orders":         "understudy queues add orders",
 	"sudo -u understudy understudy recover": "kill $(jobs -p); wait; mkdir -p /var/lib/understudy; mv understudy-data /var/lib/understudy/data",
 }
 
@@ -49,6 +49,10 @@ var samples = map[string]sample{
 	"s, err := resume.Dial": {
 		imports: []string{`"context"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/session/resume"`},
 		given:   "ctx, order := context.Background(), []byte{}",
+	},
+	"b := understudytest.Start": {
+		imports: []string{`"testing"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/cmd/understudy/understudytest"`},
+		given:   "var t *testing.T\nvar conn *amqp.Connection\ndefer conn.Close()",
 	},
 	"conn, err := amqp.Dial": {
 		imports: []string{`"context"`, `"fmt"`, `"github.com/Azure/go-amqp"`},

@@ -40,14 +40,19 @@ var variables = []struct {
 }{
 	{regexp.MustCompile(`\d{4}-?\d\d-?\d\dT[\d:.]+Z?(-\w+)?`), "<time>"},
 	{regexp.MustCompile(`\b[0-9a-f]{8}(-[0-9a-f-]{27})?\b`), "<id>"},
-	{regexp.MustCompile(`\b\d+(\.\d+)?( (m?s|seconds|[kKM]i?B|bytes|entries)\b)`), "<n>$2"},
+	{regexp.MustCompile(`\b\d+(\.\d+)?( (m?s|seconds|[kKM]i?B|bytes|entries|files)\b)`), "<n>$2"},
 }
 
-// rewritten returns what a page should show for output. Lines that still match are kept.
+// rewritten returns what a page should show for output. Lines that still match are kept, and an
+// abridged output keeps its length.
 func rewritten(shown, output string) string {
 	old := slices.Collect(strings.Lines(shown))
+	lines := slices.Collect(strings.Lines(strings.TrimRight(output, "\n") + "\n"))
+	if n := len(old) - 1; n >= 0 && old[n] == "...\n" && n < len(lines) {
+		lines = append(lines[:n], "...\n")
+	}
 	var out strings.Builder
-	for line := range strings.Lines(strings.TrimRight(output, "\n") + "\n") {
+	for _, line := range lines {
 		if i := slices.IndexFunc(old, func(o string) bool { return o != "...\n" && matches(o, line) }); i >= 0 {
 			out.WriteString(old[i])
 			old = old[i+1:]

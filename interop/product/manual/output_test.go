@@ -32,4 +32,7 @@ func TestRewritingKeepsPlaceholdersAndTheRestOfThePage(t *testing.T) {
 	if got := p.render(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
+	if got := rewritten("old\n...\n", "new\nmore\nmore\n"); got != "new\n...\n" {
+		t.Errorf("an abridged output became %q", got)
+	}
 }

@@ -32,7 +32,11 @@ const pikaVersion = "1.4.4"
 func (s *shell) program(x sample, text string) string {
 	s.t.Helper()
 	var all strings.Builder
-	all.WriteString("package main\n\nimport (\n")
+	name := "sample" // a library is compiled without being linked
+	if x.runs {
+		name = "main"
+	}
+	all.WriteString("package " + name + "\n\nimport (\n")
 	for _, line := range x.imports {
 		all.WriteString("\t" + line + "\n")
 	}
