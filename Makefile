@@ -103,6 +103,10 @@ leisurely:
 macos: ## check that the binary compiles and links for macOS
 	GOOS=darwin GOARCH=arm64 $(GO) build -pgo=off -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/understudy
 
+.PHONY: screenshot
+screenshot: ## take docs/web-ui.png again, of a busy cluster with a standby; five minutes
+	$(GO) test -tags interop ./interop/product/page -count=1 -run TestABusyPrimary -args -screenshot=$(CURDIR)/docs/web-ui.png
+
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code
 	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config ./cmd/internal/admin ./cmd/internal/telemetry -args -manual

@@ -1,12 +1,14 @@
-// Package page is the web page of the admin port: plain ES modules in static/, which ask the API of cmd/internal/api.
+// Package page is the web UI on the admin port: plain ES modules in static/ that call the HTTP API.
+// static/pages.js lists the pages, and static/status.js renders the server's health verdict.
 //
-// Guarantees: there is no build step, and nothing comes from elsewhere: what a browser loads is in the binary, below 200 kB. The browser
-// is told to run and load only that. Every address in it is relative, so that the page works below any path. Names that users chose
-// are text, wherever they show. static/vendor has libraries as their npm packages ship them, with versions, licences and checksums in
-// LICENSES.txt.
+// Guarantees: there is no build step. Everything that a browser loads is in the binary, is below
+// 200 kB as sent, and is all that the content security policy allows. Every URL is relative, so the
+// UI works below any path. Names that users chose are always rendered as text. The UI computes no
+// health verdict, and data that could not be refreshed is never green. static/vendor has libraries
+// as their npm packages ship them; LICENSES.txt lists versions, licences and checksums.
 //
-// Not guaranteed: that the modules' names stay; only the addresses behind # do (#/queues/%2F/orders, as RabbitMQ's page has them).
-// Browsers older than two years.
+// Not guaranteed: the names of the modules; only the routes after # are stable, such as
+// #/queues/%2F/orders. Browsers older than two years.
 //
 // Concurrency: Serve may be called from any number of goroutines.
 package page

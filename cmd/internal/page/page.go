@@ -17,11 +17,11 @@ import (
 //go:embed static
 var files embed.FS
 
-// policy allows the page what it has itself, and nobody to frame it.
+// policy allows only the UI's own files, and forbids framing.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// packed are the files as they are sent to who takes gzip.
+// packed returns the files compressed with gzip.
 var packed = sync.OnceValue(func() map[string][]byte {
 	all := map[string][]byte{}
 	_ = fs.WalkDir(files, "static", func(name string, d fs.DirEntry, err error) error {
@@ -43,7 +43,7 @@ var packed = sync.OnceValue(func() map[string][]byte {
 	return all
 })
 
-// Serve answers / with the page, and /static/... with what belongs to it.
+// Serve serves the web UI at / and its files below /static/.
 func Serve(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(r.URL.Path, "/")
 	if name == "" {
@@ -58,7 +58,7 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Security-Policy", policy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("Cache-Control", "no-cache") // asked for again each time, and sent if another version has another one
+	h.Set("Cache-Control", "no-cache") // revalidated each time, so an upgrade takes effect
 	h.Set("Vary", "Accept-Encoding")
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		body = packed()[name]

@@ -14,7 +14,7 @@ import (
 )
 
 // bytesMax is what all that a browser loads may have as it is sent.
-const bytesMax = 100_000
+const bytesMax = 125_000
 
 func get(path, accept string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest("GET", path, nil)

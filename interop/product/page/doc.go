@@ -1,7 +1,8 @@
-// Package page drives the web page of the admin port in a real browser (chromium on the PATH) against real nodes.
+// Package page tests the web UI in a real browser (chromium on the PATH) against real nodes.
 //
-// Guarantees: the browser reaches nothing but this machine. Whatever it complains of (an exception, an error in its console, a breach of
-// the page's security policy, a dialog) fails the test. Its own sandbox is off for root alone.
+// Guarantees: the browser reaches only this host. An exception, a console error, a violation of the
+// content security policy or a JavaScript dialog fails the test. The browser's sandbox is disabled
+// only for root.
 //
 // Not guaranteed: anything about other browsers.
 //

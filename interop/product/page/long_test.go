@@ -3,6 +3,7 @@
 package page
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -20,7 +21,11 @@ import (
 )
 
 func TestNobodyIsShutOutInAnyLook(t *testing.T) {
-	visitAll(t, func(int) []look { return looks })
+	visitAll(t, allLooks)
+}
+
+func TestEveryActionIsAccessibleInEveryLook(t *testing.T) {
+	operate(t, allLooks).everything()
 }
 
 // TestTheLoginOutlivesItsNodeBehindOneAddress has three nodes behind a proxy, below a path of its own. The node that let the reader in dies:
@@ -31,7 +36,7 @@ func TestTheLoginOutlivesItsNodeBehindOneAddress(t *testing.T) {
 	b.logIn("guest", "guest")
 	b.shows("All is well", "Node 3")
 	cluster.Node(1).Kill9()
-	b.shows("Node 1 does not answer", "silent")
+	b.shows("Tolerates no node failure", "unreachable")
 	b.follow("Queues")
 	b.shows("There are no queues yet")
 }
@@ -58,7 +63,8 @@ func TestOldFiguresSayHowOldTheyAre(t *testing.T) {
 	if err := node.Pause(); err != nil {
 		t.Fatal(err)
 	}
-	b.shows("No answer for", "Not known")
+	b.shows("The data on this page is from", "Status unknown")
+	b.notGreen("a node that hangs", "body")
 	if strings.Contains(b.text(), "All is well") {
 		t.Errorf("a node that hangs is said to be well:\n%s", b.text())
 	}
@@ -66,7 +72,7 @@ func TestOldFiguresSayHowOldTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.shows("All is well")
-	b.await("the end of the warning", func() bool { return !strings.Contains(b.text(), "No answer for") })
+	b.await("the end of the warning", func() bool { return !strings.Contains(b.text(), "The data on this page is from") })
 }
 
 // TestRowsHoldStillUnderThePointer: the queue that was second becomes first only when the pointer has left the table. Its figures are new
@@ -84,7 +90,7 @@ func TestRowsHoldStillUnderThePointer(t *testing.T) {
 	b := open(t, "http://"+node.Admin+"/#/queues")
 	b.logIn("guest", "guest")
 	order := func() string {
-		return ask(b, chromedp.Evaluate[string](`[...document.querySelectorAll("tbody tr")].map((r) => r.querySelector(".name")?.innerText + " " + r.querySelector("td").innerText).join(", ")`))
+		return ask(b, chromedp.Evaluate[string](`[...document.querySelectorAll("tbody tr")].map((r) => r.querySelector(".name")?.innerText + " " + r.querySelector("td.number").innerText).join(", ")`))
 	}
 	b.await("the queues", func() bool { return order() == "more 20, less 10" })
 	over := func(selector string) {
@@ -107,11 +113,11 @@ func TestAStandbySaysWhatATakeOverWouldLose(t *testing.T) {
 	}
 	b := open(t, "http://"+pair.Standby.Node(1).Admin+"/#/cluster")
 	b.logIn("guest", "guest")
-	b.shows("A take-over now loses at most the last", "1 named session would go on here", "Can be done now")
+	b.shows("Messages that the primary confirmed in the last", "Recovery point", "Possible now")
 	b.check("standby", looks)
 	source := open(t, "http://"+pair.Source.Node(1).Admin+"/#/cluster")
 	source.logIn("guest", "guest")
-	source.shows("Read by", "Log kept for")
+	source.shows("replicating", "Log retention on this node")
 	source.check("source", looks)
 }
 
@@ -163,7 +169,7 @@ func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 	b.logIn("guest", "guest")
 	b.shows("Send all back", "334", "333")
 	b.follow("Send all back")
-	b.do(chromedp.Click(chromedp.CSS(`dialog[open] button.main`)))
+	b.confirm()
 	cluster.Node(1).Kill9()
 	b.await("the end", func() bool { return strings.Contains(b.text(), "moved") && !strings.Contains(b.text(), "so far") })
 	seen := map[string]string{}
@@ -198,38 +204,101 @@ func TestAPlannedTakeOverByThePageLosesNothing(t *testing.T) {
 	}
 	b := open(t, "http://"+pair.Standby.Node(1).Admin+"/#/cluster")
 	b.logIn("guest", "guest")
-	b.shows("A take-over now loses at most the last", "Can be done now")
-	b.follow("Take over as planned")
+	b.shows("Possible now")
+	b.press("", "Switch over")
 	name := ask(b, chromedp.Evaluate[string](`document.querySelector("dialog[open] label").innerText.split(": ").pop().trim()`))
-	b.do(chromedp.SendKeys(chromedp.CSS(`dialog[open] input`), "another"), chromedp.Click(chromedp.CSS(`dialog[open] button.main`)))
-	b.shows("It is called " + name)
+	b.fill("confirm", "another")
+	b.refused("Type " + name)
 	b.check("takeover", looks)
-	b.do(chromedp.SetValue(chromedp.CSS(`dialog[open] input`), name), chromedp.Click(chromedp.CSS(`dialog[open] button.main`)))
-	b.shows("Taking over", "Nothing is missing", "as planned")
+	b.fill("confirm", name)
+	b.confirm()
+	b.shows("Last switchover", "No message was lost")
+	b.await("the new role", func() bool { return b.role() == "Primary" })
 	b.check("taken", looks)
 }
 
 func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
-	b := open(t, "http://"+harness.Start(t, harness.Options{}).Node(1).Admin+"/#/access/policies")
-	b.logIn("guest", "guest")
-	answer := func(fields map[string]string) {
-		for name, value := range fields {
-			b.do(chromedp.SetValue(chromedp.CSS(`dialog[open] [name=`+name+`]`), value))
-		}
-		b.do(chromedp.Click(chromedp.CSS(`dialog[open] button.main`)))
+	o := operate(t, allLooks)
+	o.visit("limits")
+	o.press("", "Set vhost limit")
+	o.fill("name", "max-queues", "value", "4321")
+	o.submit()
+	o.has("/api/vhost-limits", `"max-queues":4321`)
+	o.press("4,321", "Remove")
+	o.submit()
+	o.has("/api/vhost-limits", `[]`)
+	o.policies()
+}
+
+// TestAdministratorsManageUsersAndVhostsInTheUI includes the user that a form must not overwrite.
+func TestAdministratorsManageUsersAndVhostsInTheUI(t *testing.T) {
+	o := operate(t, allLooks)
+	o.visit("vhosts")
+	o.press("", "Add vhost")
+	o.fill("name", "shop", "type", "quorum")
+	o.submit()
+	o.has("/api/vhosts/shop", `"default_queue_type":"quorum"`)
+	o.visit("users")
+	o.press("", "Add user")
+	o.fill("name", "guest", "password", "secret")
+	o.refused("already exists")
+	o.fill("name", "ann")
+	o.submit()
+	o.press("ann", "Edit")
+	o.do(chromedp.Click(chromedp.CSS(`dialog[open] [value=monitoring]`)))
+	o.submit()
+	o.has("/api/users/ann", `"tags":["monitoring"]`)
+	o.visit("permissions")
+	o.press("", "Set permissions")
+	o.fill("user", "ann", "vhost", "shop")
+	o.submit()
+	conn, err := amqp.Dial("amqp://ann:secret@" + o.scene.node.AMQP + "/shop") // the edit has kept the password
+	if err != nil {
+		t.Fatal(err)
 	}
-	b.follow("Add a policy")
-	answer(map[string]string{"name": "short", "pattern": "^tmp", "definition": "{max-length: 7}"})
-	b.shows("The definition is no JSON")
-	answer(map[string]string{"definition": `{"max-length": 7}`})
-	b.shows("short", `{"max-length":7}`)
-	b.follow("Limits")
-	b.follow("Limit a vhost")
-	answer(map[string]string{"of": "/", "name": "max-queues", "most": "4321"})
-	b.shows("4,321")
-	b.follow("Lift")
-	answer(nil)
-	b.do(chromedp.WaitVisible(chromedp.CSS(`tr.gone`))) // it keeps its place while the focus is in it
+	_ = conn.Close()
+	o.press("ann", "Revoke")
+	o.submit()
+	o.gone("/api/permissions/shop/ann")
+	o.visit("vhosts")
+	o.press("shop", "Delete")
+	o.fill("confirm", "shoop")
+	o.refused("does not match")
+	o.fill("confirm", "shop")
+	o.submit()
+	o.gone("/api/vhosts/shop")
+	o.visit("cluster")
+	o.press("", "Rename cluster")
+	o.fill("name", "prod-eu")
+	o.submit()
+	o.has("/api/cluster-name", "prod-eu")
+}
+
+// TestAStuckQueueIsMarkedAndADeadLetterQueueIsNoWarning takes the minute after which a delivery
+// counts as stuck.
+func TestAStuckQueueIsMarkedAndADeadLetterQueueIsNoWarning(t *testing.T) {
+	node := harness.Start(t, harness.Options{}).Node(1)
+	s := play(t, node)
+	ch := s.connect("publisher", nil)
+	s.declare(ch, "dead", nil)
+	s.declare(ch, "full", amqp.Table{"x-max-length": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+	s.publish(ch, "full", 1)
+	b := open(t, "http://"+node.Admin+"/#/queues")
+	b.logIn("guest", "guest")
+	b.shows("dead dead letters")
+	if err := harness.Await(2*timeout, func(ctx context.Context) error {
+		if list, err := node.Do(ctx, "GET", "/api/queues?only=unacked-long", nil); err != nil || !strings.Contains(string(list), "billing") {
+			return fmt.Errorf("billing is not stuck yet: %v", err)
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	b.shows("billing stuck")
+	b.check("queues-stuck", looks)
+	b.follow("billing")
+	b.shows("Its consumer may be stuck", "Close connection")
+	b.check("queue-stuck", looks)
 }
 
 // TestTheFullestOfAHundredThousandQueuesShowFirst says how long that took. What it does to confirms `make bench` measures (TestLooks).
@@ -242,7 +311,7 @@ func TestTheFullestOfAHundredThousandQueuesShowFirst(t *testing.T) {
 	s.publish(s.connect("publisher", nil), harness.QueueName(77_777), 500)
 	b := open(t, "http://"+node.Admin+"/#/access")
 	b.logIn("guest", "guest")
-	b.shows("Add a user")
+	b.shows("Add user")
 	begin := time.Now()
 	b.visit("queues")
 	b.await("a hundred rows, the fullest first", func() bool {

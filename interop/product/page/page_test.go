@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-var pictures = flag.String("pictures", "", "a folder for a picture of each page")
+var pictures = flag.String("pictures", "", "a directory for a screenshot of each page and dialog")
 
 // npm answers the folder of the packages that the page is checked with, and of those that it is made of, for their types and as they were
 // shipped.
@@ -79,17 +79,17 @@ func TestANewcomerFindsWhatAStuckConsumerHolds(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	b := open(t, "http://"+node.Admin)
 	b.logIn("guest", "wrong")
-	b.shows("The name or the password is wrong.")
+	b.shows("Wrong username or password.")
 	b.logIn("guest", "guest")
 	b.shows("All is well", "There are no queues yet")
-	run(t, ask(b, chromedp.Text(chromedp.CSS(`.first code`))))
+	run(t, ask(b, chromedp.Text(chromedp.CSS(`.quickstart code`))))
 	b.await("the first message", func() bool { return !strings.Contains(b.text(), "There are no queues yet") })
 	play(t, node)
 	b.follow("Unacked")
 	b.follow("billing")
-	b.shows("billing-worker", fmt.Sprintf("Each of the %d messages", held))
-	b.follow("Each of the")
-	b.shows("№ ")
+	b.shows("billing-worker", fmt.Sprintf("Show %d messages", held))
+	b.follow(fmt.Sprintf("Show %d messages", held))
+	b.shows("Unacked for")
 	b.follow("Log out")
 	b.shows("Password")
 }
@@ -108,59 +108,80 @@ func run(t testing.TB, commands string) {
 	}
 }
 
-// places are all pages, each with a text that it shows of the scene; guest is a problem there, since it is not the only user.
+// places are all pages, each with a text that it shows of the scene. The user guest is a problem
+// there, because it is not the only user. Those below access/ are the addresses of version 0.2.0.
 var places = []struct{ name, place, text string }{
 	{"overview", "", "understudy users delete guest"},
-	{"queues", "queues", "nobody consumes"},
+	{"queues", "queues", "no consumers"},
 	{"queue", "queues/%2F/" + escape(nasty), "Ready messages"},
 	{"stuck", "queues/%2F/billing", "billing-worker"},
-	{"dots", "queues/%2F/..", "Nothing waits, and nobody consumes"},
+	{"dots", "queues/%2F/..", "no messages and no consumers"},
+	{"stream", "queues/%2F/events", nasty + " number 2"},
+	{"exchanges", "exchanges", nasty},
+	{"exchange", "exchanges/%2F/" + escape(nasty), "Unbind"},
+	{"routing", "routing?exchange=" + escape(nasty) + "&key=a", "Routed to"},
 	{"clients", "connections", "billing-worker"},
 	{"sessions", "sessions", "attached"},
-	{"session", "sessions/%2F/" + escape(nasty) + "?user=" + escape(nasty), "Waits for"},
-	{"cluster", "cluster", "the one that answers you"},
-	{"problems", "problems", "The user guest is still there"},
-	{"routing", "routing?exchange=" + escape(nasty) + "&key=a", "It goes to"},
-	{"users", "access", "Add a user"},
-	{"permissions", "access/permissions", "Withdraw"},
-	{"vhosts", "access/vhosts", "Add a vhost"},
+	{"session", "sessions/%2F/" + escape(nasty) + "?user=" + escape(nasty), "after its connection is lost"},
+	{"shovels", "shovels", nasty},
+	{"federation", "federation", nasty},
 	{"policies", "access/policies", nasty},
+	{"operator-policies", "operator-policies", nasty},
 	{"limits", "access/limits", nasty},
-	{"stream", "queues/%2F/events", nasty + " number 2"},
+	{"users", "access", nasty},
+	{"permissions", "access/permissions", "Revoke"},
+	{"topic-permissions", "topic-permissions", nasty},
+	{"vhosts", "access/vhosts", "elsewhere"},
 	{"definitions", "access/definitions", "no messages"},
 	{"audit", "access/audit?all=yes", "permission set"},
-	{"nowhere", "constructor", "There is no such page"},
+	{"cluster", "cluster", "(this node)"},
+	{"problems", "problems", "understudy users delete guest"},
+	{"nowhere", "constructor", "Page not found"},
 }
 
 // TestNamesAreTextAndNobodyIsShutOut opens every page. Each must show the names of the scene as text, and axe-core find nothing that shuts
 // somebody out: here in one look for each page, with -tags interop in every look.
 func TestNamesAreTextAndNobodyIsShutOut(t *testing.T) {
-	b := visitAll(t, func(page int) []look { return looks[page%len(looks):][:1] })
+	b := visitAll(t, oneLook)
 	b.seesLittle()
 	// What would run, and what the policy says of it, is heard.
 	b.do(chromedp.Evaluate[chromedp.Void](`document.body.insertAdjacentHTML("beforeend", "` + nasty + `")`))
 	b.await("a complaint", func() bool { return len(b.forgive()) > 0 })
 }
 
-// seesLittle: who has the tag management alone sees neither other vhosts nor users nor the take-over, and is offered what it may do.
+// seesLittle checks that a user with the management tag and only read permission is offered nothing
+// else.
 func (b *tab) seesLittle() {
 	b.t.Helper()
 	b.follow("Log out")
 	b.logIn("manager", "p")
-	b.visit("queues/%2F/billing")
-	b.shows("Unacked messages", "Purge")
-	for _, hidden := range []string{"Access", "Cluster", "Problems", "Publish", "Delete"} {
-		if strings.Contains(b.text(), hidden) {
-			b.t.Errorf("who may only read is shown %q:\n%s", hidden, b.text())
+	for _, p := range [][]string{ // a place, a text that it has, and texts that it must not have
+		{"queues/%2F/billing", "Purge", "Admin", "Cluster", "Problems", "Publish message", "Delete", "Pause delivery", "Add binding", "Close connection"},
+		{"queues", "billing", "Add queue"},
+		{"exchanges", nasty, "Add exchange"},
+		{"exchanges/%2F/" + escape(nasty), "Incoming bindings", "Publish message", "Delete"},
+		{"policies", nasty, "Add policy", "Edit", "Delete"},
+		{"operator-policies", "max-length", "Add operator policy", "Edit", "Delete"},
+		{"shovels", nasty, "Add shovel", "Restart", "Delete"},
+		{"federation", "There are no links", "Add upstream"},
+		{"limits", "Vhost limits", "Set vhost limit", "User limits"},
+		{"users", "You are not allowed to see this page", "Add user"},
+		{"cluster", "monitoring tag"},
+		{"queues/elsewhere", "Cannot find this list"},
+	} {
+		b.visit(p[0])
+		b.shows(p[1], "manager")
+		for _, hidden := range p[2:] {
+			if text := b.text(); strings.Contains(text, hidden) {
+				b.t.Errorf("%s shows %q to a user who may only read:\n%s", p[0], hidden, text)
+			}
 		}
 	}
-	b.visit("access/users")
-	b.shows("You may not see this list")
-	b.visit("cluster")
-	b.shows("You may not see the cluster")
-	b.visit("queues/elsewhere")
-	b.shows("This list is not there")
 }
+
+// oneLook and allLooks choose the looks in which the nth page or dialog is checked.
+func oneLook(n int) []look { return looks[n%len(looks):][:1] }
+func allLooks(int) []look  { return looks }
 
 // visitAll checks every page in some looks.
 func visitAll(t testing.TB, in func(page int) []look) *tab {
@@ -175,6 +196,7 @@ func visitAll(t testing.TB, in func(page int) []look) *tab {
 	for i, p := range places {
 		b.visit(p.place)
 		b.shows(p.text)
+		b.await("all data", func() bool { return !strings.Contains(b.text(), "Loading …") })
 		if strings.Contains(p.place, escape(nasty)) || p.name == "queues" || p.name == "clients" || p.name == "sessions" {
 			b.shows(nasty)
 		}
@@ -196,21 +218,24 @@ type violation struct {
 	} `json:"nodes"`
 }
 
-// check has axe-core judge what is shown, in each of the looks.
+// check runs axe-core in each look: on the open dialog if there is one, otherwise on the page.
 func (b *tab) check(name string, in []look) {
 	b.t.Helper()
-	axe, err := os.ReadFile(filepath.Join(npm(b.t), "axe-core", "axe.min.js"))
-	if err != nil {
-		b.t.Fatal(err)
+	if !ask(b, chromedp.Evaluate[bool](`"axe" in window`)) {
+		axe, err := os.ReadFile(filepath.Join(npm(b.t), "axe-core", "axe.min.js"))
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		b.do(chromedp.Evaluate[chromedp.Void](string(axe)))
 	}
-	b.do(chromedp.Evaluate[chromedp.Void](string(axe)))
+	const run = `axe.run(document.querySelector("dialog[open]") ?? document, { resultTypes: ["violations"], rules: { "target-size": { enabled: true } } })`
 	for _, l := range in {
 		b.as(l)
-		for _, f := range ask(b, chromedp.Evaluate[[]violation](`axe.run({ rules: { "target-size": { enabled: true } } }).then((r) => r.violations)`, chromedp.EvalAwaitPromise)) {
+		for _, f := range ask(b, chromedp.Evaluate[[]violation](run+`.then((r) => r.violations)`, chromedp.EvalAwaitPromise)) {
 			text, _ := json.MarshalIndent(f.Nodes, "", "  ")
 			b.t.Errorf("%s, %s: %s: %s\n%s", name, l.name, f.ID, f.Help, text)
 		}
-		if ask(b, chromedp.Evaluate[bool](`document.documentElement.scrollWidth > innerWidth`)) {
+		if ask(b, chromedp.Evaluate[bool](`[document.documentElement, ...document.querySelectorAll("dialog[open]")].some((e) => e.scrollWidth > e.clientWidth)`)) {
 			b.t.Errorf("%s, %s: it is wider than the window", name, l.name)
 		}
 		b.picture(name + "-" + l.name)

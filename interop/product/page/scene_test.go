@@ -50,6 +50,10 @@ func play(t testing.TB, node *harness.Node) *scene {
 	if err := errors.Join(other.ExchangeDeclare(nasty, "fanout", true, false, false, false, nil), other.QueueBind(nasty, nasty, nasty, false, nil)); err != nil {
 		t.Fatal(err)
 	}
+	s.put("/api/operator-policies/%2F/"+escape(nasty), `{"pattern":"^none$","definition":{"max-length":9}}`)
+	s.put("/api/topic-permissions/%2F/"+escape(nasty), `{"exchange":"amq.topic","write":"^orders","read":".*"}`)
+	s.put("/api/parameters/shovel/%2F/"+escape(nasty), `{"value":{"src-uri":"amqp://","src-queue":"inbox","dest-uri":"amqp://","dest-queue":"archive"}}`)
+	s.put("/api/parameters/federation-upstream/%2F/"+escape(nasty), `{"value":{"uri":"amqp:///elsewhere","max-hops":2}}`)
 	s.publish(other, nasty, 30)
 	if _, ok, err := other.Get(nasty, false); !ok || err != nil {
 		t.Fatal(ok, err)

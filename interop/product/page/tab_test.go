@@ -165,7 +165,9 @@ func (b *tab) follow(text string) {
 // visit goes to a place of the page, such as queues/%2F/orders.
 func (b *tab) visit(place string) {
 	b.t.Helper()
-	b.do(chromedp.Evaluate[chromedp.Void](fmt.Sprintf("location.hash = %q", "#/"+place)))
+	// The second frame comes after the page has rendered the new place.
+	const script = `location.hash = %q; new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))`
+	ask(b, chromedp.Evaluate[bool](fmt.Sprintf(script, "#/"+place), chromedp.EvalAwaitPromise))
 }
 
 // logIn logs in where the page asks for it.

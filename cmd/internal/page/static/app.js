@@ -1,125 +1,141 @@
-// The page: who is there, where they are, and what is around every part of it.
+// The entry point: the login, and the frame around every page.
 
 import { html, render, useEffect, useErrorBoundary, useRef, useState } from "./vendor.js";
-import { address, usePlace } from "./place.js";
-import { ask, loginEnded, now, pause, Refusal, useLive, useSilence } from "./live.js";
 import { time, visible } from "./format.js";
+import { isTransient, loginEnded, request, RequestError } from "./http.js";
+import { setAutoRefresh, useFailure, useLive } from "./live.js";
+import { href, useRoute } from "./router.js";
+import { rightsOf, useViewer, ViewerContext } from "./viewer.js";
+import { LoadError, Name } from "./components.js";
+import { Notice } from "./actions.js";
+import { HeaderStatus, shortName, tones, useHealth } from "./status.js";
 import { Login } from "./login.js";
-import { Overview } from "./overview.js";
-import { Queues } from "./queues.js";
-import { Queue } from "./queue.js";
-import { Clients, Connection, Session } from "./clients.js";
-import { Cluster } from "./cluster.js";
-import { Problems } from "./problems.js";
-import { Routing } from "./routing.js";
-import { Access } from "./access.js";
-import { Ago, Name } from "./parts.js";
+import { groups, resolve } from "./pages.js";
 
-/** The pages by the first segment of the address, and by how many there are. */
-const pages = /** @type {Map<string, any>} */ (new Map(Object.entries({
-  " 1": Overview, "queues 1": Queues, "queues 2": Queues, "queues 3": Queue, "connections 1": Clients, "connections 2": Connection,
-  "sessions 1": Clients, "sessions 3": Session, "cluster 1": Cluster, "problems 1": Problems,
-  "routing 1": Routing, "routing 2": Routing, "access 1": Access, "access 2": Access,
-})));
-
-/** What the heading of the browser's window says.
- * @param {string[]} path */
-function titleOf(path) {
-  const [kind, ...names] = path;
-  const title = new Map([["", "Overview"], ["queues", "Queues"], ["connections", "Clients"], ["sessions", "Sessions"], ["routing", "Routing"], ["access", "Access"], ["cluster", "Cluster"], ["problems", "Problems"]]).get(kind) ?? "Not found";
-  return [names.length ? visible(names[names.length - 1]) : "", title, "Understudy"].filter(Boolean).join(" · ");
-}
+const retryMs = 2_000, rarely = { intervalMs: 15_000 };
 
 function App() {
-  const [who, setWho] = useState(/** @type {api.Whoami | null | undefined} */ (undefined)); // undefined: not known, null: nobody
-  const wasIn = useRef(false);
-  const [fault, setFault] = useState("");
+  const [user, setUser] = useState(/** @type {api.Whoami | null | undefined} */ (undefined)); // undefined: not known yet
+  const [unreachable, setUnreachable] = useState(false);
+  const wasLoggedIn = useRef(false);
   useEffect(() => {
-    let timer = 0;
-    const look = () => ask("whoami").then(setWho, (e) => {
-      if (e instanceof Refusal && e.status < 500) return setWho(null);
-      setFault("The node does not answer. Asking again …");
-      timer = setTimeout(look, 2_000);
+    const load = () => request("whoami").then(setUser, (error) => {
+      if (!isTransient(error)) return setUser(null);
+      setTimeout(load, retryMs);
+      return setUnreachable(true);
     });
-    look();
-    return () => clearTimeout(timer);
+    load();
+    addEventListener(loginEnded, () => setUser(null));
   }, []);
-  useEffect(() => {
-    const out = () => setWho(null);
-    addEventListener(loginEnded, out);
-    return () => removeEventListener(loginEnded, out);
-  }, []);
-  if (who === undefined) return html`<main class="alone" role="status">${fault}</main>`;
-  if (who === null) return html`<${Login} ended=${wasIn.current} enter=${setWho} />`;
-  wasIn.current = true;
-  return html`<${Inside} who=${who} leave=${() => ask("login", { method: "DELETE" }).catch(() => {}).then(() => { wasIn.current = false; setWho(null); })} />`;
+  if (user === undefined) return html`<main class="alone" role="status">${unreachable && "The node is unreachable. Retrying …"}</main>`;
+  if (user === null) return html`<${Login} expired=${wasLoggedIn.current} onLogin=${setUser} />`;
+  wasLoggedIn.current = true;
+  async function logOut() {
+    await request("login", { method: "DELETE" }).catch(() => {});
+    wasLoggedIn.current = false;
+    setUser(null);
+  }
+  return html`<${Frame} user=${user} onLogout=${logOut} />`;
 }
 
-/** What somebody sees who has logged in.
- * @param {{ who: api.Whoami, leave: () => void }} p */
-function Inside({ who, leave }) {
-  const place = usePlace(), silence = useSilence();
-  const monitors = who.tags.includes("administrator") || who.tags.includes("monitoring");
-  const admin = who.tags.includes("administrator");
-  /** @type {import("./live.js").Live<api.Problem[]>} */
-  const problems = useLive(monitors ? "problems" : null);
-  /** @type {import("./live.js").Live<{ name: string }>} */
-  const cluster = useLive("cluster-name");
-  const main = useRef(/** @type {HTMLElement | null} */ (null));
-  const key = place.path.join("\n"), [kind] = place.path;
-  const first = useRef(true);
+/** @param {{ user: api.Whoami, onLogout: () => void }} p */
+function Frame({ user, onLogout }) {
+  const route = useRoute(), health = useHealth(), failure = useFailure();
+  const [paused, setPaused] = useState(false);
+  useEffect(() => () => setAutoRefresh(true), []);
+  /** @type {import("./live.js").Live<api.Vhost[]>} */
+  const vhosts = useLive("vhosts?columns=name", rarely);
+  /** @type {import("./live.js").Live<api.Permission[]>} */
+  const permissions = useLive("whoami/permissions", rarely);
+  const viewer = {
+    ...rightsOf(user), readOnly: health.status !== undefined && health.status.role !== "primary",
+    vhosts: vhosts.data?.map((v) => v.name) ?? [], permissions: permissions.data ?? [],
+  };
+  function togglePause() {
+    setAutoRefresh(paused);
+    setPaused(!paused);
+  }
+  const warning = paused ? "Auto-refresh is off, so the data on this page is out of date."
+    : failure && `The data on this page is from ${time(failure.since)}. ${failure.reason} Retrying …`;
+  // In a stale frame, the style sheet turns everything green to grey.
+  return html`
+    <${ViewerContext.Provider} value=${viewer}>
+      <div class=${warning || health.stale ? "stale" : ""}>
+        <${Header} route=${route} health=${health} tags=${user.tags} onLogout=${onLogout} />
+        <${Main} route=${route} health=${health} />
+        <footer class="bottom"><label class="check"><input type="checkbox" checked=${!paused} onChange=${togglePause} />Auto-refresh</label></footer>
+        <aside class="messages" aria-label="Notifications"><${Notice} /><p class="outage" role="status">${warning}</p></aside>
+      </div>
+    </${ViewerContext.Provider}>`;
+}
+
+/** @param {{ route: import("./router.js").Route, health: import("./status.js").Health, tags: string[], onLogout: () => void }} p */
+function Header({ route, health, tags, onLogout }) {
+  const viewer = useViewer(), { group } = resolve(route.path), problems = health.status?.problems ?? [];
+  /** @type {import("./live.js").Live<api.Name>} */
+  const cluster = useLive("cluster-name", rarely);
+  const skip = (/** @type {Event} */ e) => {
+    e.preventDefault();
+    document.getElementById("main")?.focus();
+  };
+  return html`
+    <header class="top">
+      <a class="skip" href="#main" onClick=${skip}>Skip to content</a>
+      <div class="identity">
+        <a class="brand" href="#/"><img src="static/icon.svg" alt="" width="22" height="22" /><${Name} of=${shortName(cluster.data?.name ?? "Understudy")} /></a>
+        <${HeaderStatus} health=${health} />
+      </div>
+      <nav aria-label="Main">
+        ${groups.filter((g) => !g.needs || viewer[g.needs]).map((g) => html`
+          <a key=${g.title} href=${href([g.pages[0].name])} aria-current=${g === group ? "page" : undefined}>
+            ${g.title}${g.title === "Problems" && problems.length > 0 && html`<span class=${"count " + tones[problems[0].severity]}>${problems.length}</span>`}
+          </a>`)}
+      </nav>
+      <div class="user">
+        <span title=${`Tags: ${tags.join(", ")}`}><span class="unseen">Logged in as </span><${Name} of=${viewer.name} /></span>
+        <button type="button" class="link" onClick=${onLogout}>Log out</button>
+      </div>
+    </header>`;
+}
+
+/** @param {{ route: import("./router.js").Route, health: import("./status.js").Health }} p */
+function Main({ route, health }) {
+  const viewer = useViewer(), { group, page, View } = resolve(route.path), key = route.path.join("\n");
+  const main = useRef(/** @type {HTMLElement | null} */ (null)), first = useRef(true);
   useEffect(() => {
-    document.title = titleOf(place.path);
+    document.title = [...route.path.slice(1).slice(-1).map(visible), page?.title ?? "Not found", "Understudy"].join(" · ");
     if (!first.current) {
       scrollTo(0, 0);
-      /** @type {HTMLElement | null | undefined} */ (main.current?.querySelector("h1"))?.focus();
+      main.current?.querySelector("h1")?.focus();
     }
     first.current = false;
   }, [key]);
-  const Page = pages.get(`${kind} ${place.path.length}`) ?? NotFound;
-  const links = [
-    { kind: "", title: "Overview" }, { kind: "queues", title: "Queues" }, { kind: "connections", also: "sessions", title: "Clients" }, { kind: "routing", title: "Routing" },
-    ...(admin ? [{ kind: "access", title: "Access" }] : []),
-    ...(monitors ? [{ kind: "cluster", title: "Cluster" }, { kind: "problems", title: "Problems", count: problems.data?.length }] : []),
-  ];
-  return html`
-    <header class="top">
-      <a class="skip" href="#main" onClick=${(/** @type {Event} */ e) => { e.preventDefault(); main.current?.focus(); }}>Skip to the content</a>
-      <a class="brand" href="#/"><img src="static/icon.svg" alt="" width="22" height="22" />${cluster.data && html`<${ClusterName} of=${cluster.data.name} />`}</a>
-      <nav aria-label="Pages">
-        ${links.map((l) => html`<a key=${l.kind} href=${address([l.kind])} aria-current=${kind === l.kind || kind === l.also ? "page" : undefined}>${l.title}${l.count ? html`<span class="count">${l.count}</span>` : ""}</a>`)}
-      </nav>
-      <span class="who"><${Pause} /> <button type="button" onClick=${leave} title=${`You are ${visible(who.name)}`}>Log out</button></span>
-    </header>
-    <main id="main" tabindex="-1" ref=${main} class=${silence ? "old" : ""}>
-      <${Guarded} key=${key}><${Page} key=${key} place=${place} problems=${problems.data} live=${problems} silence=${silence} monitors=${monitors} admin=${admin} user=${who.name} /></${Guarded}>
-    </main>
-    <div role="status" class="unseen">${silence ? "The node does not answer. The figures are old." : ""}</div>
-    ${silence > 0 && html`<div class="silence" aria-hidden="true"><b>No answer for <${Ago} since=${silence} />.</b> You see the figures of ${time(silence)}. Asking again every few seconds.</div>`}`;
-}
-
-/** A cluster without a name of its own is called by the beginning of its id.
- * @param {{ of: string }} p */
-const ClusterName = ({ of }) => (/^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(of) ? html`<span>Understudy <span class="quiet">${of.slice(0, 8)}</span></span>` : html`<${Name} of=${of} />`);
-
-/** Stops the figures, for who wants to read them in peace. */
-function Pause() {
-  const [at, setAt] = useState(0);
-  const turn = () => {
-    setAt(at ? 0 : now());
-    pause(!at);
+  const content = () => {
+    if (!group || !View) return html`<h1 tabindex="-1">Page not found</h1><p><a href="#/">Go to the overview</a></p>`;
+    if (group.needs && !viewer[group.needs]) {
+      const error = new RequestError(`It needs the ${group.needs === "admin" ? "administrator" : "monitoring"} tag.`, 403);
+      return html`<h1 tabindex="-1">${group.title}</h1><${LoadError} error=${error} subject="this page" />`;
+    }
+    return html`
+      ${group.pages.length > 1 && route.path.length === 1 && html`
+        <header class="bar">
+          <h1 tabindex="-1">${group.title}</h1>
+          <nav class="tabs" aria-label=${group.title}>
+            ${group.pages.map((p) => html`<a key=${p.name} href=${href([p.name])} aria-current=${p === page ? "page" : undefined}>${p.title}</a>`)}
+          </nav>
+        </header>`}
+      <${View} route=${route} health=${health} />`;
   };
-  return html`<button type="button" aria-pressed=${at > 0} onClick=${turn} title="The figures are new every few seconds, unless you stop them">${at ? `Paused at ${time(at)}` : "Pause"}</button>`;
+  return html`<main id="main" tabindex="-1" ref=${main}><${ErrorBoundary} key=${key}>${content()}</${ErrorBoundary}></main>`;
 }
 
-/** Shows what went wrong in a page instead of nothing.
- * @param {{ children?: any }} p */
-function Guarded({ children }) {
+/** @param {{ children?: any }} p */
+function ErrorBoundary({ children }) {
   const [error] = useErrorBoundary((e) => console.error(e));
-  if (!error) return children;
-  return html`<h1 tabindex="-1">This page failed</h1><p>It is a fault of the page, not of the broker: ${String(error)}</p><p><button type="button" onClick=${() => location.reload()}>Load it again</button></p>`;
+  return !error ? children : html`
+    <h1 tabindex="-1">This page failed</h1>
+    <p>This is a bug in the web UI; the broker is not affected. ${String(error)}</p>
+    <p><button type="button" onClick=${() => location.reload()}>Reload</button></p>`;
 }
-
-const NotFound = () => html`<h1 tabindex="-1">There is no such page</h1><p><a href="#/">Go to the overview</a></p>`;
 
 render(html`<${App} />`, /** @type {HTMLElement} */ (document.getElementById("page")));

@@ -1,91 +1,112 @@
-// Lines over time, and the same as a table for who cannot see or wants numbers.
+// Line charts over time, each with the same data as a table.
 
 import { html, uPlot, useEffect, useRef, useState } from "./vendor.js";
-import { time } from "./format.js";
+import { count, rate, time } from "./format.js";
 
-/** @typedef {{ label: string, colour: string, values: (number | null)[] }} Line colour: the name of a custom property of the style */
-/** @typedef {import("./format.js").Quantity} Quantity */
+/** @typedef {{ label: string, values: (number | null)[] }} Line */
+/** @typedef {(n: number) => import("./format.js").Quantity} Format */
 
-const heightPx = 170;
-const tableRowsMost = 30;
-const minute = 60, hour = 60 * minute; // s
-const timeSteps = [minute, 2 * minute, 5 * minute, 10 * minute, 15 * minute, 30 * minute, hour, 2 * hour, 4 * hour, 6 * hour];
-const dark = matchMedia("(prefers-color-scheme: dark)");
+const heightPx = 170, tableRowsMax = 30;
+const minute = 60, hour = 60 * minute;
+const timeSteps = [5, 15, 30, minute, 2 * minute, 5 * minute, 10 * minute, 15 * minute, 30 * minute, hour, 2 * hour, 4 * hour, 6 * hour];
+const valueSteps = [1, 2, 5].flatMap((n) => Array.from({ length: 12 }, (_, power) => n * 10 ** power)).sort((a, b) => a - b);
+const darkScheme = matchMedia("(prefers-color-scheme: dark)");
+
+// Lines often coincide, such as publishes and deliveries. The first is filled and the others have
+// different dashes, so that each stays visible.
+const dashes = [[], [6, 6], [2, 5], [2, 9]];
 
 /** @param {string} name */
-const styled = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
+const cssVariable = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-const steps = [1, 2, 5].flatMap((n) => Array.from({ length: 12 }, (_, power) => n * 10 ** power)).sort((a, b) => a - b); // whole numbers
+/** Shows queue lengths and message rates.
+ * @param {{ series: import("./samples.js").Series }} p */
+export function MessageCharts({ series: { times, values } }) {
+  const lines = (/** @type {Record<string, string>} */ labels) => Object.entries(labels)
+    .filter(([name]) => values[name]).map(([name, label]) => ({ label, values: values[name] }));
+  return html`
+    <div class="charts">
+      <${Chart} title="Queued messages" times=${times} format=${(/** @type {number} */ n) => ({ value: count(n), unit: "" })}
+        lines=${lines({ messages_ready: "ready", messages_unacknowledged: "unacked" })} />
+      <${Chart} title="Message rates" times=${times} format=${rate}
+        lines=${lines({ publish: "published", deliver_get: "delivered", redeliver: "redelivered", unroutable: "unroutable" })} />
+    </div>`;
+}
 
-/** @param {object} p
- * @param {string} p.title
- * @param {number[]} p.times Unix ms, the oldest first
- * @param {Line[]} p.lines
- * @param {(n: number) => Quantity} p.format */
-export function Chart({ title, times, lines, format }) {
-  const place = useRef(/** @type {HTMLElement | null} */ (null));
+/** @param {number} width @param {number} lineCount @param {Format} format @param {(index: number | null) => void} onHover
+ * @returns {import("uplot").Options} */
+function plotOptions(width, lineCount, format, onHover) {
+  const axis = { stroke: cssVariable("--quiet"), grid: { stroke: cssVariable("--line"), width: 1 }, ticks: { show: false }, font: "12px system-ui, sans-serif" };
+  const series = dashes.slice(0, lineCount).map((dash, i) => {
+    const stroke = cssVariable(`--series-${i}`);
+    return { stroke, dash: dash.map((px) => px * devicePixelRatio), fill: i === 0 ? stroke + "22" : undefined, width: 2, points: { show: false } };
+  });
+  return {
+    width, height: heightPx, legend: { show: false }, cursor: { y: false, drag: { x: false, y: false } }, padding: [8, 30, 0, 0],
+    scales: {
+      x: { range: (_, min, max) => (max === null ? [null, null] : [Math.min(min, max - minute), max]) },
+      y: { range: (_, __, max) => [0, Math.max(4, (max ?? 0) * 1.1)] },
+    },
+    axes: [
+      { ...axis, values: (_, ticks, __, ___, step) => ticks.map((t) => time(t * 1000).slice(-8).slice(0, step < minute ? 8 : 5)), incrs: timeSteps, space: 70, size: 28 },
+      { ...axis, values: (_, ticks) => ticks.map((n) => format(n).value), incrs: valueSteps, size: 52, space: 34 },
+    ],
+    series: [{}, ...series],
+    hooks: { setCursor: [(plot) => onHover(plot.cursor.idx ?? null)] },
+  };
+}
+
+/** @param {{ title: string, times: number[], lines: Line[], format: Format }} p */
+function Chart({ title, times, lines, format }) {
+  const box = useRef(/** @type {HTMLElement | null} */ (null));
   const plot = useRef(/** @type {uPlot | null} */ (null));
-  const [at, setAt] = useState(/** @type {number | null} */ (null)); // the sample under the pointer
-  const [scheme, setScheme] = useState(dark.matches);
-  const data = /** @type {import("uplot").AlignedData} */ (/** @type {unknown} */ ([times.map((t) => t / 1000), ...lines.map((l) => l.values)]));
-  const text = (/** @type {number | null | undefined} */ n) => (n === null || n === undefined ? "–" : format(n).value + format(n).unit);
+  const [hovered, setHovered] = useState(/** @type {number | null} */ (null));
+  const [dark, setDark] = useState(darkScheme.matches);
+  const data = /** @type {import("uplot").AlignedData} */ ([times.map((t) => t / 1000), ...lines.map((l) => l.values)]);
+  const label = (/** @type {number | null | undefined} */ n) => (n === null || n === undefined ? "–" : format(n).value + format(n).unit);
 
   useEffect(() => {
-    const changed = () => setScheme(dark.matches);
-    dark.addEventListener("change", changed);
-    return () => dark.removeEventListener("change", changed);
+    const update = () => setDark(darkScheme.matches);
+    darkScheme.addEventListener("change", update);
+    return () => darkScheme.removeEventListener("change", update);
   }, []);
   useEffect(() => {
-    const box = /** @type {HTMLElement} */ (place.current);
-    const axis = { stroke: styled("--quiet"), grid: { stroke: styled("--line"), width: 1 }, ticks: { show: false }, font: "12px system-ui, sans-serif" };
-    const drawn = new uPlot({
-      width: box.clientWidth, height: heightPx, legend: { show: false }, cursor: { y: false, drag: { x: false, y: false } },
-      padding: [8, 20, 0, 0],
-      scales: { y: { range: (_, __, most) => [0, Math.max(4, (most ?? 0) * 1.1)] } },
-      axes: [
-        { ...axis, values: (_, ticks) => ticks.map((t) => time(t * 1000).slice(-8, -3)), incrs: timeSteps, space: 60, size: 28 },
-        { ...axis, values: (_, ticks) => ticks.map((n) => format(n).value), incrs: steps, size: 52, space: 34 },
-      ],
-      series: [{}, ...lines.map((l) => ({ stroke: styled(l.colour), width: 2, points: { show: false } }))],
-      hooks: { setCursor: [(u) => setAt(u.cursor.idx ?? null)] },
-    }, data, box);
-    plot.current = drawn;
-    const fit = new ResizeObserver(() => drawn.setSize({ width: box.clientWidth, height: heightPx }));
-    fit.observe(box);
+    const element = /** @type {HTMLElement} */ (box.current);
+    const created = plot.current = new uPlot(plotOptions(element.clientWidth, lines.length, format, setHovered), data, element);
+    const resize = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: heightPx }));
+    resize.observe(element);
     return () => {
-      fit.disconnect();
-      drawn.destroy();
+      resize.disconnect();
+      created.destroy();
       plot.current = null;
     };
-  }, [scheme, lines.length]);
-  useEffect(() => plot.current?.setData(data), [times, scheme, lines.length]);
+  }, [dark, lines.length]);
+  useEffect(() => plot.current?.setData(data), [times]);
 
-  const shown = at !== null && at < times.length ? at : times.length - 1;
+  const shown = hovered !== null && hovered < times.length ? hovered : times.length - 1;
   return html`
     <figure class="chart">
       <figcaption>
-        <span class="title">${title}</span>
-        ${lines.map((l) => html`<span class="key" key=${l.label}><i class=${l.colour.slice(2)}></i>${l.label} <b>${text(l.values[shown])}</b></span>`)}
-        <span class="quiet">${times.length === 0 ? "no figures yet" : at === null ? "" : `at ${time(times[shown])}`}</span>
+        <span><b>${title}</b> <span class="quiet">${times.length === 0 ? "no data yet" : hovered !== null && `at ${time(times[shown])}`}</span></span>
+        <span class="legend">${lines.map((l, i) => html`<span key=${l.label}><i class=${"series-" + i}></i>${l.label} <b>${label(l.values[shown])}</b></span>`)}</span>
       </figcaption>
-      <div class="plot" ref=${place} role="img" aria-label=${`${title}, as lines over time; the table below has the numbers`}></div>
-      <${Numbers} title=${title} times=${times} lines=${lines} text=${text} />
+      <div class="plot" ref=${box} role="img" aria-label=${`${title} over time. The table below has the numbers.`}></div>
+      <${DataTable} title=${title} times=${times} lines=${lines} label=${label} />
     </figure>`;
 }
 
-/** The table behind a chart; made when somebody opens it.
- * @param {{ title: string, times: number[], lines: Line[], text: (n: number | null) => string }} p */
-function Numbers({ title, times, lines, text }) {
+/** @param {{ title: string, times: number[], lines: Line[], label: (n: number | null) => string }} p */
+function DataTable({ title, times, lines, label }) {
   const [open, setOpen] = useState(false);
-  const step = Math.ceil(times.length / tableRowsMost);
+  const step = Math.ceil(times.length / tableRowsMax);
   const rows = times.map((_, i) => i).filter((i) => (times.length - 1 - i) % step === 0).reverse();
   return html`
-    <details onToggle=${(/** @type {Event} */ e) => setOpen(/** @type {HTMLDetailsElement} */ (e.currentTarget).open)}>
-      <summary>As a table<span class="unseen">: ${title}</span></summary>
+    <details onToggle=${(/** @type {{ currentTarget: HTMLDetailsElement }} */ e) => setOpen(e.currentTarget.open)}>
+      <summary>Show as table<span class="unseen">: ${title}</span></summary>
       ${open && html`
         <table>
           <thead><tr><th scope="col">Time</th>${lines.map((l) => html`<th scope="col" class="number">${l.label}</th>`)}</tr></thead>
-          <tbody>${rows.map((i) => html`<tr key=${times[i]}><th scope="row">${time(times[i])}</th>${lines.map((l) => html`<td class="number">${text(l.values[i])}</td>`)}</tr>`)}</tbody>
+          <tbody>${rows.map((i) => html`<tr key=${times[i]}><th scope="row" class="slim">${time(times[i])}</th>${lines.map((l) => html`<td class="number">${label(l.values[i])}</td>`)}</tr>`)}</tbody>
         </table>`}
     </details>`;
 }

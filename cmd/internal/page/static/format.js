@@ -1,4 +1,4 @@
-// Numbers, sizes and times as people read them.
+// Formatting of numbers, sizes and times.
 
 /** @typedef {{ value: string, unit: string }} Quantity */
 
@@ -13,7 +13,7 @@ export const count = (n) => whole.format(n).replace("-", "−");
  * @param {number} n @param {string} one @param {string} [many] */
 export const counted = (n, one, many = one + "s") => `${count(n)} ${n === 1 ? one : many}`;
 
-/** What happens a second: as exact as it matters.
+/** Formats a rate per second.
  * @param {number} n @returns {Quantity} */
 export function rate(n) {
   const size = Math.abs(n);
@@ -34,7 +34,7 @@ export function bytes(n) {
   return { value: at > 0 && n < 99.95 ? oneDigit.format(n) : count(n), unit: " " + sizes[at] };
 }
 
-/** For how long: 0.4 s, 12 s, 3 min, 2 h 5 min, 3 d 4 h.
+/** Formats a duration: 0.4 s, 12 s, 3 min, 2 h 5 min, 3 d 4 h.
  * @param {number} seconds */
 export function duration(seconds) {
   const s = Math.max(0, seconds);
@@ -49,14 +49,14 @@ export function duration(seconds) {
 const clock = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit" });
 
-/** 14:03:22, with the day if it is another one.
+/** 14:03:22, with the date unless it is today.
  * @param {number} ms */
 export function time(ms) {
   const then = new Date(ms);
   return (then.toDateString() === new Date().toDateString() ? clock : day).format(then);
 }
 
-/** Text with what cannot be seen in it shown: control characters as their pictures, what turns the direction of writing as ␦.
+/** Replaces control characters with their symbols, and other invisible characters with ␦.
  * @param {string} text */
 export const visible = (text) => text
   .replace(/[\0-\x1f]/g, (c) => String.fromCharCode(0x2400 + c.charCodeAt(0)))
@@ -66,3 +66,12 @@ export const visible = (text) => text
 /** "a", "a and b", "a, b and c"
  * @param {string[]} list */
 export const listed = (list) => (list.length < 2 ? list.join("") : `${list.slice(0, -1).join(", ")} and ${list[list.length - 1]}`);
+
+/** Turns "understudy@1" into "Node 1".
+ * @param {string} name */
+export const nodeName = (name) => name.replace(/^understudy@/, "Node ");
+
+/** Returns the rate of a counter in message_stats.
+ * @param {Record<string, any> | undefined} stats @param {string} name
+ * @returns {number} */
+export const rateOf = (stats, name) => stats?.[name + "_details"]?.rate ?? 0;

@@ -1,152 +1,123 @@
-// What the node answers, asked again and again while somebody looks.
+// Polling: hooks that keep data current while the page is visible, and report when it is not.
 
 import { useEffect, useState } from "./vendor.js";
+import { isTransient, now, request, RequestError } from "./http.js";
 
-const pauseMs = 5_000; // between two looks
-const usualMs = 10_000; // that an answer may take
-const staleMs = 30_000; // figures that are older say so
+const defaultIntervalMs = 5_000, slowestIntervalMs = 15_000, retryMs = 2_000;
+const refreshEvent = "refresh", failureEvent = "poll-failure";
 
-/** An answer that is no success, with its reason for people. */
-export class Refusal extends Error {
-  /** @param {number} status @param {string} reason */
-  constructor(status, reason) {
-    super(reason);
-    this.status = status;
-  }
+let autoRefresh = true;
+
+/** Reloads all data on the page, for example after a change. */
+export const refresh = () => dispatchEvent(new Event(refreshEvent));
+
+/** @param {boolean} on */
+export function setAutoRefresh(on) {
+  autoRefresh = on;
+  if (on) refresh();
 }
 
-let answeredAt = Date.now();
-let clockAhead = 0; // how far the node's clock is ahead of this one, ms
-let paused = false;
+/** @typedef {{ since: number, reason: string }} Failure since: when the data was last current */
 
-const paceChanged = "pace-changed";
+/** @type {Map<object, Failure>} the polls whose last request failed */
+const failures = new Map();
 
-/** Whether what is shown stays as it is until somebody goes on.
- * @param {boolean} value */
-export function pause(value) {
-  paused = value;
-  dispatchEvent(new Event(paceChanged));
+/** @param {object} poll @param {Failure | null} failure */
+function recordFailure(poll, failure) {
+  if (failure) failures.set(poll, failure);
+  else if (!failures.delete(poll)) return;
+  dispatchEvent(new Event(failureEvent));
 }
 
-/** Has everything that is shown looked up anew: somebody has changed something. */
-export const changed = () => dispatchEvent(new Event(paceChanged));
-
-/** What the node's clock shows about now, Unix ms. */
-export const now = () => Date.now() + clockAhead;
-
-/** Seconds since a time of the node's.
- * @param {number} ms */
-export const secondsSince = (ms) => Math.max(0, now() - ms) / 1000;
-
-/** @param {Response} answer */
-function heard(answer) {
-  if (answer.status >= 500) return; // a proxy's answer for a node that is gone, or a node that cannot tell
-  answeredAt = Date.now();
-  const ahead = Date.parse(answer.headers.get("Date") ?? "") - answeredAt;
-  clockAhead = Math.abs(ahead) > 2_000 ? ahead : 0; // the header counts whole seconds
+/** Returns the oldest failure among the page's polls, or undefined while all succeed. */
+export function useFailure() {
+  const [failure, set] = useState(/** @type {Failure | undefined} */ (undefined));
+  useEffect(() => {
+    const update = () => set([...failures.values()].sort((a, b) => a.since - b.since)[0]);
+    addEventListener(failureEvent, update);
+    return () => removeEventListener(failureEvent, update);
+  }, []);
+  return failure;
 }
-
-/** Asks the node. Addresses are relative, so that the page works below any path.
- * @param {string} path below api/
- * @param {{ method?: string, body?: unknown, signal?: AbortSignal, patienceMs?: number }} [how]
- * @returns {Promise<any>} */
-export async function ask(path, { method = "GET", body, signal, patienceMs = usualMs } = {}) {
-  /** @type {Record<string, string>} */
-  const headers = { "Understudy-Page": "1" };
-  if (method !== "GET") headers["Content-Type"] = "application/json";
-  const patience = AbortSignal.timeout(patienceMs);
-  const answer = await fetch("api/" + path, {
-    method, headers, body: body === undefined ? undefined : JSON.stringify(body),
-    signal: signal ? AbortSignal.any([signal, patience]) : patience,
-  });
-  heard(answer);
-  if (answer.status === 204) return undefined;
-  if (answer.status === 201) return undefined;
-  const said = await answer.json().catch(() => ({ reason: `The answer is no JSON (${answer.status}).` }));
-  if (answer.ok) return said;
-  if (answer.status === 401 && method === "GET") dispatchEvent(new Event(loginEnded));
-  throw new Refusal(answer.status, said.reason ?? answer.statusText);
-}
-
-/** The event of a call that wants a login. */
-export const loginEnded = "login-ended";
 
 /** @template T
- * @typedef {{ data?: T, of?: string, refusal?: Refusal }} Live what was answered last, and the path that it answers */
+ * @typedef {object} Live
+ * @property {T} [data] the last response
+ * @property {string} [path] the path that data or error belongs to
+ * @property {number} [at] when data arrived, Unix ms on the node's clock
+ * @property {RequestError} [error] the server refused the request
+ * @property {boolean} [failed] the last request got no usable response, so data is stale */
 
-/** Asks for a path now and every few seconds, while the page is visible. What was answered last stays until there is something newer, also
- * when the path changes: whoever must not see that has a key of its own. Answers that take long are asked for less often.
+/** @template T
+ * @typedef {object} PollOptions
+ * @property {number} [intervalMs]
+ * @property {number} [timeoutMs]
+ * @property {{ next: (old: T) => string, merge: (old: T, added: T) => T }} [incremental] requests only what is new */
+
+/** Polls a path. When the path changes, the old data stays until the new data arrives; give the
+ * component a key where that would mislead. Slow requests are repeated less often.
  * @template T
- * @param {string | null} path null: nothing is asked
- * @param {{ next: (had: T) => string, join: (had: T, more: T) => T }} [growth] for answers of which only what is new is asked for
+ * @param {string | null} path null requests nothing
+ * @param {PollOptions<T>} [options]
  * @returns {Live<T>} */
-export function useLive(path, growth) {
+export function useLive(path, options = {}) {
   const [state, set] = useState(/** @type {Live<T>} */ ({}));
-  useEffect(() => {
-    if (path === null) return undefined;
-    const over = new AbortController();
-    let timer = 0, asking = false;
-    /** @type {T | undefined} */
-    let had;
-    async function look() {
-      clearTimeout(timer);
-      asking = true;
-      const began = performance.now();
-      let pace = pauseMs;
-      try {
-        const more = await ask(growth && had ? growth.next(had) : /** @type {string} */ (path), { signal: over.signal });
-        had = growth && had ? growth.join(had, more) : more;
-        pace = Math.min(Math.max(pauseMs, 10 * (performance.now() - began)), staleMs / 2);
-        if (!over.signal.aborted) set({ data: had, of: /** @type {string} */ (path) });
-      } catch (e) {
-        if (!over.signal.aborted && e instanceof Refusal && e.status < 500) set({ refusal: e, of: /** @type {string} */ (path) });
+  useEffect(() => (path === null ? undefined : poll(path, options, set)), [path]);
+  return path === null ? {} : state;
+}
+
+/** Starts polling and returns the function that stops it.
+ * @template T
+ * @param {string} path @param {PollOptions<T>} options
+ * @param {(update: (old: Live<T>) => Live<T>) => void} set */
+function poll(path, { intervalMs = defaultIntervalMs, timeoutMs, incremental }, set) {
+  const stop = new AbortController(), { signal } = stop;
+  let timer = 0, busy = false, again = false, at = now();
+  /** @type {T | undefined} */
+  let data;
+  async function load() { // returns the delay before the next request
+    const start = performance.now();
+    try {
+      const body = await request(incremental && data ? incremental.next(data) : path, { signal, timeoutMs });
+      if (signal.aborted) return 0;
+      data = incremental && data ? incremental.merge(data, body) : body;
+      at = now();
+      set(() => ({ data, path, at }));
+      recordFailure(stop, null);
+    } catch (error) {
+      if (signal.aborted) return 0;
+      if (isTransient(error)) {
+        set((old) => ({ ...old, failed: true }));
+        recordFailure(stop, { since: at, reason: error instanceof RequestError ? error.message : "The node is unreachable." });
+        return retryMs;
       }
-      asking = false;
-      if (!over.signal.aborted && !document.hidden && !paused) timer = setTimeout(look, pace);
+      set(() => ({ error: /** @type {RequestError} */ (error), path }));
+      recordFailure(stop, null);
     }
-    const turned = () => {
-      if (document.hidden || paused) clearTimeout(timer);
-      else if (!asking) look();
-    };
-    look();
-    document.addEventListener("visibilitychange", turned, { signal: over.signal });
-    addEventListener(paceChanged, turned, { signal: over.signal });
-    return () => {
-      over.abort();
-      clearTimeout(timer);
-    };
-  }, [path]);
-  return state;
+    return timeoutMs ? intervalMs : Math.max(intervalMs, Math.min(10 * (performance.now() - start), slowestIntervalMs));
+  }
+  async function run() {
+    clearTimeout(timer);
+    again = busy; // the response under way may predate a change
+    if (busy) return;
+    busy = true;
+    const delay = await load();
+    busy = false;
+    if (!signal.aborted) timer = again ? setTimeout(run) : setTimeout(runIfWanted, delay);
+  }
+  const runIfWanted = () => (autoRefresh && !document.hidden ? run() : undefined);
+  run();
+  document.addEventListener("visibilitychange", runIfWanted, { signal });
+  addEventListener(refreshEvent, run, { signal });
+  return () => {
+    stop.abort();
+    clearTimeout(timer);
+    recordFailure(stop, null);
+  };
 }
 
-/** Since when nothing has been answered, by the node's clock; 0 while the figures are fresh. Whoever comes back to the page is not alarmed
- * before the node has had its chance. */
-export function useSilence() {
-  const [since, set] = useState(0);
-  useEffect(() => {
-    const over = new AbortController();
-    let turnedAt = Date.now();
-    const look = () => {
-      const at = Date.now();
-      set(!paused && at - answeredAt > staleMs && at - turnedAt > 2_000 ? answeredAt + clockAhead : 0);
-    };
-    const turned = () => {
-      turnedAt = Date.now();
-      look();
-    };
-    const timer = setInterval(look, 1_000);
-    document.addEventListener("visibilitychange", turned, { signal: over.signal });
-    addEventListener(paceChanged, turned, { signal: over.signal });
-    return () => {
-      over.abort();
-      clearInterval(timer);
-    };
-  }, []);
-  return since;
-}
-
-/** Draws the component anew every second. */
-export function useSeconds() {
+/** Renders the component again every second. */
+export function useTicker() {
   const [, set] = useState(0);
   useEffect(() => {
     const timer = setInterval(() => set(Date.now()), 1_000);

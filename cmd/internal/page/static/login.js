@@ -1,12 +1,13 @@
+// The login form.
+
 import { html, useEffect, useRef, useState } from "./vendor.js";
-import { ask, Refusal } from "./live.js";
+import { request, RequestError } from "./http.js";
 
-const thisMachine = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
+const isLocalhost = ["localhost", "127.0.0.1", "[::1]"].includes(location.hostname);
 
-/** Lets somebody in.
- * @param {{ ended: boolean, enter: (who: api.Whoami) => void }} p ended: there was a login before */
-export function Login({ ended, enter }) {
-  const [fault, setFault] = useState("");
+/** @param {{ expired: boolean, onLogin: (user: api.Whoami) => void }} p */
+export function Login({ expired, onLogin }) {
+  const [error, setError] = useState("");
   const [busy, setBusy] = useState(false);
   const name = useRef(/** @type {HTMLInputElement | null} */ (null));
   const password = useRef(/** @type {HTMLInputElement | null} */ (null));
@@ -18,13 +19,13 @@ export function Login({ ended, enter }) {
   async function submit(e) {
     e.preventDefault();
     setBusy(true);
-    setFault("");
+    setError("");
     try {
-      enter(await ask("login", { method: "POST", body: { username: name.current?.value, password: password.current?.value } }));
+      onLogin(await request("login", { method: "POST", body: { username: name.current?.value, password: password.current?.value } }));
     } catch (x) {
       setBusy(false);
-      setFault(faultOf(x));
-      if (x instanceof Refusal && x.status === 401) password.current?.select();
+      setError(explain(x));
+      if (x instanceof RequestError && x.status === 401) password.current?.select();
     }
   }
   return html`
@@ -32,21 +33,23 @@ export function Login({ ended, enter }) {
       <form onSubmit=${submit}>
         <img src="static/icon.svg" alt="" width="40" height="40" />
         <h1>Understudy</h1>
-        <p class="quiet">${ended ? "Your login has ended. Log in to go on where you were." : `The cluster behind ${location.host}`}</p>
-        <label>User<input ref=${name} name="username" autocomplete="username" autocapitalize="none" spellcheck=${false} required /></label>
+        <p class="quiet">${expired ? "Your login has expired. Log in again to continue." : `Log in to ${location.host}`}</p>
+        <label>Username<input ref=${name} name="username" autocomplete="username" autocapitalize="none" spellcheck=${false} required /></label>
         <label>Password<input ref=${password} name="password" type="password" autocomplete="current-password" /></label>
         <button disabled=${busy}>${busy ? "Logging in …" : "Log in"}</button>
-        <p class="fault" role="alert">${fault}</p>
-        ${thisMachine && !ended && html`<p class="quiet hint">A new node lets you in as <code>guest</code> with the password <code>guest</code>, from its own machine only. One of a package has <code>admin</code>, with the password that its installation asked for.</p>`}
+        <p class="error" role="alert">${error}</p>
+        ${isLocalhost && !expired && html`
+          <p class="quiet hint">A new node accepts <code>guest</code> with the password <code>guest</code>, from localhost only.
+            A package installation has the user <code>admin</code> with the password that you chose.</p>`}
       </form>
     </main>`;
 }
 
-/** @param {unknown} x */
-function faultOf(x) {
-  if (!(x instanceof Refusal)) return "The node does not answer. Is it running?";
-  if (x.status !== 401) return x.message;
-  return x.message === "Not management user"
-    ? "This user may not look at the cluster: it needs a tag, such as monitoring."
-    : "The name or the password is wrong.";
+/** @param {unknown} error */
+function explain(error) {
+  if (!(error instanceof RequestError)) return "The node is unreachable. Check that it is running.";
+  if (error.status !== 401) return error.message;
+  return error.message === "Not management user"
+    ? "This user has no access to the web UI. Give it a tag, such as monitoring."
+    : "Wrong username or password.";
 }

@@ -1,29 +1,52 @@
+// The list of problems, and the warnings that an administrator has accepted.
+
 import { html } from "./vendor.js";
-import { Ago, Mark, Refused } from "./parts.js";
+import { request, RequestError, send } from "./http.js";
+import { useViewer } from "./viewer.js";
+import { Section } from "./components.js";
+import { Action } from "./actions.js";
+import { Problem, tones, Verdict } from "./status.js";
 
-/** Nodes are called as everywhere on the page, and what is for a shell looks so.
- * @param {string} text */
-const readable = (text) => text.replace(/\bunderstudy@(\d+)/g, "node $1").replace(/^n(?=ode \d)/, "N")
-  .split(/(understudy [a-z][^;]*$)/).map((part) => (part.startsWith("understudy ") ? html`<code>${part}</code>` : part));
+const parameter = "global-parameters/accepted-warnings";
+const acceptable = ["port-without-tls", "guest"]; // the server ignores other ids in the parameter
 
-/** A problem with its remedy.
- * @param {{ of: api.Problem }} p */
-export const Problem = ({ of: p }) => html`
-  <p class="verdict"><${Mark} tone=${p.severity === "critical" ? "bad" : "warn"}>${p.severity}</${Mark}> ${readable(p.what)}</p>
-  <p>${readable(p.why)} <span class="quiet">For <${Ago} since=${p.since} />.</span></p>
-  <p class="remedy"><b>What to do:</b> ${readable(p.remedy)}</p>`;
+/** Adds a problem's id to the accepted warnings, or removes it.
+ * @param {string} id @param {boolean} accepted */
+async function setAccepted(id, accepted) {
+  const { value } = await request(parameter).catch((error) => (error instanceof RequestError && error.status === 404 ? {} : Promise.reject(error)));
+  const others = Array.isArray(value) ? value.filter((x) => x !== id) : [];
+  return send("PUT", parameter, { value: accepted ? [...others, id] : others });
+}
 
-/** All that is wrong, the worst first.
- * @param {{ live: import("./live.js").Live<api.Problem[]> }} p */
-export function Problems({ live }) {
-  const list = live.data;
+/** @param {api.Problem} p */
+const keyOf = (p) => JSON.stringify([p.id, p.node, p.about]);
+
+/** @param {{ health: import("./status.js").Health }} p */
+export function Problems({ health }) {
+  const { admin } = useViewer();
+  const problems = health.status?.problems ?? [], accepted = health.status?.accepted ?? [];
   return html`
     <h1 tabindex="-1">Problems</h1>
-    ${live.refusal && html`<${Refused} refusal=${live.refusal} what="The cluster's problems" />`}
-    ${list?.length === 0 && html`
-      <div class="headline good"><p class="verdict">None</p>
-        <p class="quiet">Watched are memory, disks, leaders, nodes, the standby, certificates, versions and open doors. The same list is at <code>api/problems</code>, for scripts.</p></div>`}
+    ${(problems.length === 0 || health.stale) && html`<${Verdict} health=${health} />`}
     <ul class="problems">
-      ${list?.map((p) => html`<li key=${[p.id, p.node, p.about].join("\n")} class=${"headline " + (p.severity === "critical" ? "bad" : "warn")}><${Problem} of=${p} /></li>`)}
-    </ul>`;
+      ${problems.map((p) => html`
+        <li key=${keyOf(p)} class=${"banner " + tones[p.severity]}>
+          <${Problem} problem=${p} />
+          ${admin && acceptable.includes(p.id) && html`
+            <div class="actions"><${Action} title="Accept warning" run=${() => setAccepted(p.id, true)} notice="Warning accepted.">
+              <p>This warning will no longer affect the cluster's status, for any user or monitor. It stays listed on this page.</p>
+            </${Action}></div>`}
+        </li>`)}
+    </ul>
+    ${accepted.length > 0 && html`
+      <${Section} title="Accepted warnings" id="accepted">
+        <ul class="problems">
+          ${accepted.map((p) => html`
+            <li key=${keyOf(p)} class="banner">
+              <${Problem} problem=${p} />
+              ${admin && html`<div class="actions"><${Action} title="Warn again" run=${() => setAccepted(p.id, false)} /></div>`}
+            </li>`)}
+        </ul>
+      </${Section}>`}
+    <p class="quiet">For monitors, <code>understudy problems --check</code> returns the same verdict as an exit code.</p>`;
 }

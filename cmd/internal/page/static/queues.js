@@ -1,123 +1,103 @@
-import { html, useEffect, useRef } from "./vendor.js";
-import { address, amend, amended, segment } from "./place.js";
-import { count, counted, rate } from "./format.js";
+// The list of queues, and the form that adds one.
+
+import { html } from "./vendor.js";
+import { count, counted, rateOf } from "./format.js";
+import { apiPath, requireAbsent, send } from "./http.js";
 import { useLive } from "./live.js";
-import { Amount, Dotted, Mark, Name, Refused, Table } from "./parts.js";
-import { FirstMessage } from "./first.js";
+import { withQuery } from "./router.js";
+import { configurableVhosts, useViewer } from "./viewer.js";
+import { Badge, LoadError, QueueLink, Rate } from "./components.js";
+import { Table } from "./table.js";
+import { orderOf, Pager, Search, usePage, useVhostColumn, VhostFilter } from "./list.js";
+import { Action, Checkbox, Field, Select, text, VhostField } from "./actions.js";
+import { SettingsField, settingsOf } from "./settings.js";
+import { queueArguments } from "./keys.js";
+import { QuickStart } from "./quickstart.js";
 
-/** @typedef {import("./place.js").Place} Place */
+const fields = "name,vhost,type,state,exclusive,paused,dead_letters,messages,messages_ready,messages_unacknowledged,consumers,"
+  + "message_stats.publish_details.rate,message_stats.deliver_get_details.rate";
 
-const pageSize = 100;
-const columns = "name,vhost,type,exclusive,messages,messages_ready,messages_unacknowledged,consumers,message_stats.publish_details.rate,message_stats.deliver_get_details.rate";
-
-/** What queues can be narrowed to. */
-export const filters = [
+const filters = [
   { only: "", title: "All" },
-  { only: "unacked-long", title: "Long unacked", none: "No message has been unacknowledged for over a minute." },
-  { only: "unconsumed", title: "Nobody consumes", none: "No queue has messages that nobody consumes." },
-  { only: "growing", title: "Growing", none: "No queue has been growing for the last minute." },
-  { only: "dead-letters", title: "Dead letters", none: "No queue has dead letters." },
+  { only: "unacked-long", title: "Stuck", empty: "No message has been unacknowledged for over a minute." },
+  { only: "unconsumed", title: "No consumers", empty: "Every queue with ready messages has a consumer." },
+  { only: "growing", title: "Growing", empty: "No queue is growing." },
+  { only: "dead-letters", title: "Dead letters", empty: "No queue has dead letters." },
 ];
 
-/** The queues of all vhosts, or of one: sorted, searched and cut into pages by the server.
- * @param {{ place: Place, user: string }} p */
-export function Queues({ place, user }) {
-  const vhost = place.path[1] ?? "";
-  const asked = (/** @type {string} */ name) => place.query.get(name) ?? "";
-  const order = { by: asked("sort") || "messages", reverse: asked("sort") ? asked("reverse") === "yes" : true };
-  const question = new URLSearchParams({
-    page: asked("page") || "1", page_size: String(pageSize), sort: order.by, sort_reverse: String(order.reverse), columns,
-    ...(asked("only") && { only: asked("only") }), ...(asked("name") && { name: asked("name") }),
-  });
-  const path = `queues${vhost && "/" + segment(vhost)}?${question}`;
-  /** @type {import("./live.js").Live<api.Page & { items: api.Queue[] }>} */
-  const live = useLive(path);
-  /** @type {import("./live.js").Live<api.Vhost[]>} */
-  const vhosts = useLive("vhosts?columns=name");
-  const filter = filters.find((f) => f.only === asked("only")) ?? filters[0];
-  const all = live.data;
-  const narrowed = asked("only") || asked("name");
-  useEffect(() => { // there are fewer queues than when this page was linked to
-    if (live.refusal?.status === 400 && asked("page")) amend(place, { page: "" });
-  }, [live.refusal]);
+/** @param {{ route: import("./router.js").Route }} p */
+export function Queues({ route }) {
+  const vhost = route.path[1], name = route.query.get("name") ?? "";
+  const filter = filters.find((f) => f.only === route.query.get("only")) ?? filters[0];
+  const order = orderOf(route, "messages", true), path = apiPath("queues", ...route.path.slice(1));
+  const params = { name, sort: order.by, sort_reverse: String(order.reverse) };
+  const live = usePage(route, path, { ...params, only: filter.only, columns: fields });
+  const page = live.data;
+  // Finding stuck deliveries is a separate scan, which is only needed if something is unacked.
+  /** @type {import("./live.js").Live<import("./list.js").Page<api.QueueRef>>} */
+  const stuck = useLive(page?.items.some((q) => q.messages_unacknowledged > 0)
+    ? `${path}?${new URLSearchParams({ ...params, only: "unacked-long", page: "1", page_size: "500", columns: "name,vhost" })}` : null);
+  const isStuck = (/** @type {api.Queue} */ q) => filter.only === "unacked-long" || !!stuck.data?.items.some((s) => s.name === q.name && s.vhost === q.vhost);
+  const vhostColumn = useVhostColumn(route);
+  /** @type {(import("./table.js").Column<api.Queue> | false)[]} */
+  const columns = [
+    { title: "Name", sort: "name", cell: (q) => html`<${QueueLink} row vhost=${q.vhost} name=${q.name} /> <${QueueBadge} queue=${q} stuck=${isStuck(q)} />` },
+    vhostColumn,
+    { title: "Type", minor: true, cell: (q) => html`<span class="quiet">${q.type}${q.exclusive && ", exclusive"}</span>` },
+    { title: "Ready", sort: "messages_ready", number: true, cell: (q) => count(q.messages_ready) },
+    { title: "Unacked", sort: "messages_unacknowledged", number: true, cell: (q) => count(q.messages_unacknowledged) },
+    { title: "Published", sort: "message_stats.publish_details.rate", number: true, minor: true, cell: (q) => html`<${Rate} of=${rateOf(q.message_stats, "publish")} />` },
+    { title: "Delivered", sort: "message_stats.deliver_get_details.rate", number: true, minor: true, cell: (q) => html`<${Rate} of=${rateOf(q.message_stats, "deliver_get")} />` },
+    { title: "Consumers", sort: "consumers", number: true, minor: true, cell: (q) => count(q.consumers) },
+  ];
+  const empty = name ? `No queue matches “${name}”.` : (page?.total_count && filter.empty) || (vhost && vhost !== "/" ? "This vhost has no queues." : html`<${QuickStart} />`);
   return html`
     <header class="bar">
       <h1 tabindex="-1">Queues</h1>
-      <span class="quiet">${all && (narrowed ? `${count(all.filtered_count)} of ${counted(all.total_count, "queue")}` : counted(all.total_count, "queue"))}${
-        all && all.filtered_count > 1 && !asked("sort") ? ", most messages first" : ""}</span>
+      <span class="quiet">${page && (filter.only || name ? `${count(page.filtered_count)} of ` : "") + counted(page.total_count, "queue")}</span>
+      <span class="actions end"><${AddQueue} vhost=${vhost} /></span>
     </header>
     <div class="tools">
-      <${Search} key=${vhost} value=${asked("name")} label="Search by name" search=${(/** @type {string} */ name) => amend(place, { name, page: "" })} />
-      ${(vhosts.data?.length ?? 0) > 1 && html`
-        <label class="choice">Vhost
-          <select value=${vhost} onChange=${(/** @type {Event} */ e) => { location.hash = address(["queues", /** @type {HTMLSelectElement} */ (e.currentTarget).value].filter(Boolean)); }}>
-            <option value="">All</option>
-            ${vhosts.data?.map((v) => html`<option key=${v.name} value=${v.name}>${v.name}</option>`)}
-          </select>
-        </label>`}
-      <nav class="filters" aria-label="Narrow to">
-        ${filters.map((f) => html`<a key=${f.only} href=${amended(place, { only: f.only, page: "" })} aria-current=${f === filter ? "true" : undefined}>${f.title}</a>`)}
+      <${Search} route=${route} /><${VhostFilter} route=${route} />
+      <nav class="tabs" aria-label="Filter">
+        ${filters.map((f) => html`<a key=${f.only} href=${withQuery(route, { only: f.only, page: "" })} aria-current=${f === filter ? "true" : undefined}>${f.title}</a>`)}
       </nav>
     </div>
-    ${live.refusal ? html`<${Refused} refusal=${live.refusal} what="This list" />` : html`
-      <${Table} caption="Queues" columns=${queueColumns(!vhost && (vhosts.data?.length ?? 0) > 1)} rows=${all?.items} id=${(/** @type {api.Queue} */ q) => q.vhost + "\n" + q.name} question=${live.of}
-        order=${{ ...order, address: (/** @type {string} */ by, /** @type {boolean} */ reverse) => amended(place, { sort: by, reverse: reverse ? "yes" : "no", page: "" }) }}
-        empty=${none(all, filter, asked("name"), user)} />
-      <${Pages} place=${place} page=${all} />`}`;
+    ${live.error ? html`<${LoadError} error=${live.error} subject="this list" />` : html`
+      <${Table} caption="Queues" columns=${columns} rows=${page?.items} id=${["vhost", "name"]} query=${live.path} order=${order} empty=${empty} />
+      <${Pager} route=${route} page=${page} />`}`;
 }
 
-/** @param {(api.Page) | undefined} page @param {{ none?: string }} filter @param {string} name @param {string} user */
-function none(page, filter, name, user) {
-  if (name) return html`No queue with “${name}” in its name${filter.none ? " is among these" : ""}.`;
-  if (filter.none && page?.total_count) return filter.none;
-  return html`<${FirstMessage} user=${user} />`;
+/** Marks a queue that needs attention. A dead-letter queue normally has no consumers.
+ * @param {{ queue: api.Queue, stuck: boolean }} p */
+function QueueBadge({ queue: q, stuck }) {
+  if (q.state === "down") return html`<${Badge} tone="bad">unavailable</${Badge}>`;
+  if (q.paused) return html`<${Badge} tone="warn">paused</${Badge}>`;
+  if (stuck) return html`<${Badge} tone="warn">stuck</${Badge}>`;
+  if (q.dead_letters) return html`<${Badge}>dead letters</${Badge}>`;
+  return q.type !== "stream" && q.consumers === 0 && q.messages_ready > 0 && html`<${Badge} tone="warn">no consumers</${Badge}>`;
 }
 
-/** @param {boolean} several vhosts are shown
- * @returns {import("./parts.js").Column<api.Queue>[]} */
-const queueColumns = (several) => [
-  { title: "Name", sort: "name", cell: (q) => html`<a class="row" href=${address(["queues", q.vhost, q.name])}><${Name} of=${q.name} /></a><${About} queue=${q} vhost=${several} />` },
-  { title: "Ready", sort: "messages_ready", number: true, cell: (q) => count(q.messages_ready) },
-  { title: "Unacked", sort: "messages_unacknowledged", number: true, cell: (q) => count(q.messages_unacknowledged) },
-  { title: "In", sort: "message_stats.publish_details.rate", number: true, minor: true, cell: (q) => html`<${Amount} of=${rate(q.message_stats?.publish_details?.rate ?? 0)} />` },
-  { title: "Out", sort: "message_stats.deliver_get_details.rate", number: true, minor: true, cell: (q) => html`<${Amount} of=${rate(q.message_stats?.deliver_get_details?.rate ?? 0)} />` },
-  { title: "Consumers", sort: "consumers", number: true, minor: true, cell: (q) => count(q.consumers) },
-];
-
-/** @param {{ queue: api.Queue, vhost: boolean }} p */
-const About = ({ queue: q, vhost }) => html`
-  <small><${Dotted} list=${[
-    vhost && html`vhost <${Name} of=${q.vhost} />`,
-    q.type !== "classic" && q.type,
-    q.exclusive && "exclusive",
-    q.type !== "stream" && q.consumers === 0 && q.messages_ready > 0 && html`<${Mark} tone="warn">nobody consumes</${Mark}>`,
-  ]} /></small>`;
-
-/** A field that searches while one types.
- * @param {{ value: string, label: string, search: (text: string) => void }} p */
-export function Search({ value, label, search }) {
-  const timer = useRef(0), field = useRef(/** @type {HTMLInputElement | null} */ (null));
-  useEffect(() => () => clearTimeout(timer.current), []);
-  useEffect(() => { // the address has changed, and nobody is typing
-    if (field.current && field.current !== document.activeElement) field.current.value = value;
-  }, [value]);
-  /** @param {Event} e */
-  function typed(e) {
-    const text = /** @type {HTMLInputElement} */ (e.currentTarget).value;
-    clearTimeout(timer.current);
-    timer.current = setTimeout(() => search(text), 250);
-  }
-  return html`<input ref=${field} type="search" class="search" placeholder=${label} aria-label=${label} defaultValue=${value} onInput=${typed} spellcheck=${false} autocapitalize="none" />`;
+/** @type {import("./actions.js").Submit} */
+async function addQueue(form) {
+  const path = apiPath("queues", text(form, "vhost"), text(form, "name")), type = text(form, "type");
+  const args = { ...(type && { "x-queue-type": type }), ...settingsOf(form, "arguments") };
+  await requireAbsent(path, "A queue with this name");
+  return send("PUT", path, { durable: form.has("durable"), auto_delete: form.has("auto_delete"), arguments: args });
 }
 
-/** @param {{ place: Place, page?: api.Page }} p */
-export function Pages({ place, page }) {
-  if (!page || page.page_count <= 1) return null;
-  const first = (page.page - 1) * page.page_size + 1;
-  return html`
-    <nav class="pages" aria-label="Pages">
-      ${page.page > 1 ? html`<a href=${amended(place, { page: String(page.page - 1) })}>← Previous</a>` : html`<span class="quiet">← Previous</span>`}
-      <span>${count(first)}–${count(first + page.item_count - 1)} of ${count(page.filtered_count)}</span>
-      ${page.page < page.page_count ? html`<a href=${amended(place, { page: String(page.page + 1) })}>Next →</a>` : html`<span class="quiet">Next →</span>`}
-    </nav>`;
+/** @param {{ vhost?: string }} p */
+function AddQueue({ vhost }) {
+  const vhosts = configurableVhosts(useViewer());
+  return (vhost ? vhosts.includes(vhost) : vhosts.length > 0) && html`
+    <${Action} title="Add queue" run=${addQueue} notice="Queue added.">
+      <${Field} title="Name" name="name" />
+      <div class="side-by-side">
+        <${VhostField} value=${vhost} among=${vhosts} />
+        <${Select} title="Type" name="type" options=${[["", "vhost default"], "classic", "quorum", "stream"]} />
+      </div>
+      <${Checkbox} title="Durable" name="durable" checked />
+      <${Checkbox} title="Auto-delete" name="auto_delete" note="when its last consumer leaves" />
+      <${SettingsField} title="Arguments" name="arguments" keys=${queueArguments} />
+    </${Action}>`;
 }

@@ -1,72 +1,80 @@
-// Where a message would go: asked of the broker's own routing, with nothing published.
+// The routing tester: the broker computes where a message would go, and nothing is published.
 
 import { html, useEffect, useState } from "./vendor.js";
-import { address, amend, segment } from "./place.js";
 import { listed } from "./format.js";
+import { apiPath, RequestError, send } from "./http.js";
 import { useLive } from "./live.js";
-import { Mark, Name, Refused, Section, Table } from "./parts.js";
-import { headersOf, send } from "./act.js";
-import { Pages } from "./queues.js";
+import { setQuery } from "./router.js";
+import { useViewer } from "./viewer.js";
+import { exchangeSegment, LoadError, Name, QueueLink, Section } from "./components.js";
+import { Table } from "./table.js";
+import { Pager, VhostFilter } from "./list.js";
+import { bindingId, destinationColumn, keyColumn, sourceColumn } from "./bindings.js";
 
-const pauseMs = 250; // after the last key
+const typingDelayMs = 250, queuesShownMax = 20, bindingsShownMax = 100;
 
-/** @param {api.Binding} b */
-const idOf = (b) => [b.source, b.destination_type, b.destination, b.properties_key].join("\n");
-/** @param {string} name */
-const pathOf = (name) => (name === "" ? "amq.default" : segment(name));
-/** @param {string} name */
-const Exchange = (name) => html`<${Name} of=${name} none="(default)" />`;
+/** Parses one NAME=VALUE per line.
+ * @param {string} text */
+const parseHeaders = (text) => Object.fromEntries(text.split("\n").filter((line) => line.trim()).map((line) => {
+  const at = line.indexOf("=");
+  if (at < 0) throw new RequestError("Write each header as NAME=VALUE on its own line.");
+  return [line.slice(0, at).trim(), line.slice(at + 1)];
+}));
 
-/** @param {{ place: import("./place.js").Place }} p */
-export function Routing({ place }) {
-  const asked = (/** @type {string} */ name) => place.query.get(name) ?? "";
-  /** @type {import("./live.js").Live<api.Vhost[]>} */
-  const vhosts = useLive("vhosts?columns=name");
-  const vhost = place.path[1] ?? vhosts.data?.[0]?.name ?? "/", from = asked("exchange"), key = asked("key"), headers = asked("headers");
+/** @param {{ route: import("./router.js").Route }} p */
+export function Routing({ route }) {
+  const { vhosts } = useViewer();
+  const [exchange, key, headers, page] = ["exchange", "key", "headers", "page"].map((name) => route.query.get(name) ?? "");
+  const vhost = route.path[1] ?? vhosts[0] ?? "/", path = apiPath("exchanges", vhost, exchangeSegment(exchange));
   /** @type {import("./live.js").Live<api.Exchange[]>} */
-  const exchanges = useLive(`exchanges/${segment(vhost)}?columns=name,type`);
-  /** @type {import("./live.js").Live<api.Page & { items: api.Binding[] }>} */
-  const bindings = useLive(from ? `exchanges/${segment(vhost)}/${pathOf(from)}/bindings/source?page=${asked("page") || 1}&page_size=100` : null);
-  const [way, setWay] = useState(/** @type {api.Route | string | null} */ (null));
+  const exchanges = useLive(apiPath("exchanges", vhost) + "?columns=name,type");
+  /** @type {import("./live.js").Live<import("./list.js").Page<api.Binding>>} */
+  const bindings = useLive(exchange ? `${path}/bindings/source?page=${Number(page) || 1}&page_size=${bindingsShownMax}` : null);
+  const [result, setResult] = useState(/** @type {api.Route | string | null} */ (null)); // a string is an error
   useEffect(() => {
-    const timer = setTimeout(() => {
-      send("POST", `exchanges/${segment(vhost)}/${pathOf(from)}/route`, { routing_key: key, payload: "", properties: { headers: headersOf(headers) } }).then(setWay, (x) => setWay(x.message));
-    }, pauseMs);
-    return () => clearTimeout(timer);
-  }, [vhost, from, key, headers, bindings.data?.total_count]);
-  const route = typeof way === "object" ? way : null, met = new Set(route?.bindings.map(idOf));
-  const set = (/** @type {string} */ name) => (/** @type {Event} */ e) => amend(place, { page: "", [name]: /** @type {HTMLInputElement} */ (e.currentTarget).value });
+    if (!exchange && !key) return setResult(null);
+    let current = true;
+    const test = async () => send("POST", path + "/route", { routing_key: key, payload: "", properties: { headers: parseHeaders(headers) } });
+    const timer = setTimeout(() => test().catch((x) => (x instanceof RequestError ? x.message : "The node is unreachable.")).then((r) => current && setResult(r)), typingDelayMs);
+    return () => {
+      current = false;
+      clearTimeout(timer);
+    };
+  }, [path, key, headers, bindings.data?.total_count]);
+  const found = typeof result === "object" ? result : null, typed = key !== "" || headers !== "";
+  const bind = (/** @type {string} */ name) => (/** @type {{ currentTarget: HTMLInputElement }} */ e) => setQuery({ page: "", [name]: e.currentTarget.value });
   return html`
-    <h1 tabindex="-1">Routing</h1>
-    ${exchanges.refusal && html`<${Refused} refusal=${exchanges.refusal} what="This vhost" />`}
-    <p class="quiet">Where would a message go? Nothing is published.</p>
+    <header class="bar"><h1 tabindex="-1">Routing tester</h1><span class="quiet">Nothing is published.</span></header>
+    ${exchanges.error && html`<${LoadError} error=${exchanges.error} subject="this vhost" />`}
     <div class="tools">
-      ${(vhosts.data?.length ?? 0) > 1 && html`<label class="choice">Vhost<select value=${vhost} onChange=${(/** @type {Event} */ e) => { location.hash = address(["routing", /** @type {HTMLSelectElement} */ (e.currentTarget).value]); }}>
-        ${vhosts.data?.map((v) => html`<option key=${v.name} value=${v.name}>${v.name}</option>`)}</select></label>`}
-      <label class="choice">Exchange<select value=${from} onChange=${set("exchange")}>
+      <${VhostFilter} route=${route} value=${vhost} />
+      <label class="choice">Exchange<select value=${exchange} onChange=${bind("exchange")}>
         ${exchanges.data?.map((x) => html`<option key=${x.name} value=${x.name}>${x.name || "(default)"} · ${x.type}</option>`)}</select></label>
-      <label class="choice">Routing key<input defaultValue=${key} onInput=${set("key")} spellcheck=${false} autocapitalize="none" /></label>
-      <label class="choice">Headers<textarea rows="1" placeholder="NAME=VALUE" defaultValue=${headers} onInput=${set("headers")} spellcheck=${false} /></label>
+      <label class="choice">Routing key<input defaultValue=${key} onInput=${bind("key")} spellcheck=${false} autocapitalize="none" /></label>
+      <label class="choice">Headers<textarea rows="1" placeholder="NAME=VALUE" defaultValue=${headers} onInput=${bind("headers")} spellcheck=${false} /></label>
     </div>
-    <div class=${"headline " + (!route ? "" : route.queues.length ? "good" : "warn")} role="status">
-      ${typeof way === "string" ? html`<p>${way}</p>` : route && html`
-        <p class="verdict">${route.queues.length ? html`It goes to ${route.queues.slice(0, 20).map((q, i) => html`${i > 0 && ", "}<a href=${address(["queues", vhost, q])}><${Name} of=${q} /></a>`)}${route.queues.length > 20 && ` and ${route.queues.length - 20} more queues`}` : "It goes nowhere"}</p>
-        ${Object.entries(route.alternates).map(([x, to]) => html`<p>${Exchange(x)} leads it nowhere, so its alternate exchange ${Exchange(to)} gets it.</p>`)}
-        ${route.delayed.length > 0 && html`<p>It is held back first by ${listed(route.delayed)}.</p>`}
-        ${route.by_chance && html`<p>An exchange chooses by chance: the next message may go another way.</p>`}`}
+    <div class=${"banner " + (found?.queues.length ? "good" : found && typed ? "warn" : "")} role="status">
+      ${typeof result === "string" ? html`<p>${result}</p>` : found && (typed || found.queues.length) ? html`<${Destinations} vhost=${vhost} result=${found} />`
+        : html`<p>Choose an exchange and type a routing key to see which queues would receive the message.</p>`}
     </div>
-    ${route && route.bindings.length > 0 && html`
-      <${Section} title="Its way" id="way"><${Ways} rows=${route.bindings.slice(0, 100)} vhost=${vhost} /></${Section}>`}
+    ${found && found.bindings.length > 0 && html`
+      <${Section} title="Matching bindings" id="matching">
+        <${Table} caption="Matching bindings" rows=${found.bindings.slice(0, bindingsShownMax)} id=${bindingId} columns=${[sourceColumn, keyColumn(), destinationColumn]} />
+      </${Section}>`}
     ${bindings.data && html`
-      <${Section} title="All bindings of this exchange" id="bindings"><${Ways} rows=${bindings.data.items} vhost=${vhost} met=${met} /><${Pages} place=${place} page=${bindings.data} /></${Section}>`}`;
+      <${Section} title="All bindings of this exchange" id="bindings">
+        <${Table} caption="All bindings" rows=${bindings.data.items} id=${bindingId} query=${bindings.path} empty="This exchange has no bindings."
+          columns=${[sourceColumn, keyColumn(new Set(found?.bindings.map(bindingId))), destinationColumn]} />
+        <${Pager} route=${route} page=${bindings.data} />
+      </${Section}>`}`;
 }
 
-/** From where, by what, to where. @param {{ rows: api.Binding[], vhost: string, met?: Set<string> }} p */
-const Ways = ({ rows, vhost, met }) => html`
-  <${Table} caption="Bindings" rows=${rows} id=${idOf} empty="It has none: whatever comes goes nowhere."
-    columns=${[
-      { title: "From", slim: true, cell: (/** @type {api.Binding} */ b) => Exchange(b.source) },
-      { title: "By", long: true, cell: (/** @type {api.Binding} */ b) => html`<${Name} of=${b.routing_key} none="any key" />${met?.has(idOf(b)) && html` <${Mark} tone="good">passes</${Mark}>`}
-        ${Object.keys(b.arguments ?? {}).length > 0 && html`<small><${Name} of=${JSON.stringify(b.arguments)} /></small>`}` },
-      { title: "To", long: true, cell: (/** @type {api.Binding} */ b) => (b.destination_type === "queue" ? html`<a href=${address(["queues", vhost, b.destination])}><${Name} of=${b.destination} /></a>` : html`exchange ${Exchange(b.destination)}`) },
-    ]} />`;
+/** @param {{ vhost: string, result: api.Route }} p */
+const Destinations = ({ vhost, result: r }) => html`
+  <p class="title">${r.queues.length === 0 ? "Unroutable: no queue would receive this message" : html`
+    Routed to ${r.queues.slice(0, queuesShownMax).map((name, i) => html`${i > 0 && ", "}<${QueueLink} vhost=${vhost} name=${name} />`)}
+    ${r.queues.length > queuesShownMax && ` and ${r.queues.length - queuesShownMax} more`}`}</p>
+  ${Object.entries(r.alternates).map(([from, to]) => html`
+    <p>No binding of <${Name} of=${from} none="(default)" /> matches, so its alternate exchange <${Name} of=${to} none="(default)" /> receives the message.</p>`)}
+  ${r.delayed.length > 0 && html`<p>The message is first delayed by <${Name} of=${listed(r.delayed)} />.</p>`}
+  ${r.by_chance && html`<p>An exchange picks a binding at random, so the next message may go elsewhere.</p>`}`;

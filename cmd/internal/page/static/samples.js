@@ -1,70 +1,60 @@
-// Series of figures, from the two forms in which the node answers them.
+// Converts the API's two kinds of samples into series for charts.
 
-/** @typedef {{ times: number[], series: Record<string, (number | null)[]> }} Series times in Unix ms, the oldest first */
+/** @typedef {{ times: number[], values: Record<string, (number | null)[]> }} Series times in Unix ms, oldest first; null is a gap */
 
-/** Of what a listing answers with lengths_age and msg_rates_age: gauges as they are, counters as rates a second.
- * @param {Record<string, any>} gauges @param {Record<string, any>} counters
- * @param {string[]} gaugeNames @param {string[]} counterNames
+const counters = ["publish", "deliver_get", "redeliver", "return_unroutable", "drop_unroutable"];
+
+/** The query that adds ten minutes of samples to a queue or to the overview. */
+export const lastTenMinutes = "lengths_age=600&lengths_incr=5&msg_rates_age=600&msg_rates_incr=5";
+
+/** Converts the samples of that query. Counters become rates per second.
+ * @param {Record<string, any> | undefined} lengths @param {Record<string, any> | undefined} stats
  * @returns {Series} */
-export function ofListing(gauges, counters, gaugeNames, counterNames) {
-  const samples = (/** @type {Record<string, any>} */ from, /** @type {string} */ name) =>
-    /** @type {api.Sample[]} */ ([...(from?.[name + "_details"]?.samples ?? [])].reverse());
-  const times = samples(gauges, gaugeNames[0]).map((s) => s.timestamp);
-  /** @type {Series["series"]} */
-  const series = {};
-  for (const name of gaugeNames) series[name] = samples(gauges, name).map((s) => s.sample);
-  for (const name of counterNames) {
-    const list = samples(counters, name);
-    series[name] = list.map((s, i) => (i === 0 ? null : Math.max(0, (1000 * (s.sample - list[i - 1].sample)) / (s.timestamp - list[i - 1].timestamp))));
+export function fromSamples(lengths, stats) {
+  /** @returns {Map<number, number>} */
+  const byTime = (/** @type {any} */ from, /** @type {string} */ name) =>
+    new Map(from?.[name + "_details"]?.samples?.map((/** @type {api.Sample} */ s) => [s.timestamp, s.sample]));
+  const times = [...byTime(lengths, "messages_ready").keys()].reverse();
+  /** @type {Series["values"]} */
+  const values = {};
+  for (const name of ["messages_ready", "messages_unacknowledged"]) {
+    const samples = byTime(lengths, name);
+    values[name] = times.map((t) => samples.get(t) ?? null);
   }
-  return { times, series };
-}
-
-/** When a node's last sample is, 0 for none.
- * @param {number[][] | undefined} samples */
-const lastOf = (samples) => samples?.[samples.length - 1]?.[0] ?? 0;
-
-/** A history that is asked for what is new only, keeps its step, and forgets what is older than the span.
- * @param {number} spanMs */
-export const growing = (spanMs) => ({
-  /** @param {api.History} had */
-  next: (had) => `history?from=${Math.max(...Object.values(had.nodes).map(lastOf), 0)}`,
-  /** @param {api.History} had @param {api.History} more @returns {api.History} */
-  join(had, more) {
-    /** @type {api.History["nodes"]} */
-    const nodes = {};
-    for (const name of Object.keys({ ...had.nodes, ...more.nodes })) {
-      const samples = nodes[name] = [...(had.nodes[name] ?? [])];
-      for (const s of more.nodes[name] ?? []) if (s[0] - lastOf(samples) > 900 * had.step_seconds) samples.push(s);
-    }
-    const newest = Math.max(...Object.values(nodes).map(lastOf), 0);
-    for (const name of Object.keys(nodes)) nodes[name] = nodes[name].filter((s) => s[0] >= newest - spanMs);
-    return { ...had, nodes };
-  },
-});
-
-/** Sums up a history over its nodes. A node that has no sample of a moment counts with its last one, for a few steps.
- * @param {api.History} history @param {string[]} names
- * @returns {Series} */
-export function ofHistory(history, names) {
-  const stepMs = history.step_seconds * 1000;
-  const slot = (/** @type {number[]} */ sample) => Math.round(sample[0] / stepMs);
-  const nodes = Object.values(history.nodes).filter((samples) => samples.length > 0);
-  if (nodes.length === 0) return { times: [], series: Object.fromEntries(names.map((n) => [n, []])) };
-  const first = Math.min(...nodes.map((samples) => slot(samples[0])));
-  const last = Math.max(...nodes.map((samples) => slot(samples[samples.length - 1])));
-  const times = Array.from({ length: last - first + 1 }, (_, i) => (first + i) * stepMs);
-  /** @type {Series["series"]} */
-  const series = {};
-  for (const name of names) series[name] = times.map(() => null);
-  for (const samples of nodes) {
-    let next = 0;
-    times.forEach((_, i) => {
-      while (next < samples.length && slot(samples[next]) <= first + i) next++;
-      const sample = samples[next - 1];
-      if (!sample || first + i - slot(sample) > 3) return;
-      for (const name of names) series[name][i] = (series[name][i] ?? 0) + sample[history.fields.indexOf(name) + 1];
+  for (const name of counters.filter((name) => stats?.[name + "_details"])) {
+    const samples = byTime(stats, name);
+    values[name] = times.map((t, i) => {
+      const increase = (samples.get(t) ?? NaN) - (samples.get(times[i - 1]) ?? NaN);
+      return increase >= 0 ? (1000 * increase) / (t - times[i - 1]) : null; // a counter that was reset has no rate
     });
   }
-  return { times, series };
+  if (values.drop_unroutable) values.unroutable = values.drop_unroutable.map((n, i) => n === null ? null : n + (values.return_unroutable[i] ?? 0));
+  return { times, values };
 }
+
+/** Converts the cluster's totals of /api/history. Missing samples become gaps.
+ * @param {api.History | undefined} history
+ * @returns {Series} */
+export function fromHistory(history) {
+  if (!history) return { times: [], values: {} };
+  const stepMs = history.step_seconds * 1000;
+  const rows = history.totals.flatMap((row, i, all) => (i > 0 && row[0] - all[i - 1][0] > 3 * stepMs ? [[row[0] - stepMs], row] : [row]));
+  return {
+    times: rows.map((row) => row[0]),
+    values: Object.fromEntries(history.total_fields.map((name, i) => [name, rows.map((row) => row[i + 1] ?? null)])),
+  };
+}
+
+/** Returns the option of useLive that requests only new samples and drops those older than a span.
+ * @param {number} spanMs */
+export const incrementalHistory = (spanMs) => ({
+  /** @param {api.History} old */
+  next: (old) => `history?from=${old.totals.at(-1)?.[0] ?? 0}`,
+  /** @param {api.History} old @param {api.History} added @returns {api.History} */
+  merge(old, added) {
+    const totals = [...old.totals];
+    for (const row of added.totals) if (row[0] - (totals.at(-1)?.[0] ?? 0) >= 1000 * old.step_seconds) totals.push(row);
+    const newest = totals.at(-1)?.[0] ?? 0;
+    return { ...old, totals: totals.filter((row) => row[0] >= newest - spanMs) };
+  },
+});

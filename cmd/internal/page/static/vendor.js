@@ -1,4 +1,4 @@
-// The libraries in vendor/ are plain scripts that leave globals behind. Modules take them from here, with their types.
+// The libraries in vendor/ are plain scripts that define globals. This module exports them, typed.
 
 const globals = /** @type {any} */ (window);
 
@@ -11,8 +11,8 @@ const htm = globals.htm;
 /** @type {typeof import("uplot")} */
 export const uPlot = globals.uPlot;
 
-export const { render, Fragment } = preact;
-export const { useEffect, useErrorBoundary, useId, useLayoutEffect, useMemo, useReducer, useRef, useState } = hooks;
+export const { createContext, render } = preact;
+export const { useContext, useEffect, useErrorBoundary, useId, useLayoutEffect, useMemo, useReducer, useRef, useState } = hooks;
 
-/** What a template says becomes elements; what is put into it stays text. */
+/** Turns a template into elements. Interpolated strings stay text. */
 export const html = htm.bind(/** @type {any} */ (preact.h));

@@ -1,0 +1,44 @@
+// Virtual hosts.
+
+import { html } from "./vendor.js";
+import { count, counted } from "./format.js";
+import { apiPath, requireAbsent, send } from "./http.js";
+import { href } from "./router.js";
+import { Name } from "./components.js";
+import { List } from "./list.js";
+import { Action, Field, requireTypedName, Select, text } from "./actions.js";
+
+/** @type {import("./actions.js").Submit} */
+async function addVhost(form) {
+  const path = apiPath("vhosts", text(form, "name"));
+  await requireAbsent(path, "A vhost with this name");
+  return send("PUT", path, { description: text(form, "description"), default_queue_type: text(form, "type") });
+}
+
+/** @param {string} name @returns {import("./actions.js").Submit} */
+const deleteVhost = (name) => async (form) => {
+  requireTypedName(form, name);
+  return send("DELETE", apiPath("vhosts", name));
+};
+
+/** @type {import("./table.js").Column<api.Vhost>[]} */
+const columns = [
+  { title: "Vhost", cell: (v) => html`<a class="row" href=${href(["queues", v.name])}><${Name} of=${v.name} /></a>` },
+  { title: "Description", long: true, minor: true, cell: (v) => html`<${Name} of=${v.description} none="" />` },
+  { title: "Raft group", number: true, minor: true, cell: (v) => v.group },
+  { title: "Messages", number: true, cell: (v) => count(v.messages) },
+  { title: "", cell: (v) => (v.protected_from_deletion ? html`<span class="quiet">protected</span>` : html`
+    <${Action} title="Delete vhost" label="Delete" danger run=${deleteVhost(v.name)} notice="Vhost deleted.">
+      <p>This permanently deletes <${Name} of=${v.name} /> with all its queues, exchanges and policies and ${counted(v.messages, "message")}, and closes its connections.</p>
+      <${Field} title="Type the vhost's name to confirm" name="confirm" />
+    </${Action}>`) },
+];
+
+/** @param {{ route: import("./router.js").Route }} p */
+export const Vhosts = ({ route }) => html`
+  <${List} route=${route} path="vhosts" caption="Vhosts" id=${["name"]} columns=${columns}>
+    <span class="actions end"><${Action} title="Add vhost" run=${addVhost} notice="Vhost added.">
+      <${Field} title="Name" name="name" /><${Field} title="Description" name="description" optional />
+      <${Select} title="Default queue type" name="type" options=${["classic", "quorum", "stream"]} />
+    </${Action}></span>
+  </${List}>`;
