@@ -10,7 +10,7 @@ import (
 )
 
 // backupSilence is for how long a running backup, which calls every second, may be silent.
-const backupSilence = 6 * time.Second
+const backupSilence = 5 * time.Second
 
 // staleBackups reports backups that were interrupted or, failing that, a last backup that is too old.
 func staleBackups(f *Facts) (found []api.Problem) {

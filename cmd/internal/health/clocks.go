@@ -46,9 +46,10 @@ func skewedClocks(f *Facts) (found []api.Problem) {
 	return found
 }
 
-// driftedTime reports a cluster time that differs from clocks on which a majority agrees.
+// driftedTime reports a cluster time that differs from clocks on which a majority agrees. A node
+// that is not ready may not have heard the cluster time yet.
 func driftedTime(f *Facts) []api.Problem {
-	if f.Clocks.Cluster.Abs() <= driftMax || !f.clockConfirmed(f.Self) {
+	if f.Clocks.Cluster.Abs() <= driftMax || f.NotReady != "" || !f.clockConfirmed(f.Self) {
 		return nil
 	}
 	remedy := "Check the clocks. Cluster time never decreases: it runs 1 % slower until the clocks have caught up."

@@ -40,7 +40,7 @@ var kinds = map[string]kind{
 	api.ProblemPartition:  {delay: settle, ownView: true, relayed: true, explainsOnNode: unready},
 	api.ProblemNotReady:   {delay: 5 * time.Second, ownView: true, relayed: true},
 	api.ProblemNoLeader: {delay: settle, ownView: true, relayed: true, explains: []string{
-		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemClusterTime, api.ProblemStandbyLagging,
+		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemStandbyLagging,
 		api.ProblemBridge, api.ProblemBridgeWaits,
 	}},
 	api.ProblemNodeExcluded: {delay: settle, relayed: true, explainsOnNode: []string{
@@ -64,7 +64,7 @@ var kinds = map[string]kind{
 	api.ProblemSetAside:     {},
 	api.ProblemWorkLimit:    {},
 	api.ProblemLimitReached: {},
-	api.ProblemBackupStale:  {delay: settle},
+	api.ProblemBackupStale:  {delay: 2 * time.Second},
 
 	api.ProblemCertificate: {alike: true, canWait: true},
 	api.ProblemVersions:    {delay: 7 * 24 * time.Hour, ownView: true, canWait: true},
@@ -74,7 +74,7 @@ var kinds = map[string]kind{
 	api.ProblemStandbyAbsent:      {delay: settle},
 	api.ProblemPrimaryUnreachable: {delay: settle, common: true, criticalOnAll: true, explainsOnNode: []string{api.ProblemStandbyLagging}},
 	api.ProblemLinkRefused:        {delay: settle, common: true, explains: unreplicated},
-	api.ProblemStandbyLagging:     {delay: settle, common: true},
+	api.ProblemStandbyLagging:     {delay: 2 * time.Second, common: true},
 	api.ProblemLinkHalted:         {common: true, relayed: true, explains: unconfirmed},
 	api.ProblemHold:               {common: true},
 	api.ProblemStandbyUnhealthy:   {delay: time.Second},

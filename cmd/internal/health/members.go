@@ -194,11 +194,15 @@ func partitions(f *Facts) []api.Problem {
 	slices.Sort(pairs)
 	slices.SortFunc(nodes, byNumber)
 	nodes = slices.Compact(nodes)
-	return []api.Problem{{
+	p := api.Problem{
 		ID: api.ProblemPartition, Severity: api.Warning, Nodes: nodes, What: "Network partition between " + list(nodes),
 		Why:    strings.Join(slices.Compact(pairs), " ") + " Other nodes reach them.",
 		Remedy: "Check the firewalls and routes between the peer ports of these nodes.",
-	}}
+	}
+	if slices.ContainsFunc(f.in(api.NodeNotReady), func(m *Member) bool { return slices.Contains(nodes, api.NodeName(m.ID)) }) {
+		p.Severity, p.Why = api.Critical, p.Why+" A node that cannot reach the leader of a Raft group does not serve that group's vhosts."
+	}
+	return []api.Problem{p}
 }
 
 func leaderlessGroups(f *Facts) []api.Problem {
@@ -208,7 +212,8 @@ func leaderlessGroups(f *Facts) []api.Problem {
 			groups = append(groups, g.ID)
 		}
 	}
-	if len(groups) == 0 || f.excluded() || f.ReadOnly != "" && !f.quorumLost() {
+	explained := f.ReadOnly != "" || slices.ContainsFunc(f.in(api.NodeUnreachable), func(m *Member) bool { return f.heardByOthers(m.ID) })
+	if len(groups) == 0 || f.excluded() || explained && !f.quorumLost() {
 		return nil
 	}
 	p := api.Problem{

@@ -84,7 +84,7 @@ func healthyRig(t *testing.T, s shape) *rig {
 // pass takes the rig from health through a state and back.
 func (r *rig) pass(t *testing.T, s state) {
 	expect, repair := s.cause(t, r)
-	t.Logf("shown after %v", r.await(t, limit(), expect))
+	t.Logf("%s: shown after %v", s.name, r.await(t, limit(), expect))
 	if s.noSwitchover {
 		for _, n := range live(r.standby) {
 			if ok, why := planned(t, n); ok || why == "" {
@@ -97,7 +97,7 @@ func (r *rig) pass(t *testing.T, s state) {
 		r.await(t, limit(), expect)
 	}
 	repair()
-	t.Logf("green after %v", r.await(t, limit(), green))
+	t.Logf("%s: green after %v", s.name, r.await(t, limit(), green))
 	if r.prometheus != nil {
 		r.prometheus.awaitQuiet(t)
 	}

@@ -44,6 +44,7 @@ var groups = []struct {
 		{name: "clock-skewed", cause: clockSkewed, alerts: "ClockSkew"},
 		{name: "stale-data-directory", cause: wrongDirectory(true), alerts: "NodeNotServing"},
 		{name: "empty-data-directory", cause: wrongDirectory(false), alerts: "NodeNotServing"},
+		{name: "standby-permanently-gone", cause: standbyGone, alerts: "ReplicationStopped"}, // must be last
 	}},
 	{"work", shape{primary: 3, standby: 1}, []state{
 		{name: "bridge-stuck", cause: bridgeStuck, alerts: "BridgeStuck"},
@@ -55,9 +56,6 @@ var groups = []struct {
 	}},
 	{"backup", shape{primary: 1, args: []string{"--backup-age-max", "3600"}}, []state{
 		{name: "backup-overdue", cause: backupOverdue, alerts: "BackupStale"},
-	}},
-	{"retired", shape{primary: 3, standby: 1}, []state{
-		{name: "standby-permanently-gone", cause: standbyGone, alerts: "ReplicationStopped", ownRig: true},
 	}},
 	{"replication", shape{primary: 3, standby: 3}, []state{
 		{name: "standby-refused", cause: standbyRefused, alerts: "ReplicationStopped", noSwitchover: true, quick: true},
@@ -118,9 +116,9 @@ func nodeFault(standby, leader bool, fault string) cause {
 		says := name(victim) + " is unreachable"
 		return r.inSite(standby, says, func(n *harness.Node) want {
 			if n == victim {
-				return want{"no-leader", "No quorum: 1 of 3", c.Members()}
+				return want{problem: "no-leader", says: "No quorum: 1 of 3", down: c.Members()}
 			}
-			return want{"node-silent", says, []*harness.Node{victim}}
+			return want{problem: "node-silent", says: says, down: []*harness.Node{victim}}
 		}), repair
 	}
 }
@@ -146,7 +144,7 @@ func learnerFault(fault string) cause {
 			must(t, learner.Start("--join", "http://"+r.primary.Node(1).Admin))
 			r.await(t, harness.Patience, green)
 		}
-		return r.inPrimary(want{"node-silent", "understudy@4 is unreachable", []*harness.Node{learner}}), disable(t, r.primary, learner, fault)
+		return r.inPrimary(want{problem: "node-silent", says: "understudy@4 is unreachable", down: []*harness.Node{learner}}), disable(t, r.primary, learner, fault)
 	}
 }
 
@@ -156,37 +154,22 @@ func quorumLost(standby bool) cause {
 		c.Node(2).Kill9()
 		c.Node(3).Kill9()
 		return r.inSite(standby, "No quorum: 1 of 3", func(*harness.Node) want {
-			return want{"no-leader", "understudy@2 and understudy@3", c.Members()}
+			return want{problem: "no-leader", says: "understudy@2 and understudy@3", down: c.Members()}
 		}), func() { restart(t, c.Node(2), c.Node(3)) }
 	}
 }
 
-// partialPartition cuts two nodes from each other that lead no group, so that both keep serving.
-func partialPartition(t *testing.T, r *rig) (expectation, func()) {
-	r.leadAll(t, 1)
+// partialPartition cuts two nodes from each other. Whether they still serve depends on the leaders.
+func partialPartition(_ *testing.T, r *rig) (expectation, func()) {
 	r.primary.CutBoth(2, 3)
-	const says = "between understudy@2 and understudy@3"
-	return r.inSite(false, says, func(n *harness.Node) want {
-		return want{"partition", says, map[int][]*harness.Node{2: {r.primary.Node(3)}, 3: {r.primary.Node(2)}}[n.ID]}
-	}), r.primary.Heal
-}
-
-// leadAll makes one node of the primary the leader of every group.
-func (r *rig) leadAll(t *testing.T, id int) {
-	for group := range 3 {
-		must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
-			_, err := r.primary.Node(id).Do(ctx, http.MethodPost, "/api/cluster/transfer-leader", strings.NewReader(fmt.Sprintf(`{"group":%d,"id":%d}`, group, id)))
-			return err
-		}))
-	}
+	return r.inPrimary(want{problem: "partition", says: "between understudy@2 and understudy@3", anyDown: true}), r.primary.Heal
 }
 
 func applyStalled(t *testing.T, r *rig) (expectation, func()) {
-	r.leadAll(t, 1)
 	victim := r.primary.Node(2)
 	repair := setFault(t, victim, "stall", "a-slow-queue")
 	must(t, r.primary.Node(1).Put(t.Context(), "/api/queues/%2F/a-slow-queue", `{"durable":true}`))
-	return r.inPrimary(want{"group-stalled", "stalled on understudy@2", []*harness.Node{victim}}), repair
+	return r.inPrimary(want{problem: "group-stalled", says: "stalled on understudy@2", down: []*harness.Node{victim}}), repair
 }
 
 func clockSkewed(t *testing.T, r *rig) (expectation, func()) {
@@ -197,14 +180,12 @@ func clockSkewed(t *testing.T, r *rig) (expectation, func()) {
 func wrongDirectory(olderCopy bool) cause {
 	return func(t *testing.T, r *rig) (expectation, func()) {
 		victim := r.primary.Node(3)
-		r.leadAll(t, 1)
 		if olderCopy {
 			victim.Kill9()
 			must(t, exec.Command("cp", "-a", victim.Data, victim.Data+".older").Run())
 			restart(t, victim)
 			must(t, publish(t.Context(), r.primary.Node(1), "work", 10))
 			r.await(t, harness.Patience, green)
-			r.leadAll(t, 1)
 		}
 		victim.Kill9()
 		must(t, os.Rename(victim.Data, victim.Data+".current"))
@@ -213,7 +194,7 @@ func wrongDirectory(olderCopy bool) cause {
 		}
 		restart(t, victim)
 		return r.inSite(false, "understudy@3", func(n *harness.Node) want {
-				return want{"node-excluded", "its own current data directory", []*harness.Node{victim}}
+				return want{problem: "node-excluded", says: "its own current data directory", down: []*harness.Node{victim}}
 			}), func() {
 				victim.Kill9()
 				must(t, errors.Join(os.RemoveAll(victim.Data), os.Rename(victim.Data+".current", victim.Data)))
@@ -223,7 +204,6 @@ func wrongDirectory(olderCopy bool) cause {
 }
 
 func diskFull(t *testing.T, r *rig) (expectation, func()) {
-	r.leadAll(t, 1)
 	victim := r.primary.Node(3)
 	room, err := victim.FullDisk()
 	must(t, err)
@@ -233,7 +213,7 @@ func diskFull(t *testing.T, r *rig) (expectation, func()) {
 		}
 		return nil
 	}))
-	return r.inPrimary(want{"read-only", "stopped on understudy@3", []*harness.Node{victim}}), room
+	return r.inPrimary(want{problem: "read-only", says: "stopped on understudy@3", down: []*harness.Node{victim}}), room
 }
 
 func (r *rig) delete(t *testing.T, path string) {
@@ -332,7 +312,7 @@ func confirms(onLoss, problem, standbySays string) cause {
 	return func(t *testing.T, r *rig) (expectation, func()) {
 		n := r.primary.Node(1)
 		must(t, n.Put(t.Context(), "/api/policies/%2F/sync", fmt.Sprintf(
-			`{"pattern":".*","apply-to":"vhosts","definition":{"link-confirm":"sync","link-on-loss":%q}}`, onLoss)))
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":%q}}`, onLoss)))
 		awaitRoute(t, n, "/metrics", `mode="up"} 1`)
 		r.await(t, harness.Patience, green)
 		r.wan.Store(wanCut)

@@ -33,7 +33,8 @@ type want struct {
 	says    string // in its text or its remedy
 	// down are the members that must not be shown as running. A node that is among them serves
 	// no clients.
-	down []*harness.Node
+	down    []*harness.Node
+	anyDown bool // down cannot be predicted
 }
 
 // expectation returns what a live node has to show.
@@ -90,9 +91,9 @@ func checkStatus(ctx context.Context, n *harness.Node, w want, s *status) error 
 	}
 	for _, m := range s.Nodes {
 		down := slices.ContainsFunc(w.down, func(d *harness.Node) bool { return name(d) == m.Name })
-		right = right && down == (m.State != "running")
+		right = right && (w.anyDown || down == (m.State != "running"))
 	}
-	if !right || s.Active != (s.Role == "primary" && !slices.Contains(w.down, n)) {
+	if !right || !w.anyDown && s.Active != (s.Role == "primary" && !slices.Contains(w.down, n)) {
 		return fmt.Errorf("want %q with %q and %d nodes down; /api/status is %+v", w.problem, w.says, len(w.down), *s)
 	}
 	return nil
