@@ -89,6 +89,7 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	}
 	id := s.o.Dir.Identity()
 	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID}
+	r.Configured = slices.Equal(o.Sources, s.o.Config.LinkSources()) && (s.joined == nil || s.joined.Configured)
 	if err := r.check(); err != nil {
 		return err
 	}

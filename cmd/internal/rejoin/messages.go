@@ -64,6 +64,8 @@ type record struct {
 	Groups int    `json:"groups"` // data groups
 	// Left is the cluster that the node has left: Former, or the standby of a replaced plan.
 	Left string `json:"left"`
+	// Configured means that Sources came from --link-source, whose later changes then count.
+	Configured bool `json:"configured,omitempty"`
 }
 
 // readRecord returns the record, or nil if there is none.

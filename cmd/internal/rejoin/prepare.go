@@ -64,7 +64,10 @@ func Prepare(ctx context.Context, dir *datadir.Dir, cfg *config.Config, export E
 		return nil
 	}
 	cfg.NodeID, cfg.Groups, cfg.Cluster, cfg.Join = r.Node, r.Groups, fmt.Sprintf("%d=%s", r.Node, r.Plan.Members[r.Node]), ""
-	cfg.LinkSource, cfg.LinkTokenFile, cfg.LinkSeed, cfg.Standby = strings.Join(r.Sources, ","), tokenFile(cfg), r.Plan.First, false
+	cfg.LinkTokenFile, cfg.LinkSeed, cfg.Standby = tokenFile(cfg), r.Plan.First, false
+	if !r.Configured || cfg.LinkSource == "" {
+		cfg.LinkSource = strings.Join(r.Sources, ",")
+	}
 	if id == r.Plan.Standby {
 		return nil
 	}

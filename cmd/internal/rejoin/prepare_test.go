@@ -115,6 +115,20 @@ func TestOldDataIsRemovedOnlyIfItsExportSucceeded(t *testing.T) {
 	}
 }
 
+func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
+	for configured, want := range map[bool]string{true: "moved:7500", false: "primary:7500"} {
+		path := t.TempDir()
+		mem, r := accepted(t, path)
+		dir, _, err := prepare(t, mem, path, r, nil)
+		r.Configured = configured
+		cfg := config.Config{LinkSource: "moved:7500"}
+		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), dir, &cfg, nil, slog.New(slog.DiscardHandler))))
+		if cfg.LinkSource != want {
+			t.Errorf("configured %v: link-source is %s", configured, cfg.LinkSource)
+		}
+	}
+}
+
 func TestAPlanIsIgnoredOnceTheNodeBelongsToAThirdCluster(t *testing.T) {
 	path := t.TempDir()
 	mem, r := accepted(t, path)

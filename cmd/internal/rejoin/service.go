@@ -141,6 +141,9 @@ func (s *Service) linkAddress() string {
 	if err != nil {
 		return ""
 	}
+	if name, _, _ := net.SplitHostPort(s.o.Config.Link); name != "" {
+		host = name // it may resolve to another address after a restart
+	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host, _, _ = net.SplitHostPort(s.groups.Status(groups.System).Addresses[s.groups.Self()])
 	}
