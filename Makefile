@@ -38,7 +38,7 @@ run: build ## a node on port 5672 with its data in ./understudy-data
 	exec bin/understudy serve
 
 .PHONY: demo
-demo: build ## the whole story on this machine: a cluster dies, its standby takes over, a session goes on
+demo: build ## on this host: a site dies, its standby takes over, a session resumes, the site rejoins
 	bin/understudy demo
 
 .PHONY: trace

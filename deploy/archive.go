@@ -37,7 +37,7 @@ func (r *release) archive(b build) error {
 		{name: folder + "/LICENSE", path: filepath.Join(r.source, "LICENSE"), mode: 0o644},
 	}
 	if b.os == "linux" {
-		for _, name := range []string{program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml"} {
+		for _, name := range []string{program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml", "compose.witness.yaml"} {
 			entries = append(entries, entry{name: folder + "/" + name, path: "files/" + name, mode: 0o644})
 		}
 	}

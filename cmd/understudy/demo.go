@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -30,20 +31,17 @@ const (
 	demoQueue   = "demo"
 	demoBefore  = 2000 // messages confirmed before the primary is killed
 	demoAfter   = 1000 // and after the promotion
-	// demoBacklog keeps the consumer behind the publisher, so that it never receives an unreplicated
-	// message. The client publishes such a message again, and the standby would take it as new.
-	demoBacklog = 1000
-	demoWork    = time.Millisecond // the consumer's time per message
 )
 
 func demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Demonstrate a failover on this host: the primary fails, the standby is promoted, a session resumes",
-		Long: `Start a three-node primary and a standby on free loopback ports, with data in a temporary directory. A
-client with a session publishes and consumes. Then all nodes of the primary are killed, the standby is
-promoted, and the client resumes. The last line counts lost and duplicated messages. The demo takes
-less than two minutes and removes its files.
+		Short: "Demonstrate an automatic failover on this host: a site fails, a session resumes, the site rejoins",
+		Long: `Start a three-node primary, a standby and a stand-in for the witness on free loopback ports, with data in
+a temporary directory. A client with a session publishes and consumes. Then all nodes of the primary are
+killed. With no command, the standby takes over and the client resumes. The killed nodes start again and
+rejoin as the standby. The last line counts lost and duplicated messages. The demo takes less than two
+minutes and removes its files.
 
 With --trace, start three nodes and trace one message whose consumer's node is killed. The demo prints
 the OpenTelemetry spans that the nodes exported; --otlp-endpoint also sends them to a collector.`,
@@ -90,6 +88,7 @@ type demo struct {
 	out       io.Writer
 	source    []*demoNode
 	other     []*demoNode
+	witness   *http.Server
 
 	published, confirmed atomic.Int64
 	resumed              atomic.Bool
@@ -102,6 +101,8 @@ type demo struct {
 type demoNode struct {
 	amqp, admin, peer, link string
 	cmd                     *exec.Cmd
+	data                    string
+	args                    []string
 	ended                   chan struct{} // closed when the process has gone
 }
 
@@ -112,7 +113,10 @@ func (d *demo) run(ctx context.Context) error {
 	if err := d.start(ctx); err != nil {
 		return err
 	}
-	d.say("a three-node primary and its standby are running")
+	d.say("a three-node primary, its standby and a witness are running")
+	if err := d.protect(ctx); err != nil {
+		return err
+	}
 	s, err := resume.Dial(ctx, d.options())
 	if err != nil {
 		return err
@@ -121,28 +125,16 @@ func (d *demo) run(ctx context.Context) error {
 	defer stop()
 	var clients sync.WaitGroup
 	clients.Go(func() { d.publish(work, s) })
-	if err := d.await(ctx, "there is a backlog", func() bool { return d.confirmed.Load() >= demoBacklog }); err != nil {
-		return err
-	}
 	clients.Go(func() { d.consume(work, s) })
 	if err := d.await(ctx, "messages are confirmed", func() bool { return d.confirmed.Load() >= demoBefore }); err != nil {
 		return err
 	}
-	d.say("%d messages confirmed; killing all three nodes of the primary", d.confirmed.Load())
-	for _, n := range d.source {
-		_ = n.cmd.Process.Signal(syscall.SIGKILL)
-	}
-	before := time.Now()
-	report, err := d.promote(ctx)
-	if err != nil {
+	if err := d.failOver(ctx); err != nil {
 		return err
 	}
-	d.say("standby promoted after %v; recovery point: %s", time.Since(before).Round(time.Millisecond), report)
-	confirmed := d.confirmed.Load()
-	if err := d.await(ctx, "the client resumes", func() bool { return d.confirmed.Load() >= confirmed+demoAfter }); err != nil {
+	if err := d.rejoin(ctx); err != nil {
 		return err
 	}
-	d.say("client resumed after %v", time.Since(before).Round(time.Millisecond))
 	stop()
 	clients.Wait()
 	return d.account(ctx, s)
@@ -253,7 +245,6 @@ func (d *demo) consume(ctx context.Context, s *resume.Session) {
 				d.seen[m.MessageId]++
 			}
 			d.mu.Unlock()
-			time.Sleep(demoWork)
 			_ = m.Ack(false)
 		case <-ctx.Done():
 			return
@@ -267,6 +258,13 @@ func (d *demo) start(ctx context.Context) error {
 	if err := os.WriteFile(token, []byte("the demo's link token\n"), 0o600); err != nil {
 		return err
 	}
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	d.witness = &http.Server{Handler: &demoWitness{keys: map[string]demoKey{}}, ReadHeaderTimeout: callTimeout}
+	go func() { _ = d.witness.Serve(port) }()
+	both := []string{"--link-fence-token-file", token, "--witness", "consul+http://" + port.Addr().String() + "/demo"}
 	var members, links []string
 	for i := range 4 {
 		n := &demoNode{}
@@ -280,18 +278,18 @@ func (d *demo) start(ctx context.Context) error {
 		d.source = append(d.source, n)
 		members, links = append(members, fmt.Sprintf("%d=%s", i+1, n.peer)), append(links, n.link)
 	}
-	return d.launch(ctx, token, strings.Join(members, ","), strings.Join(links, ","))
+	return d.launch(ctx, both, token, strings.Join(members, ","), strings.Join(links, ","))
 }
 
-func (d *demo) launch(ctx context.Context, token, members, links string) error {
+func (d *demo) launch(ctx context.Context, both []string, token, members, links string) error {
 	for i, n := range d.source {
-		err := n.start(filepath.Join(d.dir, fmt.Sprint("node", i+1)), "--node-id", fmt.Sprint(i+1), "--cluster", members, "--link", n.link,
-			"--link-serve-token-file", token, "--link-fence-token-file", token)
+		err := n.start(filepath.Join(d.dir, fmt.Sprint("node", i+1)), slices.Concat(both, []string{"--node-id", fmt.Sprint(i + 1), "--cluster", members, "--link", n.link})...)
 		if err != nil {
 			return err
 		}
 	}
-	err := d.other[0].start(filepath.Join(d.dir, "standby"), "--standby", "--link-source", links, "--link-token-file", token)
+	err := d.other[0].start(filepath.Join(d.dir, "standby"),
+		slices.Concat(both, []string{"--standby", "--link", d.other[0].link, "--link-source", links, "--link-token-file", token})...)
 	if err != nil {
 		return err
 	}
@@ -325,15 +323,17 @@ func (n *demoNode) start(data string, args ...string) error {
 	if err != nil {
 		return err
 	}
+	n.data, n.args = data, args
 	n.cmd = exec.Command(program, append([]string{"serve", "--data", data, "--amqp", n.amqp, "--admin", n.admin, "--peer", n.peer}, args...)...)
 	n.cmd.SysProcAttr = childAttributes()
 	if err := n.cmd.Start(); err != nil {
 		return err
 	}
-	n.ended = make(chan struct{})
+	cmd, ended := n.cmd, make(chan struct{})
+	n.ended = ended
 	go func() {
-		_ = n.cmd.Wait()
-		close(n.ended)
+		_ = cmd.Wait()
+		close(ended)
 	}()
 	return nil
 }
@@ -358,29 +358,6 @@ func get(ctx context.Context, address, path string, v any) error {
 	return json.NewDecoder(answer.Body).Decode(v)
 }
 
-// promote promotes the standby and returns its recovery point.
-func (d *demo) promote(ctx context.Context) (string, error) {
-	c := &client{url: "http://" + d.other[0].admin, user: "guest:guest", out: io.Discard, timeout: demoTimeout}
-	b, err := c.do(http.MethodPost, "/api/link/promote", nil)
-	if err != nil {
-		return "", err
-	}
-	var p struct {
-		Groups []struct {
-			MissingSince *int64 `json:"missing_since"`
-		} `json:"groups"`
-	}
-	if err := json.Unmarshal(b, &p); err != nil {
-		return "", err
-	}
-	for _, g := range p.Groups {
-		if g.MissingSince != nil {
-			return moment(*g.MissingSince), nil
-		}
-	}
-	return "unknown", ctx.Err()
-}
-
 func (d *demo) await(ctx context.Context, what string, is func() bool) error {
 	for !is() {
 		select {
@@ -399,5 +376,8 @@ func (d *demo) stop() {
 			_ = n.cmd.Process.Signal(syscall.SIGKILL)
 			<-n.ended
 		}
+	}
+	if d.witness != nil {
+		_ = d.witness.Close()
 	}
 }

@@ -32,6 +32,14 @@ networkPolicy:
 # The metrics port exposes all queue names without a password. The Service RELEASE-nodes always has it.
 metricsOnClientService: false
 
+# Replication to a second release at another site. It requires tls.nodeSecret, with one CA for both.
+replication:
+  otherSite: [] # the link addresses of all its nodes, such as [mq-1.mq-nodes.apps.svc.west.example:7500]
+  tokenSecret: "" # a Secret with a long random string under the key `token`, the same at both sites
+  standby: false # true at the site that starts as the standby; do not change it after a failover
+  witness: "" # for automatic failover, such as etcd://HOST:2379/mq
+  witnessSecret: "" # a Secret with the witness's credentials under the key `token`
+
 # A continuous backup. It requires tls.nodeSecret.
 backup:
   to: "" # s3://BUCKET/PATH, or /backup with a claim; empty disables the backup

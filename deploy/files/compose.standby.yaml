@@ -5,26 +5,29 @@
 # Then, with the variables of compose.yaml:
 #   docker compose -f compose.yaml -f compose.standby.yaml up -d
 # Add localhost:5675, 5676 and 5677 to the clients' addresses. The standby's web UI, where you start a
-# failover, is at http://localhost:15675.
+# failover, is at http://localhost:15675. compose.witness.yaml makes the failover automatic.
+x-link: &link # the same at both sites, so that they can exchange roles
+  UNDERSTUDY_LINK_TLS_CERT: /run/secrets/tls.crt
+  UNDERSTUDY_LINK_TLS_KEY: /run/secrets/tls.key
+  UNDERSTUDY_LINK_TLS_CA: /run/secrets/tls.crt
+  UNDERSTUDY_LINK_SERVE_TOKEN_FILE: /run/secrets/token
+  UNDERSTUDY_LINK_FENCE_TOKEN_FILE: /run/secrets/token
+
 x-primary: &primary
   secrets: [token, tls.crt, tls.key]
-  environment:
-    UNDERSTUDY_LINK_TLS_CERT: /run/secrets/tls.crt
-    UNDERSTUDY_LINK_TLS_KEY: /run/secrets/tls.key
-    UNDERSTUDY_LINK_SERVE_TOKEN_FILE: /run/secrets/token
-    UNDERSTUDY_LINK_FENCE_TOKEN_FILE: /run/secrets/token
+  environment: *link
 
 x-standby: &standby
   image: understudy:${UNDERSTUDY_VERSION:?set it to the version of the loaded image}
   restart: unless-stopped
   stop_grace_period: 30s
-  secrets: [token, tls.crt]
+  secrets: [token, tls.crt, tls.key]
   environment:
+    <<: *link
     UNDERSTUDY_CLUSTER: 1=standby1:7400,2=standby2:7400,3=standby3:7400
     UNDERSTUDY_STANDBY: "true"
     UNDERSTUDY_LINK_SOURCE: node1:7500,node2:7500,node3:7500
     UNDERSTUDY_LINK_TOKEN_FILE: /run/secrets/token
-    UNDERSTUDY_LINK_TLS_CA: /run/secrets/tls.crt
 
 services:
   node1: *primary

@@ -27,6 +27,11 @@ spec:
             - --source={{ range $i := until (int .Values.nodes) }}{{ if $i }},{{ end }}{{ $name }}-{{ add1 $i }}.{{ $domain }}:7500{{ end }}
             - --link-token-file=/etc/understudy/token/token
             - --link-tls-ca=/etc/understudy/node/ca.crt
+            {{- $certified := (.Values.replication | default dict).otherSite }}
+            {{- if $certified }}{{/* The link port of a pair requires a client certificate. */}}
+            - --link-tls-cert=/etc/understudy/node/tls.crt
+            - --link-tls-key=/etc/understudy/node/tls.key
+            {{- end }}
           {{- with .Values.backup.envSecret }}
           envFrom: [{secretRef: {name: {{ quote . }}}}]
           {{- end }}
@@ -46,7 +51,9 @@ spec:
         - name: node
           secret:
             secretName: {{ required "tls.nodeSecret: name a Secret with the nodes' certificate, because the backup connects over TLS" .Values.tls.nodeSecret | quote }}
+            {{- if not $certified }}
             items: [{key: ca.crt, path: ca.crt}]
+            {{- end }}
         - {name: tmp, emptyDir: {}}
         {{- with .Values.backup.claim }}
         - {name: backup, persistentVolumeClaim: {claimName: {{ quote . }}}}

@@ -1,7 +1,13 @@
 {{- $name := .Release.Name }}
 {{- $domain := printf "%s-nodes.%s.svc.%s" $name .Release.Namespace .Values.clusterDomain }}
 {{- $password := required "passwordSecret: name a Secret with the initial password of admin under the key password" .Values.passwordSecret }}
-{{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret }}
+{{- $pair := .Values.replication | default dict }}
+{{- if or $pair.otherSite $pair.standby $pair.witness }}
+{{- $_ := required "replication.otherSite: list the link addresses of the other site's nodes" (join "," $pair.otherSite) }}
+{{- $_ := required "replication.tokenSecret: name a Secret with the sites' common token under the key token" $pair.tokenSecret }}
+{{- $_ := required "tls.nodeSecret: name a Secret with the nodes' certificate, because the sites connect over TLS" .Values.tls.nodeSecret }}
+{{- end }}
+{{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
 {{- $replicas := add .Values.nodes .Values.moreNodes }}
 {{- /* Fewer than three nodes never have one to spare. --reuse-values may lack the value. */}}
 {{- $wait := ge $replicas 3 | ternary (dig "stopWaitSeconds" 604800 .Values.AsMap) 0 | include "understudy.text" }}
@@ -59,11 +65,28 @@ spec:
             - --peer-tls-key=/etc/understudy/node/tls.key
             - --peer-tls-ca=/etc/understudy/node/ca.crt
             {{- end }}
-            {{- if .Values.backup.to }}
+            {{- if or .Values.backup.to $pair.otherSite }}
             - --link=$(POD).{{ $domain }}:7500
             - --link-tls-cert=/etc/understudy/node/tls.crt
             - --link-tls-key=/etc/understudy/node/tls.key
+            {{- end }}
+            {{- if .Values.backup.to }}
             - --link-serve-token-file=/etc/understudy/token/token
+            {{- end }}
+            {{- if $pair.otherSite }}
+            - --link-tls-ca=/etc/understudy/node/ca.crt
+            - --link-fence-token-file=/etc/understudy/pair/token
+            - --link-token-file=/etc/understudy/pair/token
+            - {{ printf "--link-source=%s" (join "," $pair.otherSite) | quote }}
+            {{- end }}
+            {{- if $pair.standby }}
+            - --link-seed=1
+            {{- end }}
+            {{- with $pair.witness }}
+            - {{ printf "--witness=%s" . | quote }}
+            {{- end }}
+            {{- if $pair.witnessSecret }}
+            - --witness-token-file=/etc/understudy/witness/token
             {{- end }}
             {{- range $flag, $value := .Values.settings }}
             {{- if not (kindIs "invalid" $value) }}
@@ -75,8 +98,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: UNDERSTUDY_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- /* A standby starts with one node, which loads the initial snapshot. The others join it. */}}
             - name: UNDERSTUDY_CLUSTER
-              value: "{{ range $i := until (int .Values.nodes) }}{{ if $i }},{{ end }}{{ add1 $i }}={{ $name }}-{{ add1 $i }}.{{ $domain }}:7400{{ end }}"
+              value: "{{ range $i := until (empty $pair.standby | ternary (int .Values.nodes) 1) }}{{ if $i }},{{ end }}{{ add1 $i }}={{ $name }}-{{ add1 $i }}.{{ $domain }}:7400{{ end }}"
           ports:
             - {name: amqp, containerPort: 5672}
             - {name: admin, containerPort: 15672}

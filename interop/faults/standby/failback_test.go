@@ -36,6 +36,7 @@ func rejoinWhole(t *testing.T, primary, former *harness.Cluster, messages int) {
 
 // The former primary's settings never change, and its processes are not restarted for the rejoin.
 func TestAFailbackIsOneCommandAndKeepsTheUnreplicatedMessages(t *testing.T) {
+	t.Parallel()
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Seeded: true, Args: []string{"--groups", "1"}})
 	a, b := p.Source, p.Standby
 	must := func(err error) {

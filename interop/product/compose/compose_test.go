@@ -35,6 +35,9 @@ func services(t *testing.T, files ...string) map[string]*service {
 		filled := variable.ReplaceAllStringFunc(string(text), func(s string) string { return settings[variable.FindStringSubmatch(s)[1]] })
 		must(t, yaml.Unmarshal([]byte(filled), &x))
 		for name, s := range x.Services {
+			if name == "witness" { // see startWitness
+				continue
+			}
 			all[name] = cmp.Or(all[name], s)
 			maps.Copy(all[name].Environment, s.Environment)
 		}
@@ -64,7 +67,7 @@ func TestTheStandbyOfTheComposeFilesTakesOver(t *testing.T) {
 }
 
 func TestDockerComposeTakesTheFiles(t *testing.T) {
-	cmd := exec.Command("docker-compose", "-f", file, "-f", standbyFile, "config", "-q")
+	cmd := exec.Command("docker-compose", "-f", file, "-f", standbyFile, "-f", witnessFile, "config", "-q")
 	cmd.Env = os.Environ()
 	for key, value := range settings {
 		cmd.Env = append(cmd.Env, key+"="+value)
