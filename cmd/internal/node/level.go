@@ -122,7 +122,7 @@ func (l *leveler) Run(ctx context.Context) {
 		level, by := l.raisable()
 		if !l.bootstrapping.Load() { // a new cluster's members have yet to report
 			if by != held && by != "" {
-				l.log.Info("the feature level is not raised: a node or standby runs an older version", "all_read", level, "this_node_reads", l.reads, "held_by", by)
+				l.log.Info("the feature level is limited by a node or standby that has not reported a newer one", "all_read", level, "this_node_reads", l.reads, "held_by", by)
 			}
 			held = by
 		}

@@ -207,7 +207,7 @@ func (p *progress) summary(complete bool, blocked, silent string) (state, reason
 	case blocked != "":
 		return api.RejoinBlocked, blocked
 	case p.Plan == nil && silent != "":
-		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable or refuses the token"
+		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable, refuses the token or runs an older version"
 	case p.Plan == nil:
 		return api.RejoinWaiting, "no fenced node of the former primary answers at --link-source"
 	case !p.Started:

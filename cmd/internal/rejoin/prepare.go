@@ -85,6 +85,11 @@ func (p *preparation) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if p.Left != p.Former { // the standby of a replaced plan has nothing to export
+		if err := p.dir.Replace(filepath.Join(formerDir, p.Left, exportedFile), nil); err != nil {
+			return err
+		}
+	}
 	former, err := p.dir.OpenAside(filepath.Join(formerDir, p.Former))
 	if err != nil {
 		return err
