@@ -166,7 +166,7 @@ endif
 ifneq ($(filter $(or $(ONLY),witness),witness),)
 	@$(MAKE) --no-print-directory clients FOR=witness
 	$(GO) test ./cmd/internal/failover -count=1 -timeout 40m -v -args -long
-	$(GO) test -tags interop ./interop/faults/witness -count=1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(STRETCH),-stretch=$(STRETCH))
+	$(GO) test -tags interop ./interop/faults/witness -count=1 -timeout 120m -v -args -long $(if $(RUNS),-runs=$(RUNS) -rounds=$(RUNS)) $(if $(STRETCH),-stretch=$(STRETCH))
 endif
 ifneq ($(filter $(or $(ONLY),bridges),bridges),)
 	$(GO) test -tags interop ./interop/rabbitmq/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))

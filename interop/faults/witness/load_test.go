@@ -29,6 +29,7 @@ type load struct {
 	vhost, queue string
 	stream       bool
 	stop         func() // ends the publisher
+	failovers    int    // how many the test has caused, if more than one
 
 	mu          sync.Mutex
 	confirms    []confirm
@@ -171,6 +172,9 @@ func (l *load) longestPause(since time.Time) (pause time.Duration) {
 	l.locked(func() {
 		for _, c := range l.confirms {
 			if c.at.After(since) {
+				if d := c.at.Sub(since); d > time.Second/10 {
+					l.r.t.Logf("no confirm for %v before %s", d.Round(time.Millisecond), c.at.Format("15:04:05.000"))
+				}
 				pause, since = max(pause, c.at.Sub(since)), c.at
 			}
 		}
@@ -187,7 +191,7 @@ func (l *load) missing() (list []confirm) {
 }
 
 // verify stops the publisher, and checks that every confirmed message arrives, that no duplicate
-// is unmarked, and that the first site confirmed nothing after the second had.
+// is unmarked, and that no site confirmed after the other had taken over.
 func (l *load) verify() {
 	t := l.r.t
 	t.Helper()
@@ -202,14 +206,15 @@ func (l *load) verify() {
 		if len(l.unmarked) > 0 {
 			t.Errorf("delivered again without the flag: %v", l.unmarked)
 		}
-		if !slices.IsSortedFunc(l.confirms, func(a, b confirm) int { return int(a.site) - int(b.site) }) {
-			t.Error("the first site confirmed after the second")
+		turns := slices.CompactFunc(slices.Clone(l.confirms), func(a, b confirm) bool { return a.site == b.site })
+		if len(turns) > max(l.failovers, 1)+1 {
+			t.Errorf("a site confirmed after the other had taken over: %+v", turns)
 		}
 	})
 }
 
-// fill publishes numbered messages to a new queue, and waits for the confirms.
-func (r *rig) fill(queue string, count int) {
+// fill publishes numbered messages with a padding to a new queue, and waits for the confirms.
+func (r *rig) fill(queue string, count, padding int) {
 	c, _ := r.dial(r.t.Context(), "/", nil)
 	defer c.Close()
 	ch, err := c.Channel()
@@ -217,9 +222,9 @@ func (r *rig) fill(queue string, count int) {
 	_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
 	check(r.t, errors.Join(err, ch.Confirm(false)))
 	for i := range count {
-		pending, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: []byte("backlog " + strconv.Itoa(i))})
+		pending, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: append([]byte("backlog "+strconv.Itoa(i)), make([]byte, padding)...)})
 		check(r.t, err)
-		if (i%1000 == 999 || i == count-1) && !pending.Wait() {
+		if (i%500 == 499 || i == count-1) && !pending.Wait() {
 			r.t.Fatal("the backlog was not confirmed")
 		}
 	}

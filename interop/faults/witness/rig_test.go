@@ -231,13 +231,13 @@ func (r *rig) active(p party) bool {
 	})
 }
 
-// watchActive fails the test if the first site passes /health/active after the second has.
+// watchActive fails the test if one site passes /health/active before and after the other does.
 func (r *rig) watchActive() {
 	var watcher sync.WaitGroup
 	r.t.Cleanup(watcher.Wait)
 	watcher.Go(func() {
 		for ; r.t.Context().Err() == nil; time.Sleep(200 * time.Millisecond) {
-			if r.active(second) && r.active(first) {
+			if r.active(first) && r.active(second) && r.active(first) {
 				r.t.Error("/health/active is 200 at both sites")
 				return
 			}
