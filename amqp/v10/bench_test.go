@@ -20,6 +20,8 @@ import (
 // silentSession is a session that takes everything and does nothing.
 type silentSession struct{ endpoint.Session }
 
+func (silentSession) Forbids(*message.Record) string { return "" }
+
 func (silentSession) Do(entry.Addressed)                                 {}
 func (silentSession) Publish(uint16, bool, bool, *message.Record)        {}
 func (silentSession) Settle(uint16, entry.Outcome, bool, uint64, uint64) {}
