@@ -1,5 +1,5 @@
-// Package witness tests automatic failover with real nodes and real stores: the acceptance cases of
-// link/DESIGN.md's rules, by number.
+// Package witness tests automatic failover with real nodes and real stores. link/DESIGN.md has the
+// rules.
 //
 // Guarantees: without -long, one pair of single nodes fails over on loopback, with Debian's etcd.
 // With -long, each site has three nodes in a network namespace of its own, 20 ms from the other,
