@@ -97,6 +97,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// awaitAllRunning waits until a node's verdict counts all three nodes, whatever their releases.
+func awaitAllRunning(t *testing.T, n *harness.Node) {
+	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+		var s struct{ Quorum struct{ Tolerates int } }
+		if err := n.Get(ctx, "/api/status", &s); err != nil || s.Quorum.Tolerates == 1 {
+			return err
+		}
+		return fmt.Errorf("node %d does not see all nodes running", n.ID)
+	}))
+}
+
 func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing.T) {
 	all := Releases(t)
 	old, now := all[len(all)-1].Binary(t), harness.Binary(t)
@@ -124,6 +135,9 @@ func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing
 		for _, n := range c.Members() {
 			roll(t, binary, n)
 			l.awaitProgress(t)
+			if binary == now {
+				awaitAllRunning(t, n)
+			}
 		}
 	}
 	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {

@@ -135,7 +135,15 @@ func (f *fake) Nodes(context.Context) []api.Node {
 func (f *fake) Status(context.Context) api.Status { return f.Assess() }
 func (f *fake) Assess() api.Status {
 	s := f.Service()
-	s.Verdict, s.Problems = api.Critical, []api.Problem{{ID: api.ProblemDisk, What: "a secret"}}
+	s.Verdict, s.Problems = api.Critical, []api.Problem{{ID: api.ProblemPanic, What: "a secret"}}
+	if f.full != "" {
+		s.Problems = append(s.Problems, api.Problem{ID: api.ProblemReadOnly, Node: f.Name()})
+	}
+	for _, m := range f.member {
+		for _, alarm := range m.Alarms {
+			s.Problems = append(s.Problems, api.Problem{ID: alarm, Node: api.NodeName(m.ID)})
+		}
+	}
 	return s
 }
 func (f *fake) Service() api.Status {
@@ -452,7 +460,7 @@ func TestLoginAttemptsAndFeatureFlags(t *testing.T) {
 }
 
 func TestProblemsAndTheHistoryAreForMonitors(t *testing.T) {
-	for path, has := range map[string]string{"problems": `"id":"disk"`, "history?from=7": `"step_seconds":7`} {
+	for path, has := range map[string]string{"problems": `"id":"panic"`, "history?from=7": `"step_seconds":7`} {
 		if w := (&fake{}).call("GET", "/api/"+path, "", as("monitoring")); w.Code != 200 || !strings.Contains(w.Body.String(), has) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}
@@ -566,8 +574,8 @@ func TestHealthChecks(t *testing.T) {
 	}{
 		{"all groups led", "/api/health/checks/alarms", fake{groups: good}, 200},
 		{"a full disk", "/api/health/checks/local-alarms", fake{groups: good, full: "disk is full"}, 503},
-		{"no leader", "/api/health/checks/virtual-hosts", fake{groups: []api.Group{{Group: 1}}}, 503},
-		{"stopped", "/api/health/checks/local-alarms", fake{groups: []api.Group{{Leader: 1, Error: "damage"}}}, 503},
+		{"no leader", "/api/health/checks/virtual-hosts", fake{ready: errors.New("no quorum")}, 503},
+		{"stopped", "/api/health/checks/local-alarms", fake{ready: errors.New("group 0 has stopped")}, 503},
 		{"ready", "/api/health/checks/ready-to-serve-clients", fake{}, 200},
 		{"not ready", "/api/health/checks/is-in-service", fake{ready: errors.New("x")}, 503},
 		{"port", "/api/health/checks/port-listener/5672", fake{}, 200},

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -125,8 +126,8 @@ func TestHealthChecksSayWhatIsWrong(t *testing.T) {
 		{fake{groups: well, member: []api.Member{{ID: 1, Alarms: []string{"memory"}}}}, "local-alarms", 503, `"alarms":[{"node":"understudy@1","resource":"memory"}]`},
 		{fake{groups: well, member: []api.Member{{ID: 2, Alarms: []string{"disk"}}}}, "alarms", 503, `"alarms":[{"node":"understudy@2","resource":"disk"}]`},
 		{fake{groups: well, member: []api.Member{{ID: 2, Alarms: []string{"disk"}}}}, "local-alarms", 200, `"status":"ok"`},
-		{fake{groups: []api.Group{{Group: 2}}}, "virtual-hosts", 503, "group 2 has no leader"},
-		{fake{groups: []api.Group{{Group: 2, Error: "bad"}}}, "virtual-hosts", 503, "group 2 stopped: bad"},
+		{fake{ready: errors.New("no quorum")}, "virtual-hosts", 503, "no quorum"},
+		{fake{ready: errors.New("group 2 has stopped")}, "quorum-queues-without-elected-leaders/all-vhosts", 503, "group 2 has stopped"},
 		{fake{}, "port-listener/5672", 200, `"port":5672`},
 		{fake{}, "port-listener/1", 503, `"missing":1,"ports":[5672]`},
 		{fake{}, "port-listener/x", 400, "number"},
@@ -134,7 +135,7 @@ func TestHealthChecksSayWhatIsWrong(t *testing.T) {
 		{fake{}, "protocol-listener/mqtt", 503, `"missing":"mqtt","protocols":["amqp"]`},
 		{voters(true), "node-is-quorum-critical", 200, "single node cluster"},
 		{voters(true, true, true), "node-is-quorum-critical", 200, `"status":"ok"`},
-		{voters(true, true, false), "node-is-mirror-sync-critical", 503, "no majority of its 3 voters without understudy@1, understudy@3"},
+		{voters(true, true, false), "node-is-mirror-sync-critical", 503, "no quorum of its 3 voters without understudy@1, understudy@3"},
 		{fake{}, "certificate-expiration/1/weeks", 200, `"status":"ok"`},
 		{fake{certificates: []api.Expiring{{File: "c.pem", NotAfter: time.Now().Add(6 * day)}}}, "certificate-expiration/1/weeks", 503, "c.pem"},
 		{fake{certificates: []api.Expiring{{File: "c.pem", NotAfter: time.Now().Add(8 * day)}}}, "certificate-expiration/1/weeks", 200, "ok"},

@@ -32,10 +32,10 @@ func (h *Handler) healthRoutes() router {
 	return router{
 		{"GET", checks + "alarms", h.checkAlarms},
 		{"GET", checks + "local-alarms", h.checkLocalAlarms},
-		{"GET", checks + "virtual-hosts", h.whileActive(h.checkGroups)},
+		{"GET", checks + "virtual-hosts", h.active},
 		{"GET", checks + "metadata-store/initialized", h.ready},
 		{"GET", checks + "metadata-store/initialized/with-data", h.ready},
-		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.checkGroups},
+		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.ready},
 		{"GET", checks + "ready-to-serve-clients", h.active},
 		{"GET", checks + "is-in-service", h.active},
 		{"GET", checks + "node-is-quorum-critical", h.mayStop},
@@ -49,62 +49,32 @@ func (h *Handler) healthRoutes() router {
 	}
 }
 
-// checkAlarms fails while a node is short of memory or disk, or as checkGroups does.
-func (h *Handler) checkAlarms(w http.ResponseWriter, r *http.Request) {
-	h.alarms(w, r, func(*api.Member, *api.Cluster) bool { return true })
-}
+// checkAlarms fails while any node is short of memory or disk space, or this node is not ready.
+func (h *Handler) checkAlarms(w http.ResponseWriter, r *http.Request) { h.alarms(w, r, false) }
 
-// checkLocalAlarms is checkAlarms for the answering node alone.
-func (h *Handler) checkLocalAlarms(w http.ResponseWriter, r *http.Request) {
-	h.alarms(w, r, func(m *api.Member, c *api.Cluster) bool { return m.ID == c.Node })
-}
+// checkLocalAlarms is checkAlarms for this node alone.
+func (h *Handler) checkLocalAlarms(w http.ResponseWriter, r *http.Request) { h.alarms(w, r, true) }
 
-func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, counts func(*api.Member, *api.Cluster) bool) {
-	c := h.o.Cluster.Cluster()
-	if c.ReadOnly != "" {
-		failed(w, api.Health{Reason: c.ReadOnly, Alarms: []api.Alarm{{Node: api.NodeName(c.Node), Resource: "disk"}}})
-		return
-	}
+// alarmResources maps problems to RabbitMQ's names of alarms.
+var alarmResources = map[string]string{api.ProblemMemory: "memory", api.ProblemDisk: "disk", api.ProblemReadOnly: "disk"}
+
+func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, local bool) {
 	var on []api.Alarm
-	for i := range c.Members {
-		if m := &c.Members[i]; counts(m, &c) {
-			for _, resource := range m.Alarms {
-				on = append(on, api.Alarm{Node: api.NodeName(m.ID), Resource: resource})
-			}
+	for _, p := range h.o.Health.Status(r.Context()).Problems {
+		if resource := alarmResources[p.ID]; resource != "" && (!local || p.Node == h.o.Cluster.Name()) {
+			on = append(on, api.Alarm{Node: p.Node, Resource: resource})
 		}
 	}
 	if len(on) > 0 {
 		failed(w, api.Health{Reason: "alarms in effect", Alarms: on})
 		return
 	}
-	h.checkGroups(w, r)
+	h.ready(w, r)
 }
 
-// groupFault says which group has stopped or has no leader; "" for none.
-func (h *Handler) groupFault() string {
-	for _, g := range h.o.Cluster.Groups() {
-		switch name := "group " + strconv.FormatUint(g.Group, 10); {
-		case g.Error != "":
-			return name + " stopped: " + g.Error
-		case g.Leader == 0:
-			return name + " has no leader"
-		}
-	}
-	return ""
-}
-
-// checkGroups fails if a group has stopped or has no leader.
-func (h *Handler) checkGroups(w http.ResponseWriter, _ *http.Request) {
-	if why := h.groupFault(); why != "" {
-		failed(w, api.Health{Reason: why})
-		return
-	}
-	healthy(w)
-}
-
-// mayStop fails if a group would lose its majority with this node: the voters that are left have to serve clients, for one that is still
-// catching up holds up the rest. A node that has no others may stop. Callers need no password: they wait for each other, so that they keep
-// the nodes busy with one question at most.
+// mayStop fails if a Raft group would lose its quorum without this node. Only ready voters count,
+// and a single node may always stop. Callers need no password, so they wait for each other: the
+// other nodes get one query at a time.
 func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	groups := h.o.Cluster.Groups()
 	if !slices.ContainsFunc(groups, func(g api.Group) bool { return len(g.Voters) > 1 }) {
@@ -129,7 +99,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		if len(g.Voters)-len(missing) <= len(g.Voters)/2 {
-			failed(w, api.Health{Reason: fmt.Sprintf("group %d would have no majority of its %d voters without %s", g.Group, len(g.Voters), strings.Join(missing, ", "))})
+			failed(w, api.Health{Reason: fmt.Sprintf("Raft group %d would have no quorum of its %d voters without %s", g.Group, len(g.Voters), strings.Join(missing, ", "))})
 			return
 		}
 	}
@@ -209,10 +179,10 @@ func (h *Handler) checkCertificates(w http.ResponseWriter, r *http.Request) {
 	healthy(w)
 }
 
-// aliveness says whether the vhost of the path takes messages. (RabbitMQ publishes one and gets it; here the vhost's group has
-// to have a leader, and confirms what it takes.)
+// aliveness passes if the vhost exists and this node serves clients. Unlike RabbitMQ's check it
+// publishes nothing.
 func (h *Handler) aliveness(w http.ResponseWriter, r *http.Request) {
 	if _, ok := h.inVhost(w, r); ok {
-		h.whileActive(h.checkGroups)(w, r)
+		h.active(w, r)
 	}
 }

@@ -71,13 +71,13 @@ var told = map[string]string{
 	"/api/exchanges/{vhost}/{name}/bindings/{end}":     "bindings that have the exchange as `source` or `destination`",
 	"/api/topic-permissions/{vhost}/{user}/{exchange}": "revokes a user's topic permission for one exchange",
 	"/api/bindings/{vhost}/e/{source}/e/{destination}/{properties}":       "one binding between exchanges",
-	"/api/aliveness-test/{vhost}":                                         "publishes and consumes a test message",
+	"/api/aliveness-test/{vhost}":                                         "200 while this node serves clients and the vhost exists",
 	"/api/healthchecks/node":                                              "200 while there is no alarm; for older tools",
 	"/api/healthchecks/node/{name}":                                       "the same",
 	"/api/health/checks/metadata-store/initialized":                       "as `/health/ready`",
 	"/api/health/checks/metadata-store/initialized/with-data":             "the same",
 	"/api/health/checks/node-is-mirror-sync-critical":                     "200 while the other nodes are a quorum without this one",
-	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "200 while every group has a leader",
+	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "as `/health/ready`",
 }
 
 // caller is who a route lets in, by what it says to a user without a tag.

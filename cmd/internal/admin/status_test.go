@@ -38,9 +38,9 @@ func TestOnlyMonitorsSeeTheTextsOfProblems(t *testing.T) {
 		has    string
 		secret bool
 	}{
-		{"/api/status", func(*http.Request) {}, `"id":"disk"`, true},
+		{"/api/status", func(*http.Request) {}, `"id":"panic"`, true},
 		{"/api/status", as("management"), `"verdict":"critical"`, false},
-		{"/health/cluster", func(r *http.Request) { r.Header.Del("Authorization") }, "critical (disk)", false},
+		{"/health/cluster", func(r *http.Request) { r.Header.Del("Authorization") }, "critical (panic)", false},
 	} {
 		if body := (&fake{}).call("GET", c.path, "", c.edit).Body.String(); !strings.Contains(body, c.has) || strings.Contains(body, "a secret") != c.secret {
 			t.Errorf("%s: %s", c.path, body)

@@ -121,6 +121,7 @@ func checkRoutes(ctx context.Context, n *harness.Node, s *status) error {
 	for i, m := range s.Nodes {
 		if m.Name == name(n) {
 			errs = append(errs, route(ctx, n, "/health/ready", m.State == "running"))
+			errs = append(errs, route(ctx, n, "/api/health/checks/alarms", m.State == "running" && id != "read-only"))
 		}
 		if i >= len(members) || m.State == "unreachable" && members[i].Running || m.State == "running" && !members[i].Running {
 			errs = append(errs, fmt.Errorf("%s is %s, but the members are %+v", m.Name, m.State, members))
