@@ -14,21 +14,20 @@ import (
 )
 
 // TestEveryActionHasItsEffect uses the forms, and verifies each result through the API or a client.
-// Each dialog is checked for accessibility in one look; with -tags interop in all.
+// With -tags interop, TestEveryActionIsAccessibleInEveryLook repeats it with axe-core on each dialog.
 func TestEveryActionHasItsEffect(t *testing.T) {
 	t.Parallel()
-	operate(t, oneLook).everything()
+	operate(t, nil).everything()
 }
 
 // operator is an administrator at the web UI of one node.
 type operator struct {
 	*tab
-	scene   *scene
-	looks   func(n int) []look
-	dialogs int
+	scene *scene
+	looks []look // in which each dialog is checked
 }
 
-func operate(t *testing.T, in func(n int) []look) *operator {
+func operate(t *testing.T, in []look) *operator {
 	t.Helper()
 	s := &scene{t, harness.Start(t, harness.Options{}).Node(1)}
 	s.put("/api/users/"+escape(nasty), `{"password":"p","tags":""}`)
@@ -54,8 +53,7 @@ func (o *operator) everything() {
 func (o *operator) submit() {
 	o.t.Helper()
 	title := ask(o.tab, chromedp.Text(chromedp.CSS(`dialog[open] h2`)))
-	o.dialogs++
-	o.check("dialog-"+strings.ReplaceAll(strings.ToLower(title), " ", "-"), o.looks(o.dialogs))
+	o.check("dialog-"+strings.ReplaceAll(strings.ToLower(title), " ", "-"), o.looks)
 	o.confirm()
 	o.await(title+" is done", func() bool { return ask(o.tab, chromedp.Evaluate[bool](`!document.querySelector("dialog[open]")`)) })
 }
@@ -306,7 +304,7 @@ func (o *operator) federation() {
 	o.has("/api/federation-links", `"status":"running"`)
 	o.visit("federation")
 	o.shows("exchange amq.fanout", "running")
-	o.check("federation-link", o.looks(0))
+	o.check("federation-link", o.looks)
 	o.press("max-hops", "Delete")
 	o.submit()
 	o.has("/api/federation-links", "[]")

@@ -21,11 +21,11 @@ import (
 )
 
 func TestNobodyIsShutOutInAnyLook(t *testing.T) {
-	visitAll(t, allLooks)
+	visitAll(t, func(int) []look { return looks })
 }
 
 func TestEveryActionIsAccessibleInEveryLook(t *testing.T) {
-	operate(t, allLooks).everything()
+	operate(t, looks).everything()
 }
 
 // TestTheLoginOutlivesItsNodeBehindOneAddress has three nodes behind a proxy, below a path of its own. The node that let the reader in dies:
@@ -90,7 +90,7 @@ func TestRowsHoldStillUnderThePointer(t *testing.T) {
 	b := open(t, "http://"+node.Admin+"/#/queues")
 	b.logIn("guest", "guest")
 	order := func() string {
-		return ask(b, chromedp.Evaluate[string](`[...document.querySelectorAll("tbody tr")].map((r) => r.querySelector(".name")?.innerText + " " + r.querySelector("td.number").innerText).join(", ")`))
+		return ask(b, chromedp.Evaluate[string](`[...document.querySelectorAll("tbody tr")].map((r) => r.querySelector(".name")?.innerText + " " + r.querySelector("td.number")?.innerText).join(", ")`))
 	}
 	b.await("the queues", func() bool { return order() == "more 20, less 10" })
 	over := func(selector string) {
@@ -218,7 +218,7 @@ func TestAPlannedTakeOverByThePageLosesNothing(t *testing.T) {
 }
 
 func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
-	o := operate(t, allLooks)
+	o := operate(t, looks)
 	o.visit("limits")
 	o.press("", "Set vhost limit")
 	o.fill("name", "max-queues", "value", "4321")
@@ -232,7 +232,7 @@ func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
 
 // TestAdministratorsManageUsersAndVhostsInTheUI includes the user that a form must not overwrite.
 func TestAdministratorsManageUsersAndVhostsInTheUI(t *testing.T) {
-	o := operate(t, allLooks)
+	o := operate(t, looks)
 	o.visit("vhosts")
 	o.press("", "Add vhost")
 	o.fill("name", "shop", "type", "quorum")

@@ -179,9 +179,8 @@ func (b *tab) seesLittle() {
 	}
 }
 
-// oneLook and allLooks choose the looks in which the nth page or dialog is checked.
+// oneLook returns the look in which the nth page is checked.
 func oneLook(n int) []look { return looks[n%len(looks):][:1] }
-func allLooks(int) []look  { return looks }
 
 // visitAll checks every page in some looks.
 func visitAll(t testing.TB, in func(page int) []look) *tab {
@@ -221,7 +220,7 @@ type violation struct {
 // check runs axe-core in each look: on the open dialog if there is one, otherwise on the page.
 func (b *tab) check(name string, in []look) {
 	b.t.Helper()
-	if !ask(b, chromedp.Evaluate[bool](`"axe" in window`)) {
+	if len(in) > 0 && !ask(b, chromedp.Evaluate[bool](`"axe" in window`)) {
 		axe, err := os.ReadFile(filepath.Join(npm(b.t), "axe-core", "axe.min.js"))
 		if err != nil {
 			b.t.Fatal(err)

@@ -2,11 +2,13 @@
 
 import { html, uPlot, useEffect, useRef, useState } from "./vendor.js";
 import { count, rate, time } from "./format.js";
+import { secondsSince } from "./http.js";
 
 /** @typedef {{ label: string, values: (number | null)[] }} Line */
 /** @typedef {(n: number) => import("./format.js").Quantity} Format */
 
 const heightPx = 170, tableRowsMax = 30;
+const recentSeconds = 20; // the legend gives the time of older values
 const minute = 60, hour = 60 * minute;
 const timeSteps = [5, 15, 30, minute, 2 * minute, 5 * minute, 10 * minute, 15 * minute, 30 * minute, hour, 2 * hour, 4 * hour, 6 * hour];
 const valueSteps = [1, 2, 5].flatMap((n) => Array.from({ length: 12 }, (_, power) => n * 10 ** power)).sort((a, b) => a - b);
@@ -87,7 +89,7 @@ function Chart({ title, times, lines, format }) {
   return html`
     <figure class="chart">
       <figcaption>
-        <span><b>${title}</b> <span class="quiet">${times.length === 0 ? "no data yet" : hovered !== null && `at ${time(times[shown])}`}</span></span>
+        <span><b>${title}</b> <span class="quiet">${times.length === 0 ? "no data yet" : (hovered !== null || secondsSince(times[shown]) > recentSeconds) && `at ${time(times[shown])}`}</span></span>
         <span class="legend">${lines.map((l, i) => html`<span key=${l.label}><i class=${"series-" + i}></i>${l.label} <b>${label(l.values[shown])}</b></span>`)}</span>
       </figcaption>
       <div class="plot" ref=${box} role="img" aria-label=${`${title} over time. The table below has the numbers.`}></div>

@@ -21,7 +21,7 @@ const steps = [
 export function Failover() {
   const { admin } = useViewer();
   /** @type {import("./live.js").Live<api.LinkPlan>} */
-  const { data: plan } = useLive("link/plan", { intervalMs: 1_000 });
+  const { data: plan } = useLive("link/plan", { intervalMs: 2_000 });
   const step = plan?.switch?.step ?? "";
   const inProgress = plan?.running || ["draining", "fencing", "fenced", "accepted"].includes(step);
   useEffect(() => void refresh(), [plan?.role]); // a promotion changes the whole page

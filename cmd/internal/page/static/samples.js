@@ -1,5 +1,7 @@
 // Converts the API's two kinds of samples into series for charts.
 
+import { now } from "./http.js";
+
 /** @typedef {{ times: number[], values: Record<string, (number | null)[]> }} Series times in Unix ms, oldest first; null is a gap */
 
 const counters = ["publish", "deliver_get", "redeliver", "return_unroutable", "drop_unroutable"];
@@ -49,7 +51,7 @@ export function fromHistory(history) {
  * @param {number} spanMs */
 export const incrementalHistory = (spanMs) => ({
   /** @param {api.History} old */
-  next: (old) => `history?from=${old.totals.at(-1)?.[0] ?? 0}`,
+  next: (old) => `history?from=${Math.max(old.totals.at(-1)?.[0] ?? 0, Math.round(now() - spanMs))}`,
   /** @param {api.History} old @param {api.History} added @returns {api.History} */
   merge(old, added) {
     const totals = [...old.totals];
