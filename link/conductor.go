@@ -98,11 +98,15 @@ func NewConductor(c Cluster, l *Link, logger *slog.Logger) *Conductor {
 // Run does what is due until ctx ends.
 func (c *Conductor) Run(ctx context.Context) {
 	var wait sync.WaitGroup
-	for _, a := range c.link.o.Addresses {
-		wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, func(ctx context.Context) { c.deliver(ctx, a) }) })
-	}
+	delivering := map[string]bool{}
 	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.takeBack) })
 	for ctx.Err() == nil {
+		for _, a := range c.link.addresses() {
+			if !delivering[a] {
+				delivering[a] = true
+				wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, func(ctx context.Context) { c.deliver(ctx, a) }) })
+			}
+		}
 		c.duties()
 		sleep(ctx, maintenanceInterval)
 	}
@@ -301,7 +305,7 @@ func (c *Conductor) Cancel(id string) error {
 // drain asks the source nodes in turn until one answers.
 func (c *Conductor) drain(ctx context.Context, d wire.Drain) error {
 	var errs []error
-	for _, a := range c.link.o.Addresses {
+	for _, a := range c.link.addresses() {
 		ctx, cancel := context.WithTimeout(ctx, exchangeLimit)
 		err := c.link.shared.client.call(ctx, a, wire.PathDrain, d, new(wire.DrainAnswer))
 		cancel()
@@ -401,7 +405,7 @@ func (c *Conductor) takeBack(ctx context.Context) {
 func (c *Conductor) deliver(ctx context.Context, address string) {
 	for ctx.Err() == nil {
 		pause := fencePause
-		if f, ok := c.fence(); ok {
+		if f, ok := c.fence(); ok && slices.Contains(c.link.addresses(), address) {
 			d := c.deliverOnce(ctx, address, f)
 			c.mu.Lock()
 			was := c.fenced[address]

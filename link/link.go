@@ -54,9 +54,11 @@ type Link struct {
 	followers map[uint64]*follower
 	wait      sync.WaitGroup
 
-	mu      sync.Mutex
-	sources []SourceNode
-	told    []failure // by source node
+	mu        sync.Mutex
+	wanted    []string // the newest addresses; o.Addresses follows while nothing runs
+	interrupt context.CancelFunc
+	sources   []SourceNode
+	told      []failure // by source node
 }
 
 // shared is what the followers of a node have in common.
@@ -96,7 +98,7 @@ func New(o Options) *Link {
 		o.Alert = func() *wire.Alert { return nil }
 	}
 	l := &Link{
-		o: o, followers: map[uint64]*follower{},
+		o: o, wanted: o.Addresses, followers: map[uint64]*follower{},
 		shared: &shared{
 			addresses: o.Addresses, client: newClient(o.TokenFile, o.TLS, o.Dial), view: newView(time.Now), name: o.Name, cluster: o.Cluster,
 			readable: o.Readable, level: o.Level,
@@ -117,6 +119,14 @@ func New(o Options) *Link {
 
 // Run follows and beats until ctx ends.
 func (l *Link) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		l.runUntilReaddressed(ctx)
+	}
+}
+
+func (l *Link) runUntilReaddressed(ctx context.Context) {
+	ctx, stop := l.readdress(ctx)
+	defer stop()
 	for _, f := range l.followers {
 		l.wait.Go(func() { panics.Restart(ctx, f.logger, panics.Link, f.run) })
 	}

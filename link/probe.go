@@ -15,8 +15,9 @@ import (
 func (l *Link) ProbeFence(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	results := make(chan error, len(l.o.Addresses))
-	for _, address := range l.o.Addresses {
+	addresses := l.addresses()
+	results := make(chan error, len(addresses))
+	for _, address := range addresses {
 		go func() {
 			results <- panics.Try(l.o.Logger, panics.Link, func() error {
 				return l.shared.client.call(ctx, address, wire.PathDrain, wire.Drain{}, new(wire.DrainAnswer))
@@ -24,7 +25,7 @@ func (l *Link) ProbeFence(ctx context.Context) error {
 		}()
 	}
 	var failure error
-	for range l.o.Addresses {
+	for range addresses {
 		err := <-results
 		if r := (*refusal)(nil); errors.As(err, &r) && r.status == http.StatusConflict {
 			return nil

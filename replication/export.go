@@ -17,6 +17,7 @@ type Export struct {
 	Hash        uint64
 	Stamp       int64
 	Fingerprint uint64
+	Replayed    uint64 // on a standby, the index in the primary's log that the state has reached
 	unpin       func()
 }
 
@@ -66,6 +67,7 @@ func (e *Export) cut(m Machine) (err error) {
 	}
 	_, e.Hash = m.RollingHash()
 	e.Stamp, e.Fingerprint = m.Stamp(), m.Fingerprint()
+	_, e.Replayed, _ = m.Standing()
 	return nil
 }
 

@@ -21,7 +21,7 @@ const promoteTimeout = 3 * time.Minute
 func linkCommand() *cobra.Command {
 	status := verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
 	return group("link", "Manage replication to a standby cluster, failover and switchover",
-		status, linkPlan(), failoverCommand(), promoteCommand(), switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
+		status, inviteCommand(), linkPlan(), drillCommand(), failoverCommand(), promoteCommand(), switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
 }
 
 func promoteCommand() *cobra.Command {

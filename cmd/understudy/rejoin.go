@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -42,7 +43,7 @@ func rejoinCommand() *cobra.Command {
 
 Without --data and --source, send it to the new primary (--admin-url) while both clusters run. The nodes
 of the former primary rejoin inside their processes, and the command returns when all are voters of the
-new standby. Both sites need a link port with --link-fence-token-file. Each node exports its unreplicated
+new standby. Both sites must be paired or have --link-fence-token-file. Each node exports its unreplicated
 messages to lost-tail-ID.jsonl in its data directory, and keeps its old data in former/ID for 7 days.
 
 With --data and --source, it prepares one stopped node instead, as follows.
@@ -93,7 +94,7 @@ func (j *rejoin) check(sources string) (err error) {
 		return errors.New("--source must name the new primary's link addresses")
 	case (t.Cert == "") != (t.Key == "") || t.Cert != "" && t.CA == "":
 		return errors.New("--link-tls-cert must be set together with --link-tls-key and --link-tls-ca")
-	case !j.seed && j.token == "" && t.Cert == "":
+	case !j.seed && j.token == "" && t.Cert == "" && !hasKeys(j.data):
 		return errors.New("a rewind must query the new primary: set --link-token-file or a client certificate, or use --seed")
 	}
 	return nil
@@ -133,6 +134,9 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	if r.Former, err = j.exchange(next, r.Way == "rewind"); err != nil {
 		return err
 	}
+	if err := j.keepKeys(r.Former); err != nil {
+		return err
+	}
 	r.Seconds = time.Since(began).Seconds()
 	r.Commands = j.commands(id.NodeID, r.Former)
 	return r.print(out, j.json)
@@ -147,8 +151,12 @@ func (j *rejoin) rewind(ctx context.Context, folder *datadir.Dir, next string) (
 	if err != nil {
 		return nil, err
 	}
+	keys, err := pairing.Open(folder)
+	if err != nil {
+		return nil, err
+	}
 	return standby.Rewind(ctx, standby.RewindOptions{
-		Dir: folder, Sources: j.sources, Token: j.token, TLS: j.tls, To: next, Logger: logger,
+		Dir: folder, Sources: j.sources, Token: j.token, TLS: j.tls, Keys: keys, To: next, Logger: logger,
 	})
 }
 
@@ -165,6 +173,24 @@ func (j *rejoin) exchange(next string, rewound bool) (aside string, err error) {
 		return "", fmt.Errorf("move the rewound data into place (the old data is in %s): %w; run the command again", aside, err)
 	}
 	return aside, nil
+}
+
+// hasKeys reports whether a data directory has the keys of a paired node.
+func hasKeys(data string) bool {
+	_, err := os.Stat(filepath.Join(data, pairing.Dir))
+	return err == nil
+}
+
+// keepKeys moves a paired node's keys from its old data directory into the new one.
+func (j *rejoin) keepKeys(former string) error {
+	if !hasKeys(former) {
+		return nil
+	}
+	from := filepath.Join(former, pairing.Dir)
+	if err := errors.Join(durable.MakeDir(vfs.Default, j.data, 0o700), durable.Rename(vfs.Default, from, filepath.Join(j.data, pairing.Dir))); err != nil {
+		return fmt.Errorf("keep the node's link keys: %w; move %s into %s before you start the node", err, from, j.data)
+	}
+	return nil
 }
 
 // complete ends an exchange that broke off between its two steps, by undoing the first.
@@ -187,7 +213,10 @@ func (j *rejoin) complete(next string) error {
 
 // commands are those to go on with.
 func (j *rejoin) commands(id uint64, former string) []string {
-	follow := fmt.Sprintf("--link-source %s --link-token-file FILE", strings.Join(j.sources, ","))
+	follow := "--link-source " + strings.Join(j.sources, ",")
+	if j.token != "" || !hasKeys(j.data) {
+		follow += " --link-token-file FILE"
+	}
 	return []string{
 		fmt.Sprintf("understudy serve --data %s --node-id %d --link-seed %d %s", j.data, id, id, follow),
 		fmt.Sprintf("understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS %s", follow),

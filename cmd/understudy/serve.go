@@ -190,6 +190,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	unkept := keepCrashes(fs, cfg.Data, logger)
 	n, err := node.Start(ctx, withFaults(node.Options{
 		Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
+		DrillChild: drillChild,
 	}))
 	if err == nil && unkept != nil { // otherwise err reports the directory's fault
 		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)

@@ -74,6 +74,8 @@ type Options struct {
 	Fence  *Tokens // who may also fence
 	Open   bool    // the listener itself has proved who calls (a client certificate): no token is needed to read
 	Logger *slog.Logger
+	// Trusted reports whether a caller has a pinned key, which may read and fence. May be nil.
+	Trusted func(*http.Request) bool
 	// Alert returns this node's worst problem for its standbys, or nil. May be nil.
 	Alert func() *wire.Alert
 }
@@ -125,7 +127,7 @@ func (s *Server) reading(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		token := bearer(r)
 		switch {
-		case s.o.Open, token != "" && (s.o.Read.has(token) || s.o.Fence.has(token)):
+		case s.o.Open, token != "" && s.o.Read.has(token), s.mayFence(r):
 			next(w, r)
 		case !s.o.Read.any() && !s.o.Fence.any():
 			http.NotFound(w, r)
@@ -154,7 +156,7 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 
 func (s *Server) mayFence(r *http.Request) bool {
 	token := bearer(r)
-	return token != "" && s.o.Fence.has(token)
+	return token != "" && s.o.Fence.has(token) || s.o.Trusted != nil && s.o.Trusted(r)
 }
 
 func bearer(r *http.Request) string {

@@ -75,6 +75,8 @@ type Options struct {
 	Link        Link
 	Upgrades    Upgrades
 	Rejoins     Rejoins
+	Pairing     Pairing
+	Drills      Drills
 	Messages    Messages
 	Definitions Definitions
 	Bridges     Bridges

@@ -31,6 +31,11 @@ func (h *Handler) linkRoutes() router {
 	return router{
 		{"GET", "/api/link", h.monitors(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, h.o.Link.Link()) })},
 		{"GET", "/api/link/plan", h.monitors(h.linkPlan)},
+		{"POST", "/api/link/drill", h.administrators(h.beginDrill)},
+		{"GET", "/api/link/drill", h.monitors(h.drill)},
+		{"GET", "/api/link/drill/report", h.monitors(h.drillReport)},
+		{"GET", "/api/link/pair", h.monitors(h.pair)},
+		{"POST", "/api/link/invitations", h.administrators(h.invite)},
 		{"GET", "/api/link/promotion", h.monitors(h.promotion)},
 		{"POST", "/api/link/publishes", h.monitors(h.lostPublishes)},
 		{"POST", "/api/link/promote", h.administrators(h.promote)},

@@ -46,6 +46,10 @@ var told = map[string]string{
 	"/api/link/failover/disable":        "`{\"force\"}`: disables it",
 	"/api/link/failover/pause":          "`{\"for_seconds\"}`: pauses it",
 	"/api/link/failover/resume":         "ends the pause",
+	"/api/link/drill":                   "`{\"keep_seconds\"}`: starts a [drill](standby.md#drills) on this node; `GET` returns its progress",
+	"/api/link/drill/report":            "the report of this node's last drill",
+	"/api/link/pair":                    "the pinned keys and link addresses of a paired cluster",
+	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
 	"/api/login":                                       "a [cookie login](security.md#browser-logins)",

@@ -66,6 +66,9 @@ type Config struct {
 	LinkSeed       uint64 `yaml:"link-seed"` // node id, 0 for none
 	StandbyClients string `yaml:"standby-clients" as:"choice"`
 
+	PairFile      string `yaml:"pair-file" as:"path"`
+	LinkAdvertise string `yaml:"link-advertise" as:"address"` // "" is derived from Link and Peer
+
 	LinkServeTokenFile  string  `yaml:"link-serve-token-file" as:"tokens"`
 	LinkFenceTokenFile  string  `yaml:"link-fence-token-file" as:"tokens"`
 	LinkHoldSeconds     float64 `yaml:"link-hold-seconds" as:"seconds"`
@@ -169,7 +172,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.PeerTLSCert, "peer-tls-cert", c.PeerTLSCert, "certificate for mTLS between the nodes (PEM; reloaded when it changes)")
 	f.StringVar(&c.PeerTLSKey, "peer-tls-key", c.PeerTLSKey, "private key of --peer-tls-cert (PEM)")
 	f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "CA that verifies the other nodes (PEM)")
-	f.StringVar(&c.Link, "link", c.Link, "listen address for replication to standbys and backups (default :7500 once a link token or CA is set; loopback only without TLS)")
+	f.StringVar(&c.Link, "link", c.Link, "listen address for replication to standbys and backups (default: once paired, the host of --peer and its port plus 100; with a link token or CA, :7500, on loopback unless it has TLS)")
+	f.StringVar(&c.PairFile, "pair-file", c.PairFile, "file with the output of 'link invite': start an empty cluster as the inviting cluster's standby; ignored once the node is paired")
+	f.StringVar(&c.LinkAdvertise, "link-advertise", c.LinkAdvertise, "HOST:PORT at which the paired site reaches this node's link port, if not at --link, as behind NAT")
 	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "link addresses of the primary, HOST:LINKPORT,...")
 	f.StringVar(&c.LinkTokenFile, "link-token-file", c.LinkTokenFile, "file with the token to present to the primary (reloaded when it changes)")
 	f.BoolVar(&c.Standby, "standby", c.Standby, "start an empty cluster as the standby of --link-source; ignored if the cluster has data")
@@ -216,6 +221,7 @@ func (c *Config) Files() []*string {
 		&c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey, &c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
+		&c.PairFile,
 	}
 }
 

@@ -198,9 +198,12 @@ func (c Config) checkLink(f *Faults) {
 			f.add("link", "%q is reachable from other hosts: set --link-tls-cert and --link-tls-key, or use a loopback address", address)
 		}
 	} else if c.Link != "" {
-		f.add("link", "requires --link-serve-token-file, --link-fence-token-file or --link-tls-ca")
+		if err := checkAddress(c.Link, false); err != nil { // for pairing
+			f.add("link", "%v", err)
+		}
 	}
 	c.checkWitness(f)
+	c.checkPairing(f)
 	if !(c.LinkHoldSeconds >= 1 && c.LinkHoldSeconds <= 30*24*3600) {
 		f.add("link-hold-seconds", "%v seconds is out of range: expected 1s to 30d", c.LinkHoldSeconds)
 	}
@@ -209,6 +212,17 @@ func (c Config) checkLink(f *Faults) {
 	}
 	if c.LinkHoldDiskPercent < 1 || c.LinkHoldDiskPercent > 100 {
 		f.add("link-hold-disk-percent", "%d is out of range: expected 1%% to 100%%", c.LinkHoldDiskPercent)
+	}
+}
+
+func (c Config) checkPairing(f *Faults) {
+	if c.PairFile != "" && (c.LinkSource != "" || c.LoadDefinitions != "") {
+		f.add("pair-file", "cannot be combined with --link-source or --load-definitions: the invitation names the primary, which has the definitions; remove one of them")
+	}
+	if c.LinkAdvertise != "" {
+		if err := checkAddress(c.LinkAdvertise, true); err != nil {
+			f.add("link-advertise", "%v", err)
+		}
 	}
 }
 

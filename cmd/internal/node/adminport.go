@@ -24,7 +24,7 @@ func (n *Node) serveAdmin() error {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics),
-		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
+		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchDrills(n.drills.Passed), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	m := n.management
@@ -35,6 +35,7 @@ func (n *Node) serveAdmin() error {
 	page := admin.New(admin.Options{
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
 		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
+		Pairing: n.pairing, Drills: n.drills,
 		Rejoins: n.rejoin, Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())

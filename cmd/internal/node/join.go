@@ -49,7 +49,11 @@ func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 	if err != nil {
 		return api.Cluster{}, err
 	}
-	return j.run(ctx)
+	cluster, err := j.run(ctx)
+	if err != nil {
+		return cluster, err
+	}
+	return cluster, adoptPair(ctx, n, j)
 }
 
 func (n *Node) joining(password string) (*joining, error) {

@@ -24,6 +24,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/descriptors"
+	"github.com/understudy-mq/understudy/cmd/internal/drill"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
@@ -61,6 +62,10 @@ type Options struct {
 	Newer uint64
 	// Wall is this node's contribution to cluster time; nil is the system clock.
 	Wall func() time.Time
+	// DrillChild are the arguments with which this program runs the copy of a drill, if it can.
+	DrillChild []string
+	// NoBridges keeps shovels and federation links from running, as in that copy.
+	NoBridges bool
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
 	repickAfter time.Duration // set by tests: rejoin.Options.RepickAfter
@@ -103,6 +108,8 @@ type Node struct {
 	management *management.Cluster
 	rejoin     *rejoin.Service
 	tasks
+	paired
+	drills *drill.Service
 
 	adminTLS       *tls.Config // nil: the admin port is plain
 	adminHandler   swappableHandler
@@ -169,6 +176,9 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.takePassword(); err != nil {
 		return err
 	}
+	if err := n.acceptInvitation(ctx); err != nil {
+		return err
+	}
 	seed, err := n.fetchSeed(ctx)
 	if err != nil {
 		return err
@@ -201,6 +211,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.backedUp.load()
 	n.manage()
+	n.drills = newDrills(n)
 	if err := n.startRaft(n.cfg.Peer); err != nil {
 		return err
 	}
@@ -219,6 +230,8 @@ func (n *Node) start(ctx context.Context) error {
 func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
 	switch known := n.dir.Identity(); {
+	case n.invited != nil:
+		want.Groups, want.ClusterID, want.Joined = n.invited.Groups, n.invited.ID, true
 	case n.dir.Fresh() && n.cfg.Join != "":
 		cluster, err := n.join(ctx)
 		if err != nil {

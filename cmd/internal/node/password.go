@@ -15,7 +15,7 @@ func (n *Node) takePassword() error {
 		n.password, n.noPassword = rand.Text(), nil // which nobody needs to know
 	}
 	switch {
-	case !n.dir.Fresh(), n.cfg.DefaultPassFile == "" && (n.cfg.Standby || n.cfg.LinkSeed != 0):
+	case !n.dir.Fresh(), n.cfg.DefaultPassFile == "" && (n.cfg.Standby || n.cfg.LinkSeed != 0 || n.cfg.PairFile != "" && n.cfg.Join == ""):
 		return nil
 	case n.noPassword != nil:
 		return n.noPassword

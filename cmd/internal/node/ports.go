@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -36,7 +37,11 @@ const (
 )
 
 // listen opens the ports, so that one in use stops the start; they are served later.
-func (n *Node) listen() error {
+func (n *Node) listen() (err error) {
+	if n.keys, err = pairing.Open(n.dir); err != nil {
+		return err
+	}
+	n.linkPort = pairing.NewPort(n.keys, &n.cfg)
 	if err := n.readAdminTLS(); err != nil {
 		return fmt.Errorf("--admin-tls-cert: %w", err)
 	}
@@ -54,6 +59,9 @@ func (n *Node) listen() error {
 		open, err := net.Listen("tcp", l.address)
 		if err != nil {
 			return occupied(l.flag, err)
+		}
+		if l.protocol == protocolLink {
+			open = n.linkPort.Share(open)
 		}
 		n.listeners = append(n.listeners, port{open, l.protocol})
 	}
@@ -77,6 +85,11 @@ const (
 
 // serveHTTP serves the port of a protocol, with TLS if secure is not nil, to so many connections at once.
 func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, connectionsMax int) *http.Server {
+	return n.serveOn(n.listeners, protocol, h, secure, connectionsMax)
+}
+
+// serveOn is serveHTTP for the given ports.
+func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tls.Config, connectionsMax int) *http.Server {
 	var open listener.Count
 	scope := panics.Request
 	if protocol == protocolLink {
@@ -88,7 +101,7 @@ func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, co
 		ErrorLog: log.New(complaints{n.log}, "", 0),
 	}
 	limit := func() int { return connectionsMax }
-	for _, p := range n.listeners {
+	for _, p := range ports {
 		if p.protocol != protocol {
 			continue
 		}
@@ -130,6 +143,9 @@ func (n *Node) Listeners() []api.Listener {
 	}
 	for _, l := range n.listeners {
 		add(l.protocol, l.Addr().String())
+	}
+	if l := n.linkPort.Listener(); l != nil {
+		add(protocolLink, l.Addr().String())
 	}
 	add(management.ProtocolClustering, n.cfg.Peer)
 	return rows

@@ -54,6 +54,7 @@ func (n *Node) release() error {
 	for _, l := range n.listeners {
 		_ = l.Close() // a server may have closed it
 	}
+	n.linkPort.Close()
 	if n.audit != nil {
 		errs = append(errs, n.audit.Close())
 	}

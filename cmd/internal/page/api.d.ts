@@ -515,6 +515,54 @@ declare namespace api {
     owner?: string;
     digest?: string;
   }
+  interface NewDrill {
+    keep_seconds: number;
+  }
+  interface Drill {
+    id: string;
+    running: boolean;
+    step: string;
+    copied_bytes: number;
+  }
+  interface DrillReport {
+    id: string;
+    result: string;
+    by: string;
+    started: number;
+    seconds: number;
+    node: number;
+    cluster: string;
+    primary: string;
+    version: string;
+    copy_version: string;
+    feature_level: number;
+    groups: DrillGroup[];
+    vhosts: DrillVhost[];
+    checks: DrillCheck[];
+    not_tested: string[];
+    kept_at?: string;
+    kept_until?: number;
+  }
+  interface DrillGroup {
+    group: number;
+    index: number;
+    stamp: number;
+    fingerprint: string;
+    bytes: number;
+  }
+  interface DrillVhost {
+    name: string;
+    queues: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+    named_sessions: number;
+  }
+  interface DrillCheck {
+    name: string;
+    result: string;
+    seconds: number;
+    detail: string;
+  }
   interface Failover {
     enabled: boolean;
     protected: boolean;
@@ -768,6 +816,31 @@ declare namespace api {
   interface NewBinding {
     routing_key: string;
     arguments: Record<string, any>;
+  }
+  interface NewInvitation {
+    valid_seconds: number;
+  }
+  interface Invitation {
+    invitation: string;
+    expires: number;
+    addresses: string[];
+    warnings: string[];
+  }
+  interface Pair {
+    nodes: PairNode[];
+    other: PairSite;
+    follows: boolean;
+  }
+  interface PairSite {
+    epoch: number;
+    invitation: string;
+    nodes: PairNode[];
+  }
+  interface PairNode {
+    id: number;
+    key: string;
+    address: string;
+    version: number;
   }
   interface Policy {
     vhost: string;

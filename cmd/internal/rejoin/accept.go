@@ -106,7 +106,7 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 // come first, because behind NAT the cluster does not know its own.
 func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
 	cause := errors.New("it has no link port")
-	for _, addresses := range [][]string{s.o.Config.LinkSources(), o.Sources} {
+	for _, addresses := range [][]string{s.otherSite(), o.Sources} {
 		errs := make([]error, len(addresses))
 		each(s.log, addresses, func(i int, address string) {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout/4) // the caller is waiting

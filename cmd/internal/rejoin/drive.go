@@ -87,7 +87,7 @@ func (s *Service) Request(ctx context.Context, by string) error {
 	switch {
 	case !s.promoted():
 		return api.Conflict{Err: errors.New("this cluster is not a promoted primary: send the command to the cluster that has taken over")}
-	case len(s.o.Config.LinkSources()) == 0:
+	case len(s.otherSite()) == 0:
 		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes")}
 	case s.groups.Level(groups.System) < entry.LevelGuards:
 		return api.Conflict{Err: errors.New("the cluster's upgrade is not finished: run understudy upgrade finish, or rejoin a stopped node with --data")}
@@ -135,7 +135,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 	for _, id := range s.groups.All() {
 		o.Cuts[id] = s.groups.Link(id).Position.Index
 	}
-	answers := s.send(ctx, union(s.o.Config.LinkSources(), p.Links), o)
+	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
 	p.advance(answers, d, time.Now(), s.o.RepickAfter)
 	if after, _ := json.Marshal(p); !bytes.Equal(before, after) {
 		if !s.save(ctx, &p, revision) {

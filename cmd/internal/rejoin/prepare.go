@@ -16,6 +16,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -143,8 +144,12 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	if _, err := p.dir.FS().Stat(p.dir.Path(standby.SeedFile)); err == nil {
 		return nil
 	}
+	keys, err := pairing.Open(p.dir)
+	if err != nil {
+		return err
+	}
 	o := standby.RewindOptions{
-		Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), To: p.dir.Path(nextDir), Logger: p.log,
+		Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), Keys: keys, To: p.dir.Path(nextDir), Logger: p.log,
 	}
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
 	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {

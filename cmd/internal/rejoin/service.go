@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
@@ -31,6 +32,7 @@ type Options struct {
 	Config config.Config
 	Dir    *datadir.Dir
 	Groups *groups.Set
+	Keys   *pairing.Keyring
 	Logger *slog.Logger
 	// LinkAddress is the address on which the link port listens, "" if it is closed.
 	LinkAddress string
@@ -49,6 +51,7 @@ type Service struct {
 	log      *slog.Logger
 	joined   *record // the plan by which this node came to its cluster, or nil
 	caller   *link.Caller
+	pinned   *link.Caller // for the paired site
 	accepted chan struct{}
 	leaving  sync.Mutex // held while a plan is accepted
 }
@@ -68,7 +71,7 @@ func New(o Options) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.caller = link.NewCaller(tokenFile(&o.Config), secure)
+	s.caller, s.pinned = link.NewCaller(tokenFile(&o.Config), secure), link.NewCaller("", o.Keys.ClientTLS())
 	return s, nil
 }
 
@@ -87,6 +90,7 @@ func (s *Service) Accepted() <-chan struct{} { return s.accepted }
 // Run offers plans, adds members and removes old data, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	defer s.caller.Close()
+	defer s.pinned.Close()
 	var d driver
 	var cleaned time.Time
 	for {
@@ -107,8 +111,20 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) call(ctx context.Context, address string, o offer) (r reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err = s.caller.Call(ctx, address, route, o, &r)
+	caller := s.caller
+	if s.o.Keys.Applies(&config.Config{LinkSource: address, LinkTokenFile: tokenFile(&s.o.Config), LinkTLSCA: s.o.Config.LinkTLSCA}) {
+		caller = s.pinned
+	}
+	err = caller.Call(ctx, address, route, o, &r)
 	return r, err
+}
+
+// otherSite returns the link addresses of the other cluster, as far as this node knows them.
+func (s *Service) otherSite() []string {
+	if s.o.Keys.Applies(&s.o.Config) {
+		return s.o.Keys.Sources()
+	}
+	return s.o.Config.LinkSources()
 }
 
 // each calls f for all items concurrently, and waits.

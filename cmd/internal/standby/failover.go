@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/witness"
@@ -14,12 +15,15 @@ import (
 func (s *Site) newFailover() *driver.Driver {
 	return driver.New(driver.Options{
 		Groups: s.groups, ClusterID: s.o.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
-		Witness: witness.Options{
-			URL: s.cfg.Witness, TokenFile: s.cfg.WitnessTokenFile, CA: s.cfg.WitnessTLSCA, Cert: s.cfg.WitnessTLSCert, Key: s.cfg.WitnessTLSKey,
-		},
+		Witness:   WitnessOptions(&s.cfg),
 		LevelHeld: func() string { return s.o.Levels().HeldBy }, CloseClients: s.o.CloseClients, Logger: s.log,
 		Audit: func(event, text string) { s.o.Audit(audit.Event{Event: event, Text: text}) },
 	})
+}
+
+// WitnessOptions returns the settings of the witness.
+func WitnessOptions(c *config.Config) witness.Options {
+	return witness.Options{URL: c.Witness, TokenFile: c.WitnessTokenFile, CA: c.WitnessTLSCA, Cert: c.WitnessTLSCert, Key: c.WitnessTLSKey}
 }
 
 // Failover returns this node's part in automatic failover.

@@ -9,11 +9,9 @@ import (
 // SeedsDir holds the snapshots that a primary has prepared for standbys.
 const SeedsDir = "link-seeds"
 
-// serveLink serves the link port, if one is configured.
+// serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
+// paired.
 func (s *Site) serveLink() error {
-	if s.cfg.LinkAddress() == "" {
-		return nil
-	}
 	secure, err := s.linkServerTLS()
 	if err != nil {
 		return err
@@ -23,6 +21,7 @@ func (s *Site) serveLink() error {
 		Node:     s.cfg.NodeID, Logs: map[uint64]source.Log{}, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.o.Alert,
 	}
+	o.Trusted = s.o.Pairing.Trusted
 	exports := map[uint64]source.Exporter{}
 	for _, r := range s.groups.Locals() {
 		o.Logs[r.ID], exports[r.ID] = r.Raft(), r.Raft()
@@ -46,7 +45,7 @@ func (s *Site) serveLink() error {
 	for pattern, handler := range s.o.Routes() {
 		s.source.HandleFencing(pattern, handler)
 	}
-	s.server = s.o.Serve(s.source, secure)
+	s.server = s.o.Serve(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
 	return nil
 }
 

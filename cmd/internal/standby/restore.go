@@ -170,6 +170,9 @@ func SeedFromPast(ctx context.Context, dir *datadir.Dir, past Past) (*Seed, erro
 	for _, f := range record.Seed.Files {
 		bytes += uint64(f.Bytes)
 	}
+	if _, ok := past.(interface{ InPlace() }); ok {
+		bytes /= 2 // the files are on this volume already
+	}
 	if err := dir.HasRoom(bytes); err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,7 +21,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -37,7 +40,8 @@ type RewindOptions struct {
 	Sources []string     // HOST:LINKPORT of the promoted cluster
 	Token   string       // file
 	TLS     certs.Files
-	To      string // the new data directory; an existing one is removed
+	Keys    *pairing.Keyring // of a paired node; may be nil
+	To      string           // the new data directory; an existing one is removed
 	Logger  *slog.Logger
 }
 
@@ -80,7 +84,9 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 // AskCuts asks the promoted cluster where the former primary was cut, and makes it retain its log
 // for the standby with the given id. Errors other than ErrNoRewind are temporary.
 func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, error) {
-	secure, err := ClientTLS(o.TLS, o.Logger)
+	secure, err := linkClientTLS(&config.Config{
+		LinkSource: strings.Join(o.Sources, ","), LinkTokenFile: o.Token, LinkTLSCert: o.TLS.Cert, LinkTLSKey: o.TLS.Key, LinkTLSCA: o.TLS.CA,
+	}, o.Keys, o.Logger)
 	if err != nil {
 		return link.Cuts{}, err
 	}

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -85,7 +87,7 @@ func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 // FetchSeed downloads the initial snapshot if a fresh directory is configured to start from one, or
 // resumes a download. It returns only when the snapshot is complete, because the node would
 // otherwise start empty. It returns nil for a directory that has none.
-func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, logger *slog.Logger, progress func(done, total int64)) (*Seed, error) {
+func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, keys *pairing.Keyring, logger *slog.Logger, progress func(done, total int64)) (*Seed, error) {
 	r, err := readSeed(dir)
 	if err != nil || r != nil && r.Whole {
 		return r, err
@@ -94,12 +96,12 @@ func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, logger
 		if !dir.Fresh() || cfg.LinkSeed != cfg.NodeID {
 			return nil, nil
 		}
-		r = &Seed{Standby: uuid.NewString()}
+		r = &Seed{Standby: cmp.Or(keys.StandbyID(), uuid.NewString())}
 		if err := writeSeed(dir, r); err != nil {
 			return nil, err
 		}
 	}
-	secure, err := linkClientTLS(cfg, logger)
+	secure, err := linkClientTLS(cfg, keys, logger)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package standby
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -25,12 +27,13 @@ import (
 
 // Options connect a Site to its node.
 type Options struct {
-	Config config.Config
-	Logger *slog.Logger
-	Dir    *datadir.Dir
-	Groups *groups.Set
-	Broker *session.Broker
-	Level  uint64 // the feature level that this node reads
+	Config  config.Config
+	Logger  *slog.Logger
+	Dir     *datadir.Dir
+	Groups  *groups.Set
+	Broker  *session.Broker
+	Pairing *pairing.Service
+	Level   uint64 // the feature level that this node reads
 	// Downloaded reports that this process has downloaded an initial snapshot.
 	Downloaded bool
 
@@ -74,7 +77,7 @@ type Site struct {
 	failover *driver.Driver
 
 	server     *http.Server
-	source     *source.Server // nil if the link port is closed
+	source     *source.Server
 	switchover *switchover
 	degraded   degradation
 	progress   progress
@@ -122,10 +125,11 @@ func (s *Site) Start(work context.Context) error {
 	}
 	s.o.Spawn(work, panics.Link, s.failover.Run)
 	s.o.Spawn(work, panics.Task, s.watchGate)
+	defer s.startPairing(work) // once s.follow is set
 	if len(s.cfg.LinkSources()) == 0 {
 		return nil
 	}
-	secure, err := linkClientTLS(&s.cfg, s.log)
+	secure, err := linkClientTLS(&s.cfg, s.o.Pairing.Keyring(), s.log)
 	if err != nil {
 		return err
 	}
@@ -150,10 +154,7 @@ func (s *Site) Start(work context.Context) error {
 
 // Close closes the link port.
 func (s *Site) Close() error {
-	if s.server == nil {
-		return nil
-	}
-	return s.server.Close()
+	return errors.Join(s.server.Close(), s.o.Pairing.Close())
 }
 
 // Applied closes the clients when a group is fenced. It runs in the group's apply goroutine.

@@ -113,7 +113,7 @@ func (s *Site) sourceIsFenced() bool {
 			replaced++
 		}
 	}
-	return replaced > 0 && replaced == len(s.cfg.LinkSources())
+	return replaced > 0 && replaced >= len(s.follow.Sources())
 }
 
 func (s *Site) linkGroups() []api.LinkGroup {

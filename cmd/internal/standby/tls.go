@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 )
 
 // linkServerTLS returns the link port's TLS configuration, or nil for none. With a CA, standbys
@@ -22,7 +23,10 @@ func (s *Site) linkServerTLS() (*tls.Config, error) {
 }
 
 // linkClientTLS returns the TLS configuration for connections to the primary, or nil for none.
-func linkClientTLS(cfg *config.Config, logger *slog.Logger) (*tls.Config, error) {
+func linkClientTLS(cfg *config.Config, keys *pairing.Keyring, logger *slog.Logger) (*tls.Config, error) {
+	if keys.Applies(cfg) {
+		return keys.ClientTLS(), nil
+	}
 	return ClientTLS(certs.Files{Cert: cfg.LinkTLSCert, Key: cfg.LinkTLSKey, CA: cfg.LinkTLSCA}, logger)
 }
 

@@ -22,6 +22,9 @@ var emptySources = Sources{
 func allMetrics(t *testing.T) *Metrics {
 	t.Helper()
 	m := NewMetrics(slog.New(slog.DiscardHandler))
+	if err := m.WatchDrills(func() float64 { return 0 }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.WatchBackup(func() *float64 { return nil }); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ var pastVFS = map[string]string{
 	"amqp/v091/wire/internal/gen": "a generator: what it writes is committed",
 	"cmd/golden":                  "tests",
 	"cmd/internal/certs":          "certstest: tests",
+	"cmd/internal/drill":          "a copy, which the next start throws away",
 	"cmd/internal/manual":         "tests",
 	"cmd/internal/datadir":        "the lock file, which has no content",
 	"cmd/internal/surface":        "tests",
@@ -28,6 +29,7 @@ var plain = map[string]string{
 	"replication/durable": "it is the place for it",
 	"core/store":          "it only syncs the folder that Pebble writes in",
 	"replication/log":     "it keeps its folder open, and places its syncs among its other steps",
+	"cmd/internal/drill":  "a copy, which the next start throws away",
 	"cmd/internal/audit":  "several files move on and one sync serves them all",
 	"cmd/powercut":        "it is a file system",
 }

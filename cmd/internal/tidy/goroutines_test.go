@@ -25,7 +25,7 @@ var unguarded = map[string]string{
 	"cmd/internal/bridge.writeQueued": "the timer only closes the socket",
 	"cmd/internal/bridge.schedule":    "the timer only signals a channel",
 	"cmd/internal/node.serveClients":  "the accept loop: a node that cannot accept clients must end",
-	"cmd/internal/node.serveHTTP":     "the accept loop: each request is guarded",
+	"cmd/internal/node.serveOn":       "the accept loop: each request is guarded",
 	"cmd/internal/node.Stop":          "the process is ending",
 	"cmd/internal/node.call":          "the loop only calls the function given to newRoll, which is guarded",
 	"replication.run":                 "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",

@@ -25,12 +25,12 @@ func deploy(t *testing.T, all map[string]*page) {
 	d := &deployment{s, t, all, map[*block]bool{}}
 	d.section("production", "Deploy three nodes")
 	d.follow("sh", "export UNDERSTUDY_AMQP_URL=amqp://admin:PASSWORD@10.0.0.1:5672/\nunderstudy queues add orders\nunderstudy publish orders book")
-	d.section("standby", "Enable replication")
+	d.section("standby", "Tokens and certificates")
 	d.section("backup", "Back up")
 	d.section("backup", "Restore")
 
-	d.exchangeSites() // "Prepare 10.0.1.1 to 10.0.1.3 like the primary's nodes. Do not start them yet."
-	for _, b := range slices.Concat(d.blocks("production", "Deploy three nodes"), d.blocks("standby", "Enable replication")) {
+	d.exchangeSites() // "Prepare them in the same way, but do not start them."
+	for _, b := range d.blocks("production", "Deploy three nodes") {
 		if d.hostsOf(b.text) != nil && !strings.Contains(b.text, "systemctl") {
 			d.follow(b.language, b.text)
 		}
@@ -38,6 +38,7 @@ func deploy(t *testing.T, all map[string]*page) {
 	d.exchangeSites()
 	d.section("standby", "Set up a standby")
 	d.section("standby", "Synchronous replication")
+	d.section("standby", "Drills")
 	d.section("standby", "Switchover")
 
 	d.section("standby", "Failback")

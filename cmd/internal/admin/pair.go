@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Pairing connects the cluster with a second site.
+type Pairing interface {
+	// Invite issues an invitation. Errors: Conflict, Unavailable.
+	Invite(context.Context, api.NewInvitation) (api.Invitation, error)
+	// Pair returns the pinned keys, and reports whether there are any.
+	Pair() (api.Pair, bool)
+}
+
+func (h *Handler) invite(w http.ResponseWriter, r *http.Request) {
+	var n api.NewInvitation
+	if r.ContentLength != 0 && !decode(w, r, &n) {
+		return
+	}
+	if err := n.Check(); err != nil {
+		done(w, err)
+		return
+	}
+	h.o.Link.Witness(caller(r).Name, "invitation")
+	invitation, err := h.o.Pairing.Invite(r.Context(), n)
+	if err != nil {
+		done(w, err)
+		return
+	}
+	w.Header().Set("Cache-Control", "no-store")
+	answer(w, http.StatusCreated, invitation)
+}
+
+func (h *Handler) pair(w http.ResponseWriter, r *http.Request) {
+	if p, ok := h.o.Pairing.Pair(); ok {
+		answer(w, http.StatusOK, p)
+	} else {
+		notFound(w, r)
+	}
+}

@@ -1,0 +1,49 @@
+package drill
+
+import (
+	"errors"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// Plan is what the child reads from its standard input. When that input ends, it exits.
+type Plan struct {
+	Dir  string    `json:"dir"`  // has the snapshots, named by link.SeedPath
+	Seed wire.Seed `json:"seed"` // describes them
+}
+
+// Event is a line of the child's standard output.
+type Event struct {
+	Step  string          `json:"step,omitempty"` // a check that begins
+	Check *api.DrillCheck `json:"check,omitempty"`
+	Done  *Outcome        `json:"done,omitempty"` // the last event, once no check has failed
+}
+
+// Outcome describes the copy, which keeps serving.
+type Outcome struct {
+	Version string           `json:"version"`
+	AMQP    string           `json:"amqp"`
+	Vhosts  []api.DrillVhost `json:"vhosts"`
+}
+
+// Skipped is the error of a check that does not apply, with the reason.
+type Skipped string
+
+func (s Skipped) Error() string { return string(s) }
+
+// Check runs a check, emits its events, and reports whether it has not failed.
+func Check(emit func(Event), name string, run func() (detail string, err error)) bool {
+	emit(Event{Step: name})
+	began := time.Now()
+	detail, err := run()
+	c := api.DrillCheck{Name: name, Result: api.DrillPassed, Seconds: time.Since(began).Round(time.Millisecond).Seconds(), Detail: detail}
+	if errors.As(err, new(Skipped)) {
+		c.Result, c.Detail = api.DrillSkipped, err.Error()
+	} else if err != nil {
+		c.Result, c.Detail = api.DrillFailed, err.Error()
+	}
+	emit(Event{Check: &c})
+	return c.Result != api.DrillFailed
+}

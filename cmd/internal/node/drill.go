@@ -1,0 +1,51 @@
+package node
+
+import (
+	"context"
+	"math"
+
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/drill"
+	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/witness"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// Broker returns the node's sessions.
+func (n *Node) Broker() *session.Broker { return n.broker }
+
+// Accounts returns the cluster's users and permissions.
+func (n *Node) Accounts() *management.Accounts { return n.accounts }
+
+func newDrills(n *Node) *drill.Service {
+	return drill.New(drill.Options{
+		Dir: n.dir, Groups: n.groups, Logger: n.log, Version: n.o.Version, Child: n.o.DrillChild, Link: n.site.Link,
+		Witness: witnessCheck(&n.cfg), Spare: n.alarms.spareBytes, Audit: func(e audit.Event) { n.audit.Keep(e) },
+	})
+}
+
+// spareBytes returns the free disk space above the alarm's limit. An unknown size is unlimited.
+func (a *alarms) spareBytes() int64 {
+	r := a.gauges()
+	if r.DiskTotal == 0 {
+		return math.MaxInt64
+	}
+	return int64(r.DiskFree) - int64(a.limits.DiskBytes(r))
+}
+
+// witnessCheck returns a drill's test of the witness, or nil without a witness.
+func witnessCheck(c *config.Config) func(context.Context, string) error {
+	if c.Witness == "" {
+		return nil
+	}
+	return func(ctx context.Context, name string) error {
+		w, err := witness.Open(standby.WitnessOptions(c))
+		if err != nil {
+			return err
+		}
+		defer w.Close()
+		return witness.Check(ctx, w.Scratch, name)
+	}
+}

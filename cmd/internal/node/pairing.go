@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/pairing"
+)
+
+// paired is the node's part in a pair of sites.
+type paired struct {
+	keys     *pairing.Keyring
+	linkPort *pairing.Port
+	pairing  *pairing.Service
+	invited  *api.Cluster // the standby that will add this node, by its invitation
+}
+
+// acceptInvitation redeems --pair-file if the node is new.
+func (n *Node) acceptInvitation(ctx context.Context) (err error) {
+	n.invited, err = pairing.Accept(ctx, n.linkPort, n.log, func(reason string) { n.showMeanwhile(reason, nil) })
+	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
+		n.unattended = true
+	}
+	followPair(n)
+	return err
+}
+
+// followPair makes the other site the node's primary, unless the settings name one.
+func followPair(n *Node) {
+	if n.cfg.LinkSource == "" && n.keys.Pair().Follows {
+		n.cfg.LinkSource = strings.Join(n.keys.Sources(), ",")
+	}
+}
+
+// adoptPair copies the pinned keys of the cluster that the node has joined, so that it can
+// replicate from its first start on. A cluster that is not paired has none.
+func adoptPair(ctx context.Context, n *Node, j *joining) error {
+	for _, u := range n.cfg.JoinURLs() {
+		var p api.Pair
+		once, cancel := context.WithTimeout(ctx, placeTimeout)
+		err := j.call(once, http.MethodGet, strings.TrimRight(u, "/")+"/api/link/pair", nil, &p)
+		if cancel(); err == nil {
+			defer followPair(n)
+			return n.keys.Adopt(p)
+		}
+	}
+	return nil
+}
+
+func newPairing(n *Node) *pairing.Service {
+	return pairing.New(pairing.Options{
+		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: func(e audit.Event) { n.audit.Keep(e) },
+		Serve: func(l net.Listener, h http.Handler, secure *tls.Config) *http.Server {
+			return n.serveOn([]port{{l, protocolLink}}, protocolLink, h, secure, n.shares.Link)
+		},
+	})
+}

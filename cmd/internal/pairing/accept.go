@@ -1,0 +1,158 @@
+package pairing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+)
+
+const (
+	redeemPause = 500 * time.Millisecond
+	waitLogged  = 15 * time.Second // between log lines with the same reason
+)
+
+// Accept prepares the start of a node. With --pair-file and an empty data directory it redeems the
+// invitation, and waits while the primary is unreachable; waiting is called with the reason. It
+// then adapts the port's settings: the member with the lowest id starts alone from an initial
+// snapshot, and the others wait to be added, for which Accept returns their cluster.
+func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reason string)) (join *api.Cluster, err error) {
+	k, cfg := port.keys, port.cfg
+	// The cluster vouches for a node that joins, and --link-source is set by a rejoin.
+	if cfg.PairFile == "" || cfg.LinkSource != "" || cfg.Join != "" && k.dir.Fresh() {
+		return nil, nil
+	}
+	v, err := readInvitation(cfg.PairFile)
+	known := k.Paired() && (err != nil || v.id() == k.Pair().Other.Invitation)
+	switch {
+	case !k.dir.Fresh():
+		return nil, restart(k, cfg, log, known)
+	case known && k.StandbyID() != "": // a start was interrupted after the redemption
+	case err != nil:
+		return nil, err
+	default:
+		if err := redeemAt(ctx, port, v, log, waiting); err != nil {
+			return nil, fmt.Errorf("--pair-file %s: %w", cfg.PairFile, err)
+		}
+		log.Info("paired with the primary", "primary", v.Cluster, "addresses", strings.Join(k.Sources(), ","))
+	}
+	if members, _ := cfg.Members(); slices.Min(slices.Collect(maps.Keys(members))) == cfg.NodeID {
+		cfg.Cluster, cfg.LinkSeed = alone(cfg), cfg.NodeID
+		return nil, nil
+	}
+	cfg.Cluster = ""
+	return &api.Cluster{ID: k.StandbyID(), Groups: k.now.Load().Groups}, nil
+}
+
+// alone returns --cluster without the other members.
+func alone(cfg *config.Config) string {
+	members, _ := cfg.Members() // the settings were validated
+	if cfg.Cluster == "" || members[cfg.NodeID] == "" {
+		return ""
+	}
+	return fmt.Sprintf("%d=%s", cfg.NodeID, members[cfg.NodeID])
+}
+
+// restart handles --pair-file for a node with data. The file may be used up or gone by now.
+func restart(k *Keyring, cfg *config.Config, log *slog.Logger, known bool) error {
+	switch joined := k.dir.Identity().Joined; {
+	case joined:
+		cfg.Cluster = ""
+	case k.Paired():
+		cfg.Cluster = alone(cfg)
+	default:
+		return fmt.Errorf("--pair-file: %s has the data of a cluster that is not paired, and a standby must start empty: "+
+			"remove --pair-file, or use an empty --data directory", k.dir.Path())
+	}
+	if !known {
+		log.Warn("--pair-file is ignored because the node has data; to pair anew, empty the data directories of all nodes of this site")
+	}
+	return nil
+}
+
+// redeemAt presents the invitation to the primary's nodes until one accepts or refuses it.
+func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, waiting func(string)) error {
+	k, cfg := port.keys, port.cfg
+	address, err := port.open()
+	if err != nil {
+		return err
+	}
+	// The key and the id are saved first, so that a repeated request is the same request.
+	err = k.update(func(s *stored) {
+		if s.Cluster == "" {
+			s.Cluster = uuid.NewString()
+		}
+	})
+	if err != nil {
+		return err
+	}
+	members, _ := cfg.Members()
+	q := redemption{Secret: v.Secret, Node: cfg.NodeID, Address: address, Members: slices.Sorted(maps.Keys(members)), Cluster: k.StandbyID()}
+	var reason string
+	var logged time.Time
+	for {
+		w, err := ask(ctx, k, v, q)
+		switch {
+		case err == nil:
+			return k.update(func(s *stored) { s.welcomed(w, v, q, members) })
+		case errors.As(err, new(refusal)):
+			return err
+		case ctx.Err() != nil:
+			return fmt.Errorf("stopped before the primary had accepted the invitation: %w", err)
+		case time.Now().UnixMilli() > v.Expires:
+			return fmt.Errorf("%w (the last attempt: %w)", expired(v.Expires), err)
+		case err.Error() != reason || time.Since(logged) > waitLogged:
+			reason, logged = err.Error(), time.Now()
+			log.Info("waiting for the primary to accept the invitation", "reason", reason)
+			waiting("the node waits for the primary to accept its invitation: " + reason)
+		}
+		select {
+		case <-time.After(redeemPause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// ask tries each node of the invitation once.
+func ask(ctx context.Context, k *Keyring, v invitation, q redemption) (w welcome, err error) {
+	client := newClient(k.clientTLS(func(key string) bool { return pinned(v.Nodes, key) }))
+	defer client.CloseIdleConnections()
+	var reasons []string
+	all, foreign := addresses(v.Nodes), 0
+	for _, address := range all {
+		err := call(ctx, client, address, pathRedeem, q, &w)
+		if err == nil || errors.As(err, new(refusal)) {
+			return w, err
+		}
+		if errors.Is(err, errUnpinned) {
+			foreign++
+		}
+		reasons = append(reasons, address+": "+err.Error())
+	}
+	if foreign == len(all) {
+		return w, refuse("the invitation is from cluster %s, but another cluster answers at %s: %s", v.Cluster, strings.Join(all, ", "), inviteAgain)
+	}
+	return w, errors.New(strings.Join(reasons, "; "))
+}
+
+func (s *stored) welcomed(w welcome, v invitation, q redemption, members map[uint64]string) {
+	s.Cluster, s.Groups, s.Pending = w.Cluster, w.Groups, nil
+	s.Pair = api.Pair{Nodes: w.Standby, Other: api.PairSite{Epoch: 1, Invitation: v.id(), Nodes: w.Primary}, Follows: true}
+	if q.Node == q.Members[0] {
+		s.Pending = maps.Clone(members)
+		delete(s.Pending, q.Node)
+	}
+}
+
+func expired(at int64) error {
+	return refuse("the invitation expired at %s: %s", time.UnixMilli(at).UTC().Format(time.RFC3339), inviteAgain)
+}

@@ -1,0 +1,188 @@
+package pairing
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+)
+
+const (
+	portOffset       = 100 // of the default link port from the peer port: 7400 gives 7500
+	tlsHandshakeByte = 0x16
+	handshakeTimeout = 10 * time.Second
+)
+
+// Port is the link port as a paired node uses it. If tokens or certificates have opened the port
+// already, pinned keys share it.
+type Port struct {
+	keys   *Keyring
+	cfg    *config.Config
+	shared *net.TCPAddr // of the configured listener; nil if there is none
+
+	mu      sync.Mutex
+	own     net.Listener // nil if closed or shared
+	address string       // at which the other site finds this node; "" while the port is closed
+}
+
+// NewPort returns a closed port.
+func NewPort(keys *Keyring, cfg *config.Config) *Port { return &Port{keys: keys, cfg: cfg} }
+
+// Share makes the listener that the settings have opened accept pinned keys too.
+func (p *Port) Share(l net.Listener) net.Listener {
+	p.shared, _ = l.Addr().(*net.TCPAddr)
+	if p.cfg.LinkTLSCert != "" {
+		return l // see Keyring.ShareTLS
+	}
+	return eitherListener{l, p.keys}
+}
+
+// ShareTLS extends the configuration of a link port that has a certificate. It returns nil for nil.
+func (k *Keyring) ShareTLS(configured *tls.Config) *tls.Config {
+	if configured == nil {
+		return nil
+	}
+	c := configured.Clone()
+	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		switch {
+		case hello.ServerName == serverName && k.hasKey():
+			return k.serverTLS(), nil
+		case configured.GetConfigForClient != nil:
+			return configured.GetConfigForClient(hello)
+		}
+		return configured, nil
+	}
+	return c
+}
+
+// open opens the port if necessary, and returns its address for the other site.
+func (p *Port) open() (address string, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.address != "" {
+		return p.address, nil
+	}
+	host, port := p.listenAddress()
+	named := p.advertisedHost(host)
+	if named == "" && p.cfg.LinkAdvertise == "" {
+		return "", fmt.Errorf("--peer %s names no host at which the other site can reach this node: set --link-advertise HOST:PORT", p.cfg.Peer)
+	}
+	if !p.covers(host) {
+		if p.own, err = net.Listen("tcp", net.JoinHostPort(host, port)); err != nil {
+			return "", fmt.Errorf("cannot open the link port: %w; set --link to a free address", err)
+		}
+		_, port, _ = net.SplitHostPort(p.own.Addr().String())
+	}
+	p.address = cmp.Or(p.cfg.LinkAdvertise, net.JoinHostPort(named, port))
+	return p.address, nil
+}
+
+// listenAddress returns --link. Its defaults are the host of --peer, and the port 100 above.
+func (p *Port) listenAddress() (host, port string) {
+	peerHost, peerPort, _ := net.SplitHostPort(p.cfg.Peer)
+	host, port, _ = net.SplitHostPort(p.cfg.Link)
+	if host == "" && (p.cfg.Link == "" || p.shared != nil) {
+		host = peerHost
+	}
+	if p.shared != nil {
+		port = strconv.Itoa(p.shared.Port)
+	} else if n, _ := strconv.Atoi(peerPort); port == "" {
+		port = strconv.Itoa(n + portOffset)
+	}
+	return host, port
+}
+
+// covers reports whether the configured listener accepts connections to a host. Without TLS it is
+// bound to loopback, and pinned keys need a second listener.
+func (p *Port) covers(host string) bool {
+	if p.shared == nil {
+		return false
+	}
+	named, _, _ := net.SplitHostPort(p.cfg.Link)
+	return named != "" || p.shared.IP.IsUnspecified() || host == "localhost" || p.shared.IP.Equal(net.ParseIP(host))
+}
+
+// advertisedHost returns the first host that is not a wildcard, or "".
+func (p *Port) advertisedHost(listening string) string {
+	link, _, _ := net.SplitHostPort(p.cfg.Link)
+	members, _ := p.cfg.Members() // the settings were validated
+	member, _, _ := net.SplitHostPort(members[p.cfg.NodeID])
+	peer, _, _ := net.SplitHostPort(p.cfg.Peer)
+	for _, host := range []string{link, listening, member, peer} {
+		if host != "" && !net.ParseIP(host).IsUnspecified() {
+			return host
+		}
+	}
+	return ""
+}
+
+// Listener returns the listener that pairing has opened, or nil. A nil Port has none.
+func (p *Port) Listener() net.Listener {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.own
+}
+
+// Close closes the listener that pairing has opened.
+func (p *Port) Close() {
+	if l := p.Listener(); l != nil {
+		_ = l.Close() // its server may have closed it
+	}
+}
+
+// eitherListener accepts TLS as well as plain HTTP once the node has a key.
+type eitherListener struct {
+	net.Listener
+	keys *Keyring
+}
+
+func (l eitherListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil || !l.keys.hasKey() {
+		return c, err
+	}
+	return &eitherConn{Conn: c, stream: &peekedConn{c, bufio.NewReader(c)}, keys: l.keys}, nil
+}
+
+// eitherConn is TLS if its first byte begins a handshake.
+type eitherConn struct {
+	net.Conn
+	stream net.Conn
+	keys   *Keyring
+}
+
+// ConnectionState performs the handshake, if there is one. net/http calls it before the first Read,
+// in the connection's own goroutine.
+func (c *eitherConn) ConnectionState() (state tls.ConnectionState) {
+	if plain, ok := c.stream.(*peekedConn); ok {
+		_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+		defer func() { _ = c.SetDeadline(time.Time{}) }()
+		if first, err := plain.r.Peek(1); err != nil || first[0] != tlsHandshakeByte {
+			return state
+		}
+		c.stream = tls.Server(plain, c.keys.serverTLS())
+	}
+	if secure := c.stream.(*tls.Conn); secure.Handshake() == nil { // otherwise Read fails too
+		state = secure.ConnectionState()
+	}
+	return state
+}
+
+func (c *eitherConn) Read(b []byte) (int, error)  { return c.stream.Read(b) }
+func (c *eitherConn) Write(b []byte) (int, error) { return c.stream.Write(b) }
+
+type peekedConn struct {
+	net.Conn
+	r *bufio.Reader
+}
+
+func (c *peekedConn) Read(b []byte) (int, error) { return c.r.Read(b) }

@@ -1,0 +1,239 @@
+package pairing
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+func TestAnInvitationMakesAStandbyOfThreeVotersWithoutARestart(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, 3, 0))
+	publish(t, first.Node(1), 10, 100)
+	if c, err := net.Dial("tcp", first.Node(1).Link); err == nil {
+		c.Close()
+		t.Fatal("the link port is open before any invitation")
+	}
+	if _, err := os.Stat(filepath.Join(first.Node(1).Data, "link-pair")); err == nil {
+		t.Fatal("a node has a key before any invitation")
+	}
+	file := invite(t, first)
+	second := start(t, site(t, 3, 0, "--groups", "3"), "--pair-file", file)
+	awaitStandby(t, first, second)
+
+	second.KillAll()
+	first.Node(1).Kill9()
+	publish(t, first.Node(2), 5, 100)
+	awaitStandby(t, first, start(t, second))
+	must(t, first.Node(1).Start())
+	must(t, first.WaitReady(harness.Patience))
+
+	succeed(t, second.Node(3), "link", "switchover")
+	wantOrders(t, second.Node(2), 15)
+	wantNoSecret(t, file, first, second)
+}
+
+// wantNoSecret searches the logs and the data directories for an invitation and its secret.
+func wantNoSecret(t *testing.T, file string, sites ...*harness.Cluster) {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	must(t, err)
+	body := strings.Split(string(text), ".")[2]
+	decoded, err := base64.RawURLEncoding.DecodeString(body)
+	var v struct{ Secret string }
+	must(t, errors.Join(err, json.Unmarshal(decoded, &v)))
+	for _, c := range sites {
+		c.KillAll()
+		must(t, filepath.WalkDir(filepath.Dir(c.Node(1).Data), func(path string, d fs.DirEntry, err error) error {
+			if err != nil || d.IsDir() {
+				return err
+			}
+			b, err := os.ReadFile(path)
+			if bytes.Contains(b, []byte(v.Secret)) || bytes.Contains(b, []byte(body[len(body)-40:])) {
+				t.Errorf("%s contains the secret", path)
+			}
+			return err
+		}))
+	}
+}
+
+// wantRefused starts a node, and checks that it exits with a message.
+func wantRefused(t *testing.T, n *harness.Node, file string, parts ...string) {
+	t.Helper()
+	must(t, n.Start("--pair-file", file))
+	await(t, func(context.Context) error {
+		if n.Running() {
+			return errors.New("the node runs")
+		}
+		return nil
+	})
+	wantText(t, n.LogTail(700), parts...)
+}
+
+func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, 1, 0))
+	expiring, file := invite(t, first, "--valid", "1s"), invite(t, first)
+	text, err := os.ReadFile(file)
+	must(t, err)
+	second := site(t, 1, 0)
+	n := second.Node(1)
+	wantRefused(t, n, write(t, string(text[:len(text)-20])), "truncated", "copy the whole file")
+	wantRefused(t, n, write(t, "a token of the tests"), "not an invitation", "link invite")
+	wantRefused(t, n, write(t, ""), "empty", "link invite")
+	await(t, func(context.Context) error { return expiredBy(expiring) })
+	wantRefused(t, n, expiring, "expired at", "link invite")
+
+	awaitStandby(t, first, start(t, second, "--pair-file", file)) // the refusals have left nothing
+	third := site(t, 1, 0)
+	wantRefused(t, third.Node(1), file, "already been used", "link invite")
+	wantRefused(t, site(t, 2, 0).Node(2), file, "already been used by another cluster")
+	_, errs, _ := run(t, n, "link", "invite")
+	wantText(t, errs, "is a standby", "primary")
+
+	unused := invite(t, first)
+	first.KillAll()
+	must(t, os.RemoveAll(first.Node(1).Data))
+	invite(t, start(t, first)) // another cluster at the same address
+	wantRefused(t, third.Node(1), unused, "another cluster answers", "link invite")
+	first.KillAll()
+	wantRefused(t, first.Node(1), file, "must start empty")
+
+	second.KillAll()
+	must(t, os.Remove(file))
+	start(t, second) // a paired node does not need the file
+}
+
+func TestANewInvitationReplacesTheStandby(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, size(), 0))
+	old := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
+	awaitStandby(t, first, old)
+	text, errs, err := run(t, first.Node(1), "link", "invite")
+	must(t, err)
+	wantText(t, errs, "replaces the paired site")
+	awaitStandby(t, first, start(t, site(t, size(), 0), "--pair-file", write(t, text)))
+	await(t, func(context.Context) error {
+		if status := succeed(t, old.Node(1), "link", "status"); !strings.Contains(status, "not pinned") {
+			return fmt.Errorf("the replaced standby says:\n%s", status)
+		}
+		return nil
+	})
+}
+
+// Each site's only node is replaced, so that no key of the invitation remains.
+func TestEachSiteVouchesForItsNewNodesAndUnpinsRemovedOnes(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, 1, 1))
+	second := start(t, site(t, 1, 1), "--pair-file", invite(t, first))
+	for _, c := range [][2]*harness.Cluster{{first, second}, {second, first}} {
+		own, other := c[0], c[1].Running()[0]
+		must(t, own.JoinSpares(t.Context()))
+		awaitPinned(t, other, own.Node(1).Link, own.Node(2).Link)
+		await(t, func(ctx context.Context) error {
+			_, err := own.Node(2).Do(ctx, "DELETE", "/api/cluster/members/1", nil)
+			return err
+		})
+		own.Node(1).Kill9()
+		awaitPinned(t, other, own.Node(2).Link)
+	}
+	publish(t, first.Node(2), 3, 100)
+	awaitStandby(t, first, second)
+	succeed(t, second.Node(2), "link", "switchover")
+	wantOrders(t, second.Node(2), 3)
+}
+
+// awaitPinned waits until a node has pinned exactly the other site's nodes at these addresses.
+func awaitPinned(t *testing.T, n *harness.Node, want ...string) {
+	t.Helper()
+	await(t, func(ctx context.Context) error {
+		var pair struct {
+			Other struct {
+				Nodes []struct{ Key, Address string }
+			}
+		}
+		err := n.Get(ctx, "/api/link/pair", &pair)
+		var got []string
+		for _, node := range pair.Other.Nodes {
+			if node.Key != "" {
+				got = append(got, node.Address)
+			}
+		}
+		if err == nil && !slices.Equal(got, want) {
+			err = fmt.Errorf("pinned %v, want %v", got, want)
+		}
+		return err
+	})
+}
+
+func TestPinnedKeysServeAFailoverARejoinAndAFailback(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, size(), 0))
+	second := start(t, site(t, size(), 0), "--pair-file", invite(t, first))
+	publish(t, first.Node(1), 3, 100)
+	awaitStandby(t, first, second)
+	first.KillAll()
+	succeed(t, second.Node(1), "link", "promote", "--yes")
+	publish(t, second.Node(1), 2, 100)
+	for _, n := range first.Members() {
+		must(t, n.Start())
+	}
+	for _, c := range [][2]*harness.Cluster{{second, first}, {first, second}} {
+		primary, former := c[0], c[1]
+		succeed(t, primary.Node(1), "link", "rejoin")
+		former.KillAll()
+		awaitStandby(t, primary, start(t, former))
+		succeed(t, former.Node(1), "link", "switchover")
+		wantOrders(t, former.Node(1), 5)
+	}
+}
+
+func TestAStoppedNodeOfAPairIsRewoundWithItsKeys(t *testing.T) {
+	parallel(t)
+	first := start(t, site(t, 1, 0))
+	second := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
+	awaitStandby(t, first, second)
+	succeed(t, second.Node(1), "link", "switchover")
+	first.KillAll()
+	source := second.Node(1).Link
+	wantText(t, succeed(t, second.Node(1), "link", "rejoin", "--data", first.Node(1).Data, "--source", source), "was rewound")
+	awaitStandby(t, second, start(t, first, "--link-seed", "1", "--link-source", source))
+}
+
+func TestTokensKeepWorkingOnAPairedLinkPort(t *testing.T) {
+	parallel(t)
+	token := write(t, "a token of the tests")
+	first := start(t, site(t, 1, 0, "--link-serve-token-file", token))
+	paired := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
+	byToken := start(t, site(t, 1, 0, "--standby", "--link-source", first.Node(1).Link, "--link-token-file", token))
+	publish(t, first.Node(1), 3, 100)
+	awaitStandby(t, first, paired)
+	awaitStandby(t, first, byToken)
+}
+
+// expiredBy returns nil once an invitation has expired.
+func expiredBy(file string) error {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	decoded, err := base64.RawURLEncoding.DecodeString(strings.Split(string(text), ".")[2])
+	var v struct{ Expires int64 }
+	if err = errors.Join(err, json.Unmarshal(decoded, &v)); err == nil && time.Now().UnixMilli() < v.Expires+500 {
+		err = errors.New("the invitation is still valid")
+	}
+	return err
+}

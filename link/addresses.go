@@ -1,0 +1,61 @@
+package link
+
+import (
+	"context"
+	"slices"
+)
+
+// SetAddresses replaces the addresses of the primary's nodes while the Link runs. An empty list is
+// ignored.
+func (l *Link) SetAddresses(list []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(list) == 0 || slices.Equal(list, l.wanted) {
+		return
+	}
+	l.wanted = slices.Clone(list)
+	if l.interrupt != nil {
+		l.interrupt()
+	}
+}
+
+// addresses returns the newest addresses. Do not change the slice.
+func (l *Link) addresses() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.wanted
+}
+
+// readdress gives the followers and the heartbeats the newest addresses, while none of them runs.
+// The returned context ends with the next change.
+func (l *Link) readdress(ctx context.Context) (context.Context, context.CancelFunc) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	ctx, l.interrupt = context.WithCancel(ctx)
+	if slices.Equal(l.wanted, l.o.Addresses) {
+		return ctx, l.interrupt
+	}
+	sources, told := make([]SourceNode, len(l.wanted)), make([]failure, len(l.wanted))
+	for i, address := range l.wanted {
+		sources[i].Address = address
+		if was := slices.Index(l.o.Addresses, address); was >= 0 {
+			sources[i], told[i] = l.sources[was], l.told[was]
+		}
+	}
+	l.o.Addresses, l.shared.addresses, l.sources, l.told = l.wanted, l.wanted, sources, told
+	for _, f := range l.followers {
+		f.at, f.round, f.tries = f.at%len(l.wanted), nil, 0
+	}
+	l.shared.view.forgetAddresses()
+	return ctx, l.interrupt
+}
+
+// forgetAddresses drops the records that refer to an address by its index.
+func (v *view) forgetAddresses() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, g := range v.groups {
+		g.prover = 0
+		clear(g.byAddress)
+	}
+}
