@@ -7,7 +7,7 @@ import (
 )
 
 // equivalent maps a key of rabbitmq.conf to one of our settings, or to advice. The value is kept
-// unless convert is set. docs/rabbitmq.md has the same table.
+// unless convert is set. docs/reference.md has the same table.
 type equivalent struct {
 	theirs  string // * stands for the rest
 	ours    string

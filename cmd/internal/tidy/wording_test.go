@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-var wordingOf = flag.String("wording", "", "check the wording of only these files or directories, with commas")
+var wordingOf = flag.String("wording", ".", "check the wording of only these files or directories, with commas")
 
 // houseWord is a word that the project once used in a private sense.
 type houseWord struct {
@@ -83,9 +83,6 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"cmd/understudy", "all publishes of the lost tail of ", "lost tail", "stored in a vhost's description, which identifies it"},
 }
 
-// unconverted are the directories whose texts are still being rewritten.
-var unconverted = []string{"cmd/internal/page", "interop/product/page", "docs/standby.md"}
-
 // names matches text that keeps its spelling: code spans of one word, subcommands, URLs, link
 // targets, flags, paths, qualified and hyphenated names, and terms that contain a retired word.
 var names = regexp.MustCompile("`[^`\\s]+`" + `|\]\([^)]*\)|\{\w+\}(/\w+)*|(^|\s)--?[a-z][\w-]*|\w+([-_/.=]+\w+)+|\w+=|` +
@@ -144,8 +141,8 @@ func excepted(name, text, word string) bool {
 
 func TestUserFacingTextUsesTheStandardWords(t *testing.T) {
 	t.Parallel()
-	below := func(name string, dirs []string) bool {
-		return slices.ContainsFunc(dirs, func(dir string) bool { return dir == "." || within(name, dir) })
+	selected := func(name string) bool {
+		return slices.ContainsFunc(strings.Split(*wordingOf, ","), func(dir string) bool { return dir == "." || within(name, dir) })
 	}
 	rules, root := wordRules(), os.DirFS(rootDir)
 	var complaints []string
@@ -155,9 +152,7 @@ func TestUserFacingTextUsesTheStandardWords(t *testing.T) {
 			return err
 		case d.IsDir() && name != "." && (strings.HasPrefix(d.Name(), ".") || generated[name] || d.Name() == "testdata"):
 			return fs.SkipDir
-		case d.IsDir(), *wordingOf == "" && below(name, unconverted):
-			return nil
-		case *wordingOf != "" && !below(name, strings.Split(*wordingOf, ",")):
+		case d.IsDir() || !selected(name):
 			return nil
 		}
 		text, err := fs.ReadFile(root, name)
