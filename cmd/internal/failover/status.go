@@ -16,6 +16,8 @@ func Unprotected(s *Site, n *Node, now Time) string {
 		return ""
 	case s.Stopped, r.Generation > s.Generation:
 		return "this site is fenced"
+	case !n.Serves(s, now):
+		return "this site's lease has ended, so the standby may have taken over already"
 	case top.Holds() && s.State.Waived < top.Number && s.owns(r) && r.Guard == top.Number:
 		return n.threatened(set, now)
 	case n.unfit(s, now) != "":
