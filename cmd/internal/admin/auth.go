@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -41,6 +42,9 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, pas
 	caller, err := h.o.Login(user, password, peerOf(r))
 	switch {
 	case errors.As(err, new(api.Unavailable)):
+		if s := h.o.Health.Service(); s.Excluded() { // nobody can log in to read that problem
+			err = fmt.Errorf("no login is possible on this node (%s): %s", api.ProblemNodeExcluded, s.Reason)
+		}
 		unavailable(w, err)
 	case err != nil:
 		h.o.Logger.Warn("admin login refused", "user", user, "from", r.RemoteAddr, "error", err)

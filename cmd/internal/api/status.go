@@ -1,5 +1,7 @@
 package api
 
+import "slices"
+
 // Status is /api/status: the verdict of the health model, as one node sees its cluster. A user
 // without the monitoring tag gets only Verdict, Node, Role, Ready and Active.
 type Status struct {
@@ -22,6 +24,11 @@ type Status struct {
 	Accepted []Problem `json:"accepted"`
 	// Unknown lists what the node cannot vouch for at present, a sentence each.
 	Unknown []string `json:"unknown"`
+}
+
+// Excluded reports whether the answering node cannot take part in its cluster.
+func (s *Status) Excluded() bool {
+	return slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == s.Node && n.State == NodeExcluded })
 }
 
 // The verdicts, beside Warning and Critical.

@@ -45,6 +45,9 @@ func (s *Site) addPrimary(l *health.Link) {
 	}
 	for _, n := range s.follow.Sources() {
 		source := health.Source{Address: n.Address, Error: n.Error, Refused: n.Refused}
+		if strings.Contains(n.Error, "still forming") { // every release refuses so, and no setting is at fault
+			source.Refused = false
+		}
 		if !n.Answered.IsZero() {
 			source.ContactAge = new(time.Since(n.Answered).Seconds())
 		}

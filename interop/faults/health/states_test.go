@@ -194,7 +194,7 @@ func wrongDirectory(olderCopy bool) cause {
 		}
 		restart(t, victim)
 		return r.inSite(false, "understudy@3", func(n *harness.Node) want {
-				return want{problem: "node-excluded", says: "its own current data directory", down: []*harness.Node{victim}}
+				return want{problem: "node-excluded", says: "its own current data directory", down: []*harness.Node{victim}, noUsers: n == victim && !olderCopy}
 			}), func() {
 				victim.Kill9()
 				must(t, errors.Join(os.RemoveAll(victim.Data), os.Rename(victim.Data+".current", victim.Data)))

@@ -34,6 +34,7 @@ type want struct {
 	// down are the members that must not be shown as running. A node that is among them serves
 	// no clients.
 	down    []*harness.Node
+	noUsers bool // the node knows no user, so it has to name the problem in its refusals
 	anyDown bool // down cannot be predicted
 }
 
@@ -63,7 +64,11 @@ func (r *rig) check(ctx context.Context, t *testing.T, expect expectation) error
 		for i, n := range nodes {
 			ofStandby := !slices.Contains(r.primary.Running(), n)
 			all.Go(func() {
-				if err := look(i, n, expect(n, ofStandby)); err != nil {
+				w, look := expect(n, ofStandby), look
+				if w.noUsers {
+					look = func(int, *harness.Node, want) error { return checkRefusals(ctx, t, n, w) }
+				}
+				if err := look(i, n, w); err != nil {
 					errs[i] = fmt.Errorf("node %d (of the standby: %v): %w", n.ID, ofStandby, err)
 				}
 			})
@@ -97,6 +102,21 @@ func checkStatus(ctx context.Context, n *harness.Node, w want, s *status) error 
 		return fmt.Errorf("want %q with %q and %d nodes down; /api/status is %+v", w.problem, w.says, len(w.down), *s)
 	}
 	return nil
+}
+
+func checkRefusals(ctx context.Context, t *testing.T, n *harness.Node, w want) error {
+	err := errors.Join(
+		route(ctx, n, "/api/status", false, w.problem, w.says), route(ctx, n, "/health/active", false, w.says),
+		route(ctx, n, "/health/cluster", false, w.problem), route(ctx, n, "/metrics", true, w.problem, `verdict="critical"} 1`))
+	for _, command := range []string{"status", "link status", "link plan", "problems --check"} {
+		if err != nil {
+			break
+		}
+		if out, code := understudy(ctx, t, append(strings.Fields(command), "--admin-url", "http://"+n.Admin)...); code == 0 || !strings.Contains(out, w.says) {
+			err = fmt.Errorf("understudy %s: exit code %d: %s", command, code, out)
+		}
+	}
+	return err
 }
 
 // checkRoutes compares the other routes and the metrics with a status.
