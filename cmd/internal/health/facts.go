@@ -159,4 +159,7 @@ type Report struct {
 	NotReady string             `json:"not_ready,omitempty"`
 	Silence  map[uint64]float64 `json:"silence_seconds,omitempty"` // Member.Silence, by node
 	Findings []api.Problem      `json:"findings,omitempty"`
+	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader
+	// hears that, and the next leader must not suspect a split brain.
+	Fenced []string `json:"fenced,omitempty"`
 }

@@ -94,7 +94,9 @@ func (c *Cluster) ownReport() *health.Report {
 		at = c.started
 	}
 	facts := c.clusterFacts()
-	return facts.Report(time.Now(), v.Findings, time.Since(at))
+	r := facts.Report(time.Now(), v.Findings, time.Since(at))
+	r.Fenced = c.o.Link.ConfirmedFences()
+	return r
 }
 
 // lastProblems answers a member of a release without reports.

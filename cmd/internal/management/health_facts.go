@@ -30,6 +30,9 @@ type Link interface {
 	ProbeFence(ctx context.Context) error
 	// WithProgress adds the role and the state of a running promotion to a plan.
 	WithProgress(api.LinkPlan) api.LinkPlan
+	// ConfirmedFences and AdoptFences pass health.Report.Fenced from node to node.
+	ConfirmedFences() []string
+	AdoptFences(addresses []string)
 	// Forget stops retaining the log for a reader, and reports whether it was retained.
 	Forget(name string) bool
 }

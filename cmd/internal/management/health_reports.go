@@ -72,7 +72,9 @@ func (c *Cluster) openQuestions() (open []chan struct{}) {
 func (c *Cluster) updateContact(id uint64, x *contact) {
 	var report *health.Report
 	err := panics.Try(c.log, panics.Task, func() (err error) {
-		report, err = c.askReport(id)
+		if report, err = c.askReport(id); err == nil {
+			c.o.Link.AdoptFences(report.Fenced)
+		}
 		return err
 	})
 	c.reports.mu.Lock()

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -135,6 +136,18 @@ func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
 		p.Error = err.Error()
 	}
 	return p
+}
+
+// ConfirmedFences returns the addresses at which the former primary has confirmed its fence.
+func (s *Site) ConfirmedFences() []string {
+	return slices.Sorted(maps.Keys(s.reports.get().FencesDelivered))
+}
+
+// AdoptFences saves the confirmations that another member has received, unless this node has one.
+func (s *Site) AdoptFences(addresses []string) {
+	if p := s.reports.get(); len(addresses) > 0 && len(p.FencesDelivered) == 0 && p.At != 0 {
+		standbyCluster{s}.FenceTaken(addresses[0])
+	}
 }
 
 // Forget stops retaining this node's log for a reader, and reports whether it was retained.

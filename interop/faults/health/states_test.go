@@ -360,7 +360,9 @@ func splitBrain(t *testing.T, r *rig) (expectation, func()) {
 	w := want{problem: "split-brain", says: "Stop the former primary"}
 	return sides(w, w), func() {
 		write(t, r.token, fenceToken)
-		awaitRoute(t, r.primary.Node(1), "/api/link", `"fenced":true`)
+		for _, n := range r.standby.Members() { // each may be the next leader
+			awaitRoute(t, n, "/api/link/promotion", `:true}`)
+		}
 		r.rejoin(t)
 	}
 }
