@@ -114,7 +114,7 @@ groups:
         for: 30s
         annotations:
           summary: "A former primary has not rejoined as a standby"
-          remedy: "On the former primary, run understudy link lost-tail and understudy link rejoin."
+          remedy: "Recover its unreplicated messages with understudy link lost-tail, then run understudy link rejoin against the promoted cluster."
 
       - alert: UnderstudyBridgeStuck
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"bridge-down|bridge-waiting|bridge-set-aside"})

@@ -111,13 +111,13 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 	if l.Failover == nil {
 		return api.Problem{
 			ID: api.ProblemStandbyAbsent, Severity: api.Warning, About: r.Name, What: "The former primary has not rejoined as a standby",
-			Why: "Until it does, this cluster has no standby.", Remedy: "On the former primary, run understudy link rejoin" + forget,
+			Why: "Until it does, this cluster has no standby.", Remedy: "Start it; without automatic failover, then run here: understudy link rejoin" + forget,
 		}
 	}
 	return api.Problem{
 		ID: api.ProblemLostTail, Severity: api.Warning, About: r.Name, What: "The former primary may have unreplicated messages",
 		Why:    "This cluster was promoted without a switchover, and has no standby now. " + recoveryPoint(l.Failover),
-		Remedy: "On the former primary, run understudy link lost-tail and then understudy link rejoin" + forget,
+		Remedy: "Recover them with understudy link lost-tail, then run here: understudy link rejoin" + forget,
 	}
 }
 
@@ -215,7 +215,7 @@ func (l *Link) cause(name string) api.Problem {
 	case name == "":
 		return api.Problem{Why: "No standby has connected.", Remedy: "Set up a standby, or delete the policy."}
 	case r != nil && r.Kind == KindFormerPrimary:
-		return api.Problem{Why: "The former primary has not rejoined as a standby.", Remedy: "On the former primary, run: understudy link rejoin"}
+		return api.Problem{Why: "The former primary has not rejoined as a standby.", Remedy: "Start it, then run here: understudy link rejoin"}
 	}
 	return absentStandby(name, r)
 }

@@ -116,7 +116,7 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 	defer cancel()
 	if !d.await(ctx, func(s *failover.Site, n *failover.Node) bool { return d.now()-n.PeerAt < s.State.Settings.Timeout() }) {
 		return conflict("no standby takes part in failover: its nodes must be running with --witness, " +
-			"and their --link-token-file must hold a token of this site's --link-fence-token-file")
+			"and, unless the sites are paired, their --link-token-file must hold a token of this site's --link-fence-token-file")
 	}
 	return nil
 }
