@@ -326,7 +326,7 @@ func (x *stored) seen(v10 bool, q *mixedQueue) look {
 	l, said := x.over091(), "headers."
 	if v10 {
 		l, said = x.over10(), "annotation "
-		l["first"], l["failed"] = fmt.Sprint(!x.redelivered), fmt.Sprint(x.failed)
+		l["first"], l["failed"] = fmt.Sprint(!x.redelivered && x.death == nil), fmt.Sprint(x.failed)
 		l["annotation x-exchange"], l["annotation x-routing-key"] = shown(x.exchange), shown(x.key)
 	} else {
 		l["redelivered"], l["exchange"], l["routing-key"] = fmt.Sprint(x.redelivered), x.exchange, x.key

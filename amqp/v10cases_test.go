@@ -132,7 +132,7 @@ func TestOutcomesSayWhatBecomesOfADelivery(t *testing.T) {
 			after.consumes(0, x.queue)
 			after.credit(0, 0, 1, nil)
 			_, h, _ := after.received()
-			if got, want := header10(t, h), fmt.Sprintf("first %v, failed %d", x.queue == "dead", x.failed); got != want {
+			if got, want := header10(t, h), fmt.Sprintf("first false, failed %d", x.failed); got != want {
 				t.Errorf("then it says %s, want %s", got, want)
 			}
 		})

@@ -117,7 +117,7 @@ func remarked(own amqp10.Map, said message.Table) amqp10.Map {
 
 // annotations are the publisher's own and the broker's.
 func annotations(own amqp10.Map, r *message.Record, headers message.Table) amqp10.Map {
-	own = slices.DeleteFunc(own, func(p amqp10.Pair) bool {
+	own = slices.DeleteFunc(withArrays(own), func(p amqp10.Pair) bool {
 		key, _ := amqp10.Text(p.Key)
 		return key == keyExchange || key == keyRoutingKey || key == keyDeaths || key == keyDedup
 	})

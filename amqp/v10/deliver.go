@@ -165,6 +165,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag)}
 	if e.Extra != nil {
 		d.Failed, d.Remarks = e.Extra.Failed, e.Extra.Remarks
+		d.First = d.First && !e.Extra.Moved // a dead letter
 	}
 	if e.Resent && !o.resumed {
 		d.Failed++

@@ -105,7 +105,7 @@ func modified(list []byte) (how outcome, f *fault) {
 			return how, refuse(invalidField, "the annotation %q of a modified outcome must begin with 'x-'", key)
 		}
 	}
-	table := convert.Table(said)
+	table := convert.Remarks(said, remarksMax/2-len(message.AppendTable(nil, convert.Table(said))))
 	if len(table) > 0 {
 		how.remarks = string(message.AppendTable(nil, table))
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/understudy-mq/understudy/amqp/v10/management"
 	"github.com/understudy-mq/understudy/core"
@@ -84,6 +85,10 @@ func (q *request) hear(s *sender, e *session.Event) {
 	case e.Kind == core.EffectReply && e.Command == entry.KindChannelOpen:
 	case e.Kind == core.EffectReply && e.Command == entry.KindChannelClose:
 		s.hangUp(e.Channel)
+		if f := q.forbidden(); f != nil {
+			s.call(func(r *receiver) { r.endSessionOf(q.link, f) })
+			return
+		}
 		response, next := q.then(&q.reply)
 		if next != nil {
 			s.call(func(r *receiver) { r.step(q, next) })
@@ -92,6 +97,22 @@ func (q *request) hear(s *sender, e *session.Event) {
 		s.respond(q, response)
 	default:
 		q.reply = *e
+	}
+}
+
+// forbidden returns the fault of a request that lacks a permission, which is not a reserved name.
+// RabbitMQ ends the session for it, and its clients raise their security error only then.
+func (q *request) forbidden() *fault {
+	if e := &q.reply; e.Kind == core.EffectRefused && e.Code == core.CodeAccessRefused && strings.Contains(e.Text, "' refused for user '") {
+		return refused(e.Code, e.Text)
+	}
+	return nil
+}
+
+// endSessionOf ends the session of a link, unless the link has ended.
+func (r *receiver) endSessionOf(l *link, f *fault) {
+	if in := r.attached.find(l); in != nil {
+		r.end(in.session, f)
 	}
 }
 

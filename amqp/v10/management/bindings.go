@@ -48,7 +48,7 @@ func bind(r *Request, _, _ string) (Response, *Step) {
 	if b.Destination == "" {
 		return wrong("the body of POST /bindings names neither destination_queue nor destination_exchange")
 	}
-	return one(b.command(false), done, nil)
+	return one(b.command(false), done, linking)
 }
 
 // bindingOf reads what a location or a query says of a binding.
@@ -117,12 +117,15 @@ func about(x *core.BindingInfo) amqp10.Map {
 		short, long = "dstq", "destination_queue"
 	}
 	location := fmt.Sprintf("/bindings/src=%s;%s=%s;key=%s;args=%s",
-		url.PathEscape(x.Source), short, url.PathEscape(x.Destination), url.PathEscape(x.Key), hashOf(x.Arguments))
+		escape(x.Source), short, escape(x.Destination), escape(x.Key), hashOf(x.Arguments))
 	return amqp10.Map{
 		{Key: "source", Value: x.Source}, {Key: long, Value: x.Destination}, {Key: "binding_key", Value: x.Key},
 		{Key: "arguments", Value: convert.Map(table)}, {Key: "location", Value: location},
 	}
 }
+
+// escape percent-encodes all but letters, digits and "-._~".
+func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
 // hashOf tells bindings apart that differ in their arguments alone; "" for none.
 func hashOf(arguments []byte) string {

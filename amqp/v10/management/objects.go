@@ -37,7 +37,7 @@ func putQueue(r *Request, name, _ string) (Response, *Step) {
 			return r.queue(name, 201)
 		}
 		return r.queue(name, 200)
-	}, func() bool { _, there := r.Look.Queue(r.Vhost, name); return there })
+	}, declaring)
 }
 
 // queue is what a client is told of a queue. One that has gone meanwhile was there when the machine said so.
@@ -85,7 +85,7 @@ func putExchange(r *Request, name, _ string) (Response, *Step) {
 	if x.Type == "" {
 		x.Type = "direct"
 	}
-	return one(func(ref entry.Ref) entry.Addressed { x.Ref = ref; return x }, done, func() bool { return r.Look.Exchange(r.Vhost, name) })
+	return one(func(ref entry.Ref) entry.Addressed { x.Ref = ref; return x }, done, declaring)
 }
 
 func deleteExchange(_ *Request, name, _ string) (Response, *Step) {

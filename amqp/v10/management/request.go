@@ -74,16 +74,21 @@ var routes = []struct {
 	{"DELETE", "bindings", 2, "", unbind},
 }
 
-// one is a request of one command. done makes the response of its reply; exists says whether the thing is there, where the
-// command may not fit it.
-func one(command func(entry.Ref) entry.Addressed, done func(*session.Event) Response, exists func() bool) (Response, *Step) {
+// one is a request of one command. done makes the response of its reply. statuses replace the usual
+// status of some refusals, as RabbitMQ does for that request.
+func one(command func(entry.Ref) entry.Addressed, done func(*session.Event) Response, statuses map[core.Code]int) (Response, *Step) {
 	return Response{}, &Step{command, func(e *session.Event) (Response, *Step) {
 		if e.Kind == core.EffectRefused {
-			return refused(e, exists), nil
+			return refused(e, statuses), nil
 		}
 		return done(e), nil
 	}}
 }
+
+var (
+	declaring = map[core.Code]int{core.CodePreconditionFailed: 409}
+	linking   = map[core.Code]int{core.CodeNotFound: 400}
+)
 
 func wrong(format string, args ...any) (Response, *Step) {
 	return Response{400, fmt.Sprintf(format, args...)}, nil
@@ -92,16 +97,17 @@ func wrong(format string, args ...any) (Response, *Step) {
 // done is the response that says nothing more.
 func done(*session.Event) Response { return Response{204, nil} }
 
-// refused is the response to what the machine refuses. What does not fit a thing that exists is a conflict.
-func refused(e *session.Event, exists func() bool) Response {
+// refused returns the response to a refused command.
+func refused(e *session.Event, statuses map[core.Code]int) Response {
 	status := 400
 	switch {
+	case strings.HasPrefix(e.Text, "unknown exchange type"):
+	case statuses[e.Code] != 0:
+		status = statuses[e.Code]
 	case e.Code == core.CodeNotFound:
 		status = 404
 	case e.Code == core.CodeAccessRefused:
 		status = 403
-	case e.Code == core.CodePreconditionFailed && exists != nil && exists():
-		status = 409
 	}
 	return Response{status, e.Text}
 }
