@@ -126,6 +126,9 @@ func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	}
 	f := r.readSource(l, &source)
 	answer.Source = wire.Append(nil, &source)
+	if q, _ := r.opts.Look.Queue(r.vhost, l.at.queue); q.Stream != nil {
+		answer.OfferedCapabilities = expressionCapabilities
+	}
 	return f
 }
 

@@ -18,13 +18,6 @@ var streamFilters = map[amqp10.Symbol]string{
 	"rabbitmq:stream-match-unfiltered": "x-stream-match-unfiltered",
 }
 
-// expressions are the descriptors of filters that RabbitMQ's streams have and ours do not.
-var expressions = []any{
-	amqp10.Symbol("amqp:properties-filter"), uint64(0x173),
-	amqp10.Symbol("amqp:application-properties-filter"), uint64(0x174),
-	amqp10.Symbol("amqp:sql-filter"), uint64(0x120),
-}
-
 // mayBeStream says whether a source is a stream, or a queue that this node may not have heard of yet.
 func (r *receiver) mayBeStream(at *place) bool {
 	q, there := r.opts.Look.Queue(r.vhost, at.queue)
@@ -57,12 +50,14 @@ func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
 			return f
 		}
 	}
+	l.requireStream()
 	return nil
 }
 
 // applyFilter puts one filter into effect and returns its kind.
 func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *fault) {
 	name, _ := x.Descriptor.(amqp10.Symbol)
+	expression := slices.IndexFunc(expressionKinds, func(k expressionKind) bool { return describedAs(x, k.name, k.code) })
 	switch {
 	case describedAs(x, "apache.org:selector-filter:string", 0x468C00000004):
 		return "selector", l.readSelector(x.Value)
@@ -71,17 +66,17 @@ func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *f
 			return "", refuse(notImplemented, "no-local is only for subscribers of a topic, and durable ones need a container-id")
 		}
 		return "no-local filter", r.needsLevel3("no-local")
+	case (streamFilters[name] != "" || expression >= 0) && (l.browses || !r.mayBeStream(&l.at)):
+		return "", refuse(notImplemented, "only a stream has this filter: leave it out, or receive from a stream")
 	case streamFilters[name] != "":
 		argument := convert.Table(amqp10.Map{{Key: streamFilters[name], Value: x.Value}})
-		if l.browses || !r.mayBeStream(&l.at) {
-			return "", refuse(notImplemented, "only a stream has this filter: leave it out, or receive from a stream")
-		} else if len(argument) == 0 {
+		if len(argument) == 0 {
 			return "", refuse(invalidField, "its value has the wrong type")
 		}
 		l.asks = append(l.asks, argument...)
 		return string(name), nil
-	case slices.ContainsFunc(expressions, func(d any) bool { return d == x.Descriptor }):
-		return "", refuse(notImplemented, "filter expressions are not implemented: on a topic use a JMS selector; on a stream publish with the annotation x-stream-filter-value, and use rabbitmq:stream-filter")
+	case expression >= 0:
+		return string(expressionKinds[expression].name), l.addExpression(expressionKinds[expression], x.Value)
 	}
 	return "", refuse(notImplemented, "it is not implemented: the filters are JMS selectors, no-local and those of streams")
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/expression"
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
@@ -42,11 +43,12 @@ type link struct {
 	queue     string // that a publisher sends to, "" for an exchange
 	second    bool   // a publisher settles first (rcv-settle-mode second)
 	// Of a consumer:
-	presettled   bool               // its deliveries are sent settled
-	acknowledges bool               // and this side acknowledges them to the machine (size.go)
-	sizeMax      int                // its max-message-size, 0 for none
-	browses      bool               // it gets copies of a queue's messages
-	selector     *selector.Selector // of a browser; may be nil
+	presettled   bool                // its deliveries are sent settled
+	acknowledges bool                // and this side acknowledges them to the machine (size.go)
+	sizeMax      int                 // its max-message-size, 0 for none
+	browses      bool                // it gets copies of a queue's messages
+	selector     *selector.Selector  // of a browser; may be nil
+	expressions  []expression.Filter // of a stream's reader
 	// Of one whose terminus is kept:
 	kept   endpoint.Session // that of the terminus; nil for other links
 	mapped bool             // the client has said what is unsettled, and wants to hear it too

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/amqp/internal/expression"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -28,7 +29,11 @@ func (s *sender) read(l *outLink, e *session.Event) {
 		l.reading = &reading{linkCredit{s: s, l: l}}
 		l.reads.Store(true)
 	}
-	s.shared.readers.Change(e, s.get(), 0, l.reading)
+	from := s.get()
+	if l.expressions != nil {
+		from = filteringSession{from, expression.All(l.expressions), s.log}
+	}
+	s.shared.readers.Change(e, from, 0, l.reading)
 }
 
 // left is the credit that is not used.
