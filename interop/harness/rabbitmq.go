@@ -35,19 +35,25 @@ func StartRabbitMQ(t testing.TB, plugins ...string) (admin, amqp string) {
 	return r.Admin, r.URL
 }
 
-// StartRabbitMQs starts a cluster of so many nodes, with the management plugin and others that are named.
-func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
+// StartRabbitMQ4 starts one node, as StartRabbitMQs does.
+func StartRabbitMQ4(t testing.TB, plugins ...string) *RabbitMQ {
+	t.Helper()
+	return StartRabbitMQs(t, 1, plugins...)[0]
+}
+
+// StartRabbitMQ3 starts one node of Debian's RabbitMQ 3.10, for tests of migration.
+func StartRabbitMQ3(t testing.TB) *RabbitMQ {
 	t.Helper()
 	found, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin")
 	if err != nil || len(found) == 0 {
-		t.Fatalf("no RabbitMQ to compare with (`make clients FOR=differential` installs it with apt-get): %v", err)
+		t.Fatalf("Debian's RabbitMQ is missing (`make clients FOR=tools` installs it with apt-get): %v", err)
 	}
-	return startRabbitMQs(t, found[0], os.Getenv("PATH"), nodes, plugins)
+	return startRabbitMQs(t, found[0], os.Getenv("PATH"), 1, nil)[0]
 }
 
-// StartRabbitMQ4 starts one node of RabbitMQ 4.2.5. The first use installs conda-forge's package
-// in the user's cache directory, which needs micromamba.
-func StartRabbitMQ4(t testing.TB, plugins ...string) *RabbitMQ {
+// StartRabbitMQs starts a cluster of RabbitMQ 4.2.5 with the management plugin and the named ones.
+// The first use installs conda-forge's package in the user's cache directory, which needs micromamba.
+func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -60,7 +66,7 @@ func StartRabbitMQ4(t testing.TB, plugins ...string) *RabbitMQ {
 			t.Fatalf("installing RabbitMQ 4.2.5 with micromamba: %v\n%s", err, out)
 		}
 	}
-	return startRabbitMQs(t, sbin, filepath.Join(home, "bin")+":"+os.Getenv("PATH"), 1, plugins)[0]
+	return startRabbitMQs(t, sbin, filepath.Join(home, "bin")+":"+os.Getenv("PATH"), nodes, plugins)
 }
 
 func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string) (all []*RabbitMQ) {

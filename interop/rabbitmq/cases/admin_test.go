@@ -83,7 +83,7 @@ func TestA25PassiveDeclareNeedsSomePermission(t *testing.T) {
 		})
 	}
 	reader := as(t, "^$", "^$", ".*")
-	reader.refused(differs(t, "A25 text of a refusal")+q+"' in vhost '/' refused for user", "queue.declare", q, false, true)
+	reader.refused("403 ACCESS_REFUSED - configure access to queue '"+q+"' in vhost '/' refused for user", "queue.declare", q, false, true)
 	reader.refused("404 NOT_FOUND - no queue", "queue.declare", name(t, "none"), true)
 	nobody := as(t, "^$", "^$", "^$")
 	nobody.call(1, differs(t, "A25 passive declare without any permission"), "queue.declare", q, true)

@@ -425,7 +425,7 @@ func TestC18ClosedChannelGivesBackAndCounts(t *testing.T) {
 		c.open(1)
 		c.awaitReady(q, 1)
 	}
-	if got, want := strings.Join(counts, " "), differs(t, "C18 closed channels"); got != want {
+	if got, want := strings.Join(counts, " "), "<nil> 1 2"; got != want {
 		t.Fatalf("x-delivery-count: got %s, want %s", got, want)
 	}
 }

@@ -1,6 +1,6 @@
 package cases
 
-// difference is a place where RabbitMQ 3.10 and Understudy answer otherwise, and why that is accepted.
+// difference is a place where RabbitMQ 4.2.5 and Understudy answer otherwise, and why that is accepted.
 type difference struct{ ours, rabbitmq, reason string }
 
 // differences are all that are accepted, by the key with which a test asks. The answers are beginnings of frames, or what
@@ -9,12 +9,7 @@ var differences = map[string]difference{
 	"stream offset of a wrong type": {
 		ours:     "channel.close 406 PRECONDITION_FAILED - invalid arg 'x-stream-offset'",
 		rabbitmq: "connection.close 541 INTERNAL_ERROR",
-		reason:   "the channel of RabbitMQ 3.10 crashes",
-	},
-	"stream without prefetch": {
-		ours:     "consumer prefetch count is not set for stream ",
-		rabbitmq: "consumer prefetch count is not set for '",
-		reason:   "the words of RabbitMQ 4",
+		reason:   "the channel of RabbitMQ crashes",
 	},
 	"A7 bad x-match value": {
 		ours:     `406 PRECONDITION_FAILED - invalid x-match field value "foo"; expected all, any, all-with-x, or any-with-x`,
@@ -36,20 +31,30 @@ var differences = map[string]difference{
 		rabbitmq: "queue.declare-ok",
 		reason:   "who may do nothing with a queue does not learn how many messages are in it; RabbitMQ asks for a permission from 4.2.6 on",
 	},
-	"A25 text of a refusal": {
-		ours:     "403 ACCESS_REFUSED - configure access to queue '",
-		rabbitmq: "403 ACCESS_REFUSED - access to queue '",
-		reason:   "the text names the permission that is missing, as later versions of RabbitMQ have it",
+	"A8 CC of a dead letter": {
+		ours:     "<nil>",
+		rabbitmq: "[foo]",
+		reason:   "the dead letter is not routed by its CC, so it does not show one",
+	},
+	"B4 B5 smallest frame_max": {
+		ours:     "4096",
+		rabbitmq: "8192",
+		reason:   "the specification's minimum, which older clients ask for",
+	},
+	"B7 reply to an unknown header": {
+		ours:     "AMQP\x00\x00\x09\x01",
+		rabbitmq: "AMQP\x03\x01\x00\x00",
+		reason:   "either names a protocol that the broker speaks",
+	},
+	"E1 count of a republished dead letter": {
+		ours:     "2",
+		rabbitmq: "1",
+		reason:   "retry loops rely on the count, which RabbitMQ continued until 3.13",
 	},
 	"B5 frame_max of 100": {
 		ours:     "connection.close 530 NOT_ALLOWED - negotiated frame_max = 100 is lower than the minimum allowed value (4096)",
 		rabbitmq: "end",
 		reason:   "the client is told why; RabbitMQ cuts the connection and writes a line in its log",
-	},
-	"B5 introduction of 7 kB": {
-		ours:     "connection.tune",
-		rabbitmq: "end",
-		reason:   "a client may say at length who it is: until 4.1 RabbitMQ took 4096 octets before the tuning, now it takes 8192 too",
 	},
 	"B9 types L and U": {
 		ours:     "basic.get-ok",
@@ -66,30 +71,15 @@ var differences = map[string]difference{
 		rabbitmq: "end",
 		reason:   "0 says that the client has no limit of its own, and the server's holds; RabbitMQ refuses 0 where it has a limit itself",
 	},
-	"B18 x-death of no tables": {
-		ours:     "dead-lettered",
-		rabbitmq: "lost",
-		reason:   "what is no death is left out; RabbitMQ's queue crashes on it and loses what is transient",
-	},
 	"C18 what counts as a failed delivery": {
 		ours:     "<nil> 1 1 2",
-		rabbitmq: "0 1 2 3",
-		reason:   "a nack asks for another try and blames nobody, as in RabbitMQ 4.3; 3.10 counted it, and told of a count of 0",
-	},
-	"C18 closed channels": {
-		ours:     "<nil> 1 2",
-		rabbitmq: "0 1 2",
-		reason:   "as in RabbitMQ 4.3; 3.10 told of a count of 0",
+		rabbitmq: "<nil> 1 2 3",
+		reason:   "a nack asks for another try and blames nobody, as in RabbitMQ 4.3; 4.2 counts it",
 	},
 	"D6 other queues of a refused message": {
 		ours:     "1 3",
 		rabbitmq: "1 2 3",
 		reason:   "a publish reaches all its queues or, refused, none: a publisher that sends it again doubles nothing",
-	},
-	"E2 order of three deaths": {
-		ours:     "c expired 1, b maxlen 1, a expired 1",
-		rabbitmq: "c expired 1, a expired 1, b maxlen 1",
-		reason:   "the most recent death comes first, and so on down; RabbitMQ 3.10 minds the first alone",
 	},
 	"E16 what a full priority queue drops": {
 		ours:     "4/4 4/9 4/14 3/3 3/8 3/13 2/2 2/7 2/12 1/11",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -67,23 +68,31 @@ func pattern(octets int) string {
 	return b.String()[:octets]
 }
 
+func smallestFrame(t *testing.T) int {
+	t.Helper()
+	n, err := strconv.Atoi(differs(t, "B4 B5 smallest frame_max"))
+	must(t, err)
+	return n
+}
+
 func TestB4BodiesAboutTheFrameSize(t *testing.T) {
-	c := connectAs(t, rawclient.Handshake{FrameMax: 4096})
+	c := connectAs(t, rawclient.Handshake{FrameMax: smallestFrame(t)})
+	full := c.FrameMax - 8
 	q := c.queue(nil)
-	for _, octets := range []int{1, 4087, 4088, 4089, 8175, 8176, 8177} {
+	for _, octets := range []int{1, full - 1, full, full + 1, 2*full - 1, 2 * full, 2*full + 1} {
 		c.publish("", q, pattern(octets))
 		c.routed()
 		if e := c.get(q, true); string(e.Body) != pattern(octets) {
 			t.Fatalf("%d octets came of %d, or other ones", len(e.Body), octets)
 		}
 	}
-	c.FrameMax = 8192 // larger than agreed
-	c.publish("", q, pattern(6000))
+	c.FrameMax *= 2 // larger than agreed
+	c.publish("", q, pattern(full+2000))
 	c.want("connection.close 501 FRAME_ERROR")
 }
 
 func TestB5SmallFramesAndALongIntroduction(t *testing.T) {
-	c := connectAs(t, rawclient.Handshake{FrameMax: 4096, Properties: table{"long": strings.Repeat("p", 3500)}})
+	c := connectAs(t, rawclient.Handshake{FrameMax: smallestFrame(t), Properties: table{"long": strings.Repeat("p", 3500)}})
 	c.ready(c.queue(nil))
 	c = bare(t)
 	_, err := c.Login(node.url, nil)
@@ -95,7 +104,7 @@ func TestB5SmallFramesAndALongIntroduction(t *testing.T) {
 
 func TestB5IntroductionOfSevenKilobytes(t *testing.T) {
 	e, _ := bare(t).Login(node.url, table{"long": strings.Repeat("p", 7000)})
-	if want := differs(t, "B5 introduction of 7 kB"); e.Name != want {
+	if want := "connection.tune"; e.Name != want {
 		t.Fatalf("got %s, want %s", e, want)
 	}
 }
@@ -113,7 +122,7 @@ func TestB7WhatIsNotAMQPIsToldSo(t *testing.T) {
 		c.write([]byte(hello))
 		got, err := c.ReadRaw(16)
 		must(t, err)
-		if string(got) != "AMQP\x00\x00\x09\x01" {
+		if string(got) != differs(t, "B7 reply to an unknown header") {
 			t.Errorf("%q is answered with %q", hello, got)
 		}
 	}
@@ -153,9 +162,9 @@ var fieldOfEachType = []string{
 	"\x01FF\x00\x00\x00\x13\x01eF\x00\x00\x00\x00\x01aA\x00\x00\x00\x05F\x00\x00\x00\x00",
 }
 
-// everyType is a headers table with all of them and more fields behind.
+// everyType is a headers table with all of them and more fields behind. RabbitMQ sorts fields by name.
 func everyType(more string) []byte {
-	table := strings.Join(fieldOfEachType, "") + more
+	table := strings.Join(slices.Sorted(slices.Values(fieldOfEachType)), "") + more
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(table))), table...)
 }
 

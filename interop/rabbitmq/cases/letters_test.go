@@ -55,7 +55,7 @@ func TestE1DeathsAreCountedOnWhenAClientPublishesThemAgain(t *testing.T) {
 	c.wantDeaths(first, q+" expired 1")
 	c.publishWith("", q, props{Headers: first.Properties.Headers}, "again")
 	second := c.delivery("again")
-	c.wantDeaths(second, q+" expired 2")
+	c.wantDeaths(second, q+" expired "+differs(t, "E1 count of a republished dead letter"))
 }
 
 func TestE2CycleEndsForItsQueueAndTheOtherStillReceives(t *testing.T) {
@@ -106,7 +106,7 @@ func TestE2CycleOfThreeQueuesEnds(t *testing.T) {
 	c.publish("", a, "m")
 	c.consume(out, "t")
 	short := strings.NewReplacer(a, "a", b, "b", d, "c")
-	if got, want := short.Replace(strings.Join(deaths(c.delivery("m")), ", ")), differs(t, "E2 order of three deaths"); got != want {
+	if got, want := short.Replace(strings.Join(deaths(c.delivery("m")), ", ")), "c expired 1, b maxlen 1, a expired 1"; got != want {
 		t.Fatalf("x-death: got %s, want %s", got, want)
 	}
 	c.pass(100)
@@ -449,12 +449,10 @@ func TestE19FirstDeathIsRemembered(t *testing.T) {
 	c.wantDeaths(e, second+" maxlen 1", first+" expired 1")
 }
 
-const noTables = "an array of no tables"
-
 func TestB18BadXDeathOfAClientHarmsNothing(t *testing.T) {
 	for what, death := range map[string]any{
 		"text instead of an array":   "text",
-		noTables:                     list{"a", int64(1)},
+		"an array of no tables":      list{"a", int64(1)},
 		"a table without its fields": list{table{"count": int64(3)}},
 		"a count of another type":    list{table{"queue": "q", "reason": "maxlen", "count": int32(3)}},
 		"nothing":                    nil,
@@ -465,11 +463,6 @@ func TestB18BadXDeathOfAClientHarmsNothing(t *testing.T) {
 			q := c.queue(toQueue(dead, table{"x-max-length": 0}))
 			c.publishWith("", q, props{Headers: table{"x-death": death}}, what)
 			c.publish("", q, "behind")
-			if what == noTables && differs(t, "B18 x-death of no tables") == "lost" {
-				c.pass(300)
-				c.awaitReady(dead, 0)
-				return
-			}
 			c.awaitReady(dead, 2)
 			e := c.get(dead, true)
 			if got := deaths(e); len(got) == 0 || !strings.HasPrefix(got[0], q+" maxlen ") || string(e.Body) != what {

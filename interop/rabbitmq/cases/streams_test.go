@@ -97,7 +97,7 @@ func TestStreamCase6UsesAreRefusedInRabbitMQsWords(t *testing.T) {
 	c := connect(t)
 	s := c.stream(1, nil)
 	x := "queue '" + s + "' in vhost '/'"
-	c.refused("406 PRECONDITION_FAILED - "+differs(t, "stream without prefetch")+x, "basic.consume", s, "r")
+	c.refused("406 PRECONDITION_FAILED - consumer prefetch count is not set for stream "+x, "basic.consume", s, "r")
 	limited := func() *client {
 		c := connect(t)
 		c.call(1, "basic.qos-ok", "basic.qos", 0, 1)

@@ -96,7 +96,7 @@ func TestA8DeadLetterWithAKeyOfItsOwnHasNoCC(t *testing.T) {
 	c.publishWith("", q, props{Headers: table{"CC": list{"foo"}, "BCC": list{"foo"}, "k": "v"}}, "m")
 	c.awaitReady(own, 1)
 	e := c.get(own, true)
-	if h := e.Properties.Headers; h["CC"] != nil || h["BCC"] != nil || h["k"] != "v" {
+	if h := e.Properties.Headers; fmt.Sprint(h["CC"]) != differs(t, "A8 CC of a dead letter") || h["BCC"] != nil || h["k"] != "v" {
 		t.Fatalf("headers %v", h)
 	}
 	c.wantBodies(foo)

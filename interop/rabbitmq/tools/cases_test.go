@@ -13,13 +13,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// notThere are the tests that ask for what RabbitMQ 3.10 has not, each with the reason.
+// notThere are the tests that ask for what RabbitMQ 4.2.5 has not, each with the reason.
 var notThere = map[string]string{
 	"TestU3":  "the plugin for delays is not a part of it",
 	"TestU4":  "likewise",
 	"TestU8":  "the policies' keys of plugins that it runs without",
-	"TestU11": "an exchange type of 4.0",
-	"TestU12": "until 4.2 a late reply is returned",
+	"TestU12": "its channel crashes on the passive declare",
 	"TestU14": "it sends frames that are too long, too",
 	"TestU26": "it tries again after minutes only",
 }
@@ -28,7 +27,7 @@ var notThere = map[string]string{
 // for the differences that are listed there.
 func TestTheCasesHoldOfRabbitMQToo(t *testing.T) {
 	admin, amqp := harness.StartRabbitMQ(t)
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=5m", "-v", "-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")[A-Z]", "./interop/rabbitmq/cases")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=10m", "-v", "-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")[A-Z]", "./interop/rabbitmq/cases")
 	cmd.Dir = "../../.."
 	cmd.Env = append(os.Environ(), "INTEROP_AMQP_URL="+amqp, "INTEROP_ADMIN_URL="+admin)
 	out, err := cmd.CombinedOutput()

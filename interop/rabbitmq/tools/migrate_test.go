@@ -16,7 +16,8 @@ import (
 )
 
 func TestACheckOfARabbitMQNamesAStreamAndALookAhead(t *testing.T) {
-	admin, url := harness.StartRabbitMQ(t)
+	old := harness.StartRabbitMQ3(t)
+	admin, url := old.Admin, old.URL
 	conn, err := amqp.Dial(url)
 	must(t, err)
 	defer conn.Close()
