@@ -13,12 +13,12 @@ import (
 // waiting consumer gets here, as from a quorum queue, where RabbitMQ's classic queue drops it first.
 var accepted = []struct {
 	ours, theirs *regexp.Regexp
-	reason       string
+	subject      string // of its row in the table of docs/rabbitmq.md
 }{
-	{regexp.MustCompile("invalid message: header '(CC|BCC)' is a"), regexp.MustCompile("invalid message: {unacceptable_type_in_header"), "words, not an Erlang term"},
-	{regexp.MustCompile("invalid x-match field"), regexp.MustCompile("Invalid x-match field"), "words, not an Erlang term"},
-	{regexp.MustCompile("406 .* inequivalent arg"), regexp.MustCompile("406 .* inequivalent arg"), "of several differences either may be told, and types of values are told where they differ"},
-	{regexp.MustCompile("^channel.close 405 .* 50 50$"), regexp.MustCompile("^queue.unbind-ok$"), "RabbitMQ looks for the binding before it looks whose the queue is"},
+	{regexp.MustCompile("invalid message: header '(CC|BCC)' is a"), regexp.MustCompile("invalid message: {unacceptable_type_in_header"), "Error texts"},
+	{regexp.MustCompile("invalid x-match field"), regexp.MustCompile("Invalid x-match field"), "Error texts"},
+	{regexp.MustCompile("406 .* inequivalent arg"), regexp.MustCompile("406 .* inequivalent arg"), "Error texts"},
+	{regexp.MustCompile("^channel.close 405 .* 50 50$"), regexp.MustCompile("^queue.unbind-ok$"), "Errors"},
 }
 
 func isAccepted(b both) bool {

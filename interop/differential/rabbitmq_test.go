@@ -22,7 +22,7 @@ var (
 const pairsAtOnce = 6
 
 func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
-	rabbit, rabbitURL := harness.StartRabbitMQ(t)
+	rabbit, rabbitURL := startRabbitMQ(t)
 	n := harness.Start(t, harness.Options{}).Node(1)
 	var next, steps, unclear atomic.Uint64
 	next.Store(*firstSeed)

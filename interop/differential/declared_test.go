@@ -1,0 +1,66 @@
+package differential
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// declaration recognises a difference that the manual declares.
+type declaration struct {
+	subject                string // of its row in the table of docs/rabbitmq.md, which has the reason
+	question, ours, theirs string // regular expressions
+	diverges               bool   // the rest of the dialogue cannot be compared
+}
+
+var declarations = []declaration{
+	{"Error texts", `^login wrong password`, `^connection.close 403 .* 10 11$`, `^connection.close 403 .* 0 0$`, false},
+	{"Errors", `^basic.publish user-id`, `^406 .* user_id`, `^403 .* write access`, false},
+	{"Errors", `^(attach \w+|transfer) \w+ (/queues/|/exchanges/|/exchanges/amq.default/k)( |$)`, ` amqp:`, ` amqp:`, false},
+	{"Errors", `^(attach \w+|transfer) (limited|writer) /\w+/missing`, `amqp:unauthorized-access$`, `amqp:not-found$`, false},
+	{"Errors", `^PUT /exchanges/X limited .*type:nope`, `amqp:unauthorized-access$`, `^400$`, false},
+	{"Invalid ages and offsets", `max-age:soon|offset nope`, `^40[06]`, `^(500|541 INTERNAL_ERROR)$`, false},
+	{"Missing permission over AMQP 1.0", `^(attach|transfer)`, `^(link|rejected) amqp:unauthorized-access$`, `^session amqp:unauthorized-access$`, false},
+	{"Passive declare", `^queue.declare passive`, `^403 `, `^ok$`, false},
+	{"Placement arguments", `^queue.declare map.*(locator:nope|group-size:0)`, `^ok$`, `^406 .*(locator|group-size)`, true},
+	{"Operator policies", `^operator-policies .*max-age`, `^201$`, `^400$`, true},
+	{"Full quorum queue", `^basic.publish quorum reject-publish`, `^false$`, `^true$`, true},
+	{"`modified` outcome", `^(delivery|dead letter) delivery-count classic`, `^[1-9]`, `^0$`, false},
+	{"`modified` outcome", `^(delivery|dead letter) annotation classic x-opt`, `^\S+ \S`, `^none$`, false},
+	{"`modified` outcome", ` annotation quorum x-opt`, `^int32 1$`, `^int64 1$`, false},
+	{"Delivery count of a dead letter", `^dead letter( delivery-count|'s x-delivery-count) quorum`, `^(0|none)$`, `[1-9]\d*$`, false},
+	{"Argument types", `^queue.declare.*x-delivery-limit:1\b`, `^406 .*expected integer`, `^ok$`, true},
+	{"Placement arguments", `^queue.declare again .*x-(queue-leader-locator|quorum-initial-group-size)`, `^ok$`, `^406 `, false},
+	{"AMQP 1.0 header", `^1.0 to 0-9-1 Priority`, `^uint8 4$`, `^uint8 0$`, false},
+	{"AMQP 1.0 header", `^1.0 to 0-9-1 DeliveryMode`, `^uint8 1$`, `^uint8 0$`, false},
+}
+
+func declaredFor(ours, theirs line) *declaration {
+	matches := func(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
+	for i, x := range declarations {
+		if ours.question() == theirs.question() && matches(x.question, ours.question()) && matches(x.ours, ours.answer) && matches(x.theirs, theirs.answer) {
+			return &declarations[i]
+		}
+	}
+	return nil
+}
+
+func TestTheManualDeclaresEveryAcceptedDifference(t *testing.T) {
+	page, err := os.ReadFile("../../docs/rabbitmq.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var subjects []string
+	for _, x := range declarations {
+		subjects = append(subjects, x.subject)
+	}
+	for _, x := range accepted {
+		subjects = append(subjects, x.subject)
+	}
+	for _, subject := range subjects {
+		if !strings.Contains(string(page), "\n| "+subject+" | ") {
+			t.Errorf("the table of differences in docs/rabbitmq.md has no row %q", subject)
+		}
+	}
+}

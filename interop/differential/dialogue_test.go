@@ -1,0 +1,186 @@
+package differential
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+// surface is a part of the protocols, with the function that generates its dialogues.
+type surface struct {
+	name     string
+	play     func(*dialogue)
+	recorded uint64 // seeds from 1 whose answers are in testdata
+}
+
+var surfaces = []surface{
+	{"socket", playSocket, 28},
+	{"frames", playFrames, 3},
+	{"queues", playQueues, 20},
+	{"streams", playStreams, 10},
+	{"filters", playFilters, 10},
+	{"permissions", playPermissions, 8},
+	{"links", playLinks, 20},
+	{"outcomes", playOutcomes, 20},
+	{"management", playManagement, 12},
+	{"messages", playMessages, 20},
+}
+
+// target is a broker whose vhost "/" has the users of prepare.
+type target struct{ address, admin string }
+
+// The users besides guest. They may configure, write and read the objects whose names contain
+// "+c", "+w" and "+r". Only writer may also write to the default exchange.
+const (
+	limited = "limited"
+	writer  = "writer"
+)
+
+func prepare(t *testing.T, b target) target {
+	t.Helper()
+	for user, write := range map[string]string{limited: `\+w`, writer: `\+w|^amq\.default$`} {
+		for _, x := range []struct {
+			path string
+			body map[string]any
+		}{
+			{"users/" + user, map[string]any{"password": user, "tags": ""}},
+			{"permissions/%2F/" + user, map[string]any{"configure": `\+c`, "write": write, "read": `\+r`}},
+		} {
+			if status, err := b.call(t.Context(), http.MethodPut, x.path, x.body); err != nil || status/100 != 2 {
+				t.Fatalf("PUT %s: %d %v", x.path, status, err)
+			}
+		}
+	}
+	return b
+}
+
+func startNode(t *testing.T) target {
+	t.Helper()
+	n := harness.Start(t, harness.Options{}).Node(1)
+	return prepare(t, target{n.AMQP, "http://" + n.Admin})
+}
+
+func (b target) url(user string) string { return "amqp://" + user + ":" + user + "@" + b.address + "/" }
+
+func (b target) call(ctx context.Context, method, path string, body any) (status int, err error) {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return 0, err
+	}
+	req, err := http.NewRequestWithContext(ctx, method, b.admin+"/api/"+path, bytes.NewReader(text))
+	if err != nil {
+		return 0, err
+	}
+	req.SetBasicAuth("guest", "guest")
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	return resp.StatusCode, resp.Body.Close()
+}
+
+// line is a question and a broker's answer. The topic is the method or field, for the report.
+type line struct{ topic, detail, answer string }
+
+func (l line) question() string { return strings.TrimSpace(l.topic + " " + l.detail) }
+func (l line) String() string   { return l.topic + "\t" + l.detail + "\t" + l.answer }
+
+// dialogue is the conversation of one seed with one broker. Unlike a walk it does not need the
+// other broker, so its lines can be recorded. It asks only questions whose answers do not depend
+// on timing.
+type dialogue struct {
+	*rand.Rand
+	target
+	ctx     context.Context
+	seed    uint64
+	mark    string // makes names unique
+	lines   []line
+	cleanup []func()
+}
+
+// dialogueLimit ends a dialogue that waits for an answer in vain.
+const dialogueLimit = time.Minute
+
+// aborted is the panic that ends a dialogue that cannot continue.
+type aborted struct{ error }
+
+func (s surface) dialogue(ctx context.Context, b target, seed uint64) (lines []line) {
+	ctx, cancel := context.WithTimeout(ctx, dialogueLimit)
+	defer cancel()
+	d := &dialogue{Rand: rand.New(rand.NewPCG(seed, 2)), target: b, ctx: ctx, seed: seed, mark: fmt.Sprintf("-%016x", rand.Uint64())}
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case aborted:
+			d.note(topicAborted, "", p.error)
+		default:
+			panic(p)
+		}
+		for i := range d.cleanup {
+			d.cleanup[len(d.cleanup)-1-i]()
+		}
+		lines = d.lines
+	}()
+	s.play(d)
+	return nil
+}
+
+const topicAborted = "aborted"
+
+func (d *dialogue) must(err error) {
+	if err != nil {
+		panic(aborted{err})
+	}
+}
+
+// note adds a line, without the parts that differ between runs.
+func (d *dialogue) note(topic, detail string, answer any) {
+	plain := strings.NewReplacer(d.mark, "", "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\0`)
+	d.lines = append(d.lines, line{topic, plain.Replace(detail), given.ReplaceAllString(plain.Replace(fmt.Sprint(answer)), "amq.$1")})
+}
+
+func (d *dialogue) chance(percent int) bool { return d.IntN(100) < percent }
+
+func oneOf[T any](d *dialogue, from ...T) T { return from[d.IntN(len(from))] }
+
+// option is a key with the values that dialogues give it.
+type option struct {
+	key    string
+	values list
+}
+
+// some returns up to n of the options, each with one of its values.
+func (d *dialogue) some(n int, options []option) map[string]any {
+	chosen := map[string]any{}
+	for range d.IntN(n + 1) {
+		o := oneOf(d, options...)
+		chosen[o.key] = oneOf(d, o.values...)
+	}
+	return chosen
+}
+
+// later removes an object by the HTTP API when the dialogue ends.
+func (d *dialogue) later(kind, name string) string {
+	d.cleanup = append(d.cleanup, func() { _, _ = d.call(d.ctx, http.MethodDelete, kind+"/%2F/"+name, nil) })
+	return name
+}
+
+// typed formats a value with its type.
+func typed(v any) string {
+	if t, ok := v.(time.Time); ok {
+		return fmt.Sprint("time ", t.UnixMilli())
+	}
+	if v == nil {
+		return "none"
+	}
+	return fmt.Sprintf("%T %v", v, v)
+}

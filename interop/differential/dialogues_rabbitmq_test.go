@@ -1,0 +1,65 @@
+//go:build interop
+
+package differential
+
+import (
+	"flag"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+var record = flag.Bool("record", false, "write RabbitMQ's answers to testdata")
+
+// startRabbitMQ starts RabbitMQ, unless INTEROP_AMQP_URL and INTEROP_ADMIN_URL name a running one.
+func startRabbitMQ(t *testing.T) (admin, amqp string) {
+	if amqp = os.Getenv("INTEROP_AMQP_URL"); amqp != "" {
+		return os.Getenv("INTEROP_ADMIN_URL"), amqp
+	}
+	return harness.StartRabbitMQ(t)
+}
+
+func TestDialoguesMatchRabbitMQ(t *testing.T) {
+	admin, amqp := startRabbitMQ(t)
+	u, err := url.Parse(amqp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, rabbit := startNode(t), prepare(t, target{u.Host, admin})
+	for _, s := range surfaces {
+		t.Run(s.name, func(t *testing.T) {
+			if *record {
+				s.record(t, rabbit)
+				return
+			}
+			var reached reach
+			eachSeed(*firstSeed, uint64(*runs), func(seed uint64) {
+				ours := s.dialogue(t.Context(), node, seed)
+				text := compare(ours, s.dialogue(t.Context(), rabbit, seed), &reached)
+				if text != "" { // RabbitMQ applies some changes after its reply, so it gets a second try
+					text = compare(ours, s.dialogue(t.Context(), rabbit, seed), &reach{})
+				}
+				if text != "" {
+					t.Errorf("make interop CLIENT=differential RUNS=1 SEED=%d\n%s", seed, text)
+				}
+			})
+			t.Logf("%d seeds reached: %s", *runs, &reached)
+		})
+	}
+}
+
+func (s surface) record(t *testing.T, rabbit target) {
+	dialogues := make([]string, s.recorded)
+	eachSeed(1, s.recorded, func(seed uint64) {
+		for _, l := range s.dialogue(t.Context(), rabbit, seed) {
+			dialogues[seed-1] += fmt.Sprintln(l)
+		}
+	})
+	if err := os.WriteFile(s.file(), []byte(strings.Join(dialogues, "\n")+"\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
