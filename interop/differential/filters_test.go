@@ -2,6 +2,7 @@ package differential
 
 import (
 	"fmt"
+	"slices"
 
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -25,14 +26,18 @@ func (d *dialogue) condition(depth int) string {
 		oneOf(d, "LIKE ", "NOT LIKE ")+oneOf(d, "'eu%'", "'%s%'", "'_u'", "'order!.%' ESCAPE '!'"))
 }
 
-// expressions returns an SQL filter, or property filters.
-func (d *dialogue) expressions() (filters []amqp10.LinkFilter, topic, detail string) {
+// expressions returns an SQL filter or property filters, and a message that matches them.
+func (d *dialogue) expressions(body string) (filters []amqp10.LinkFilter, topic, detail string, last *amqp10.Message) {
+	last = amqp10.NewMessage([]byte(body))
 	if d.chance(65) {
 		sql := d.condition(2)
-		return []amqp10.LinkFilter{amqp10.NewLinkFilter("sql-filter", 0x120, sql)}, "sql-filter", sql
+		last.ApplicationProperties = map[string]any{"last": body}
+		return []amqp10.LinkFilter{amqp10.NewLinkFilter("sql-filter", 0x120, sql+" OR last = '"+body+"'")}, "sql-filter", sql, last
 	}
-	application := map[string]any{oneOf(d, "a", "b"): oneOf[any](d, "eu", "&p:eu", "&s:s", "&&x", int64(1), 2.0, true, nil)}
-	properties := oneOf(d, map[amqp10.Symbol]any{"subject": "&p:order."}, map[amqp10.Symbol]any{"subject": "refund"},
+	key, pair := oneOf(d, "a", "b"), oneOf(d, list{"eu", "eu"}, list{"&p:eu", "eu"}, list{"&s:s", "s"}, list{"&&x", "&x"}, list{int64(1), 1.0}, list{2.0, 2.0}, list{true, true}, list{nil, "any"})
+	application, subject := map[string]any{key: pair[0]}, "order.new"
+	last.ApplicationProperties, last.Properties = map[string]any{key: pair[1]}, &amqp10.MessageProperties{Subject: &subject, MessageID: "eu", CreationTime: &moment}
+	properties := oneOf(d, map[amqp10.Symbol]any{"subject": "&p:order."}, map[amqp10.Symbol]any{"subject": subject},
 		map[amqp10.Symbol]any{"message-id": "eu"}, map[amqp10.Symbol]any{"creation-time": moment, "subject": "&s:new"})
 	if d.chance(70) {
 		filters, detail = append(filters, amqp10.NewLinkFilter("application", 0x174, application)), fmt.Sprint(application)
@@ -40,7 +45,7 @@ func (d *dialogue) expressions() (filters []amqp10.LinkFilter, topic, detail str
 	if filters == nil || d.chance(30) {
 		filters, detail = append(filters, amqp10.NewLinkFilter("properties", 0x173, properties)), detail+fmt.Sprint(properties)
 	}
-	return filters, "property filters", detail
+	return filters, "property filters", detail, last
 }
 
 // playFilters fills a stream by both protocols and reads it through filter expressions.
@@ -48,8 +53,7 @@ func playFilters(d *dialogue) {
 	c, s := d.client("guest"), d.session("guest")
 	stream := c.queue("s", amqp.Table{"x-queue-type": "stream"})
 	sender := d.sender(s, queueAddress(stream))
-	const count = 12
-	for i := range count {
+	for i := range 12 {
 		body, fields := fmt.Append(nil, i), d.some(4, []option{{"a", filterValues}, {"b", filterValues}})
 		if d.chance(25) {
 			_, err := c.publish("", stream, amqp.Publishing{Body: body, Headers: fields, MessageId: "eu"})
@@ -62,16 +66,16 @@ func playFilters(d *dialogue) {
 			Properties: &amqp10.MessageProperties{Subject: &subject, MessageID: oneOf[any](d, nil, "eu", uint64(2)), CreationTime: oneOf(d, nil, &moment)},
 		})
 	}
-	for range 5 {
-		filters, topic, detail := d.expressions()
+	for i := range 5 {
+		end := fmt.Sprint("end", i)
+		filters, topic, detail, last := d.expressions(end)
+		d.send(sender, last)
 		first := amqp10.NewLinkFilter("rabbitmq:stream-offset-spec", 0, "first")
 		r, err := s.NewReceiver(d.ctx, queueAddress(stream), &amqp10.ReceiverOptions{Credit: -1, Filters: append(filters, first)})
 		d.must(err)
-		d.must(r.IssueCredit(count + 1))
-		d.must(r.DrainCredit(d.ctx, nil))
 		var got []string
-		for m := r.Prefetched(); m != nil; m = r.Prefetched() {
-			got = append(got, string(m.GetData()))
+		for !slices.Contains(got, end) {
+			got = append(got, string(d.receive(r).GetData()))
 		}
 		d.note(topic, detail, got)
 	}
