@@ -204,7 +204,7 @@ long: ## backlog, reclamation, catching up and member replacement at full size
 
 .PHONY: bench
 bench: ## what the broker spends per message; ONLY=loads with commas between them, RUNS=n rounds
-	@$(MAKE) --no-print-directory clients FOR=differential
+	@$(MAKE) --no-print-directory clients FOR=bench
 	$(GO) test ./interop/bench -count=1 -timeout 180m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
@@ -230,8 +230,6 @@ NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)
 NEEDS_compose := docker-compose:docker-compose openssl:openssl $(NEEDS_pika)
-NEEDS_differential := /usr/lib/rabbitmq:rabbitmq-server
-NEEDS_bridges := $(NEEDS_differential)
 NEEDS_release := python3:python3 rpm:rpm lintian:lintian systemd-analyze:systemd ip:iproute2
 # rabbitmqadmin v2 is built from its crate, as lapin is.
 NEEDS_tools := $(NEEDS_lapin) gcc:gcc /usr/include/stdio.h:libc6-dev check_rabbitmq_server:nagios-plugins-rabbitmq rabbitmqadmin:rabbitmq-server /usr/lib/rabbitmq:rabbitmq-server python3:python3 java:default-jre-headless mvn:maven

@@ -99,6 +99,8 @@ type Config struct {
 	DiskFreeMin     string  `yaml:"disk-free-min" as:"floors"` // alarm.ParseFloors
 	DrainSeconds    float64 `yaml:"drain-seconds" as:"seconds"`
 
+	ProductName string `yaml:"product-name" as:"choice"`
+
 	AMQPAdvertise      string `yaml:"amqp-advertise" as:"address"` // HOST:PORT; "" is the peer address's host and the AMQP port
 	SessionExpiryMax   int64  `yaml:"session-expiry-max" as:"whole-seconds"`
 	SessionsPerUserMax int64  `yaml:"sessions-per-user-max"`
@@ -134,6 +136,7 @@ func Default() Config {
 		DiskFreeMin:     "1GiB,5%",
 		DrainSeconds:    10,
 
+		ProductName:        "rabbitmq",
 		SessionExpiryMax:   86400,
 		SessionsPerUserMax: 1_000_000,
 
@@ -156,6 +159,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "ID of this node, unique in the cluster")
 	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients")
 	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
+	f.StringVar(&c.ProductName, "product-name", c.ProductName, "product that AMQP clients are told: rabbitmq, with its version, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
 	f.StringVar(&c.Metrics, "metrics", c.Metrics, "listen address for /metrics and /health without TLS or authentication, such as :15692 (off by default)")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
@@ -223,6 +227,11 @@ func (c *Config) Files() []*string {
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile,
 	}
+}
+
+// Product returns the product that clients are told, "" if ProductName is invalid.
+func (c Config) Product() string {
+	return map[string]string{"rabbitmq": "RabbitMQ", "understudy": "Understudy"}[strings.ToLower(c.ProductName)]
 }
 
 // Drain returns the time limit for a graceful shutdown.

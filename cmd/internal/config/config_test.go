@@ -111,6 +111,7 @@ func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 		Link: ":9", LinkSource: "h:5,i:6", LinkTokenFile: "t", Standby: true, LinkSeed: 3, StandbyClients: "park",
 		LinkServeTokenFile: "st", LinkFenceTokenFile: "ft", LinkHoldSeconds: 1.25, LinkHoldDiskPercent: 7,
 		LinkTLSCert: "k", LinkTLSKey: "l", LinkTLSCA: "m", MaxMessageBytes: 5, DiskFreeMin: "0", DrainSeconds: 1.5, LogLevel: "debug", LogFormat: "json", Join: "",
+		ProductName: "understudy",
 	}
 	b, err := want.YAML(true)
 	if err != nil {

@@ -78,6 +78,9 @@ func (c Config) checkNode(f *Faults) {
 	if err := level.UnmarshalText([]byte(c.LogLevel)); err != nil {
 		f.add("log-level", "%q is not a log level: expected debug, info, warn or error", c.LogLevel)
 	}
+	if c.Product() == "" {
+		f.add("product-name", "%q is not a product name: expected rabbitmq or understudy", c.ProductName)
+	}
 	if c.LogFormat != "text" && c.LogFormat != "json" {
 		f.add("log-format", "%q is not a log format: expected text or json", c.LogFormat)
 	}

@@ -43,6 +43,7 @@ func (n *Node) openClients() error {
 			Certified:       n.logins.Certificate,
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
 			Flow:            n.broker.Flow(),
+			Product:         n.cfg.Product(),
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
 			Hosts:           func() []string { return append(n.hosts(), n.site.Failover().StandbyHosts()...) },
