@@ -167,7 +167,8 @@ ifneq ($(filter $(or $(ONLY),pairing),pairing),)
 	$(GO) test ./interop/faults/pairing -count=1 -timeout 40m -v -args -long
 endif
 ifneq ($(filter $(or $(ONLY),witness),witness),)
-	@$(MAKE) --no-print-directory clients FOR=witness
+	@$(MAKE) --no-print-directory clients FOR="witness pika java"
+	$(GO) test -tags interop ./interop/faults/witness -count=1 -run TestTheClientLibrariesInstall
 	$(GO) test ./cmd/internal/failover -count=1 -timeout 40m -v -args -long
 	$(GO) test -tags interop ./interop/faults/witness -count=1 -timeout 120m -v -args -long $(if $(RUNS),-runs=$(RUNS) -rounds=$(RUNS)) $(if $(STRETCH),-stretch=$(STRETCH))
 endif
