@@ -59,8 +59,10 @@ func unavailable(w http.ResponseWriter, err error) {
 	fail(w, http.StatusServiceUnavailable, "unavailable", oneLine(err))
 }
 
-// oneLine keeps joined errors on the one line that a verb prints.
-func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
+// oneLine joins the lines of an error, so that a subcommand prints one line.
+func oneLine(err error) string {
+	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
+}
 
 // decode reads a JSON body into v; false if it has answered the caller already. As RabbitMQ does it looks at no field that it
 // does not know: its tools repeat there what the path says, and more.

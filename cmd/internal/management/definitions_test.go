@@ -97,7 +97,7 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 		t.Fatalf("%d %s", status, text)
 	}
 	for _, want := range []string{
-		"users: 'u': hashing algorithm", "users: 'k': limit max-loops",
+		"users: 'u': unknown hashing algorithm", "users: 'k': limit max-loops",
 		"vhosts: '': vhost name is empty", "vhosts: 'v': default queue type 'mqtt'", "permissions: user 'nobody' not found",
 		"permissions: 'nobody': ", "permissions: 'w': vhost 'nowhere' not found", "topic_permissions: 'w': ", "component teleport not found",
 		"unknown limit 'max-loops'", "operator policies: 'o' in vhost '/': ", "policies: 'p' in vhost '/': ",

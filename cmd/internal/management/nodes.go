@@ -89,11 +89,13 @@ func (c *Cluster) ownRow() api.Node {
 	}
 }
 
-// Certificates are those that the node shows to clients, to other nodes and over the standby link. One that cannot be read counts as expired.
+// Certificates returns the certificates that the node presents to clients, other nodes, the other
+// site and the witness. One that cannot be read counts as expired.
 func (c *Cluster) Certificates() []api.Expiring {
 	rows := []api.Expiring{}
 	for _, x := range []struct{ listener, file string }{
 		{ProtocolAMQPS, c.cfg.TLSCert}, {"https", c.cfg.AdminTLSCert}, {ProtocolClustering, c.cfg.PeerTLSCert}, {"link", c.cfg.LinkTLSCert},
+		{"witness", c.cfg.WitnessTLSCert},
 	} {
 		if x.file == "" {
 			continue

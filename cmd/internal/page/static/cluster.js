@@ -136,4 +136,4 @@ const PrimaryDetails = ({ link, status }) => html`
   ${link.holds.length > 0 && html`<${Table} caption="Log retention for standbys and backups" rows=${link.holds} id=${["name"]} columns=${retentionColumns} />`}
   ${status?.role === "primary" && html`<p class="quiet">${status.replication.length > 0
     ? html`To switch over, open this page on the standby, or run <code>understudy link switchover</code> there.`
-    : html`A standby at another site protects against the loss of this whole cluster. <code>understudy help serve</code> describes <code>--standby</code> and <code>--link-source</code>.`}</p>`}`;
+    : html`A standby at another site protects against the loss of this whole cluster. <code>understudy link invite</code> sets one up.`}</p>`}`;
