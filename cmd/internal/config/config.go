@@ -159,7 +159,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.Uint64Var(&c.NodeID, "node-id", c.NodeID, "ID of this node, unique in the cluster")
 	f.StringVar(&c.AMQP, "amqp", c.AMQP, "listen address for AMQP 0-9-1 and 1.0 clients")
 	f.StringVar(&c.AMQPS, "amqps", c.AMQPS, "listen address for AMQP over TLS (off by default; requires --tls-cert and --tls-key)")
-	f.StringVar(&c.ProductName, "product-name", c.ProductName, "product that AMQP clients are told: rabbitmq, with its version, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
+	f.StringVar(&c.ProductName, "product-name", c.ProductName, "product that is reported to AMQP clients: rabbitmq, with its version, or understudy, with which Celery and RabbitMQ's AMQP 1.0 libraries lose features")
 	f.StringVar(&c.Admin, "admin", c.Admin, "listen address for the web UI, the admin API, /metrics and /health")
 	f.StringVar(&c.Metrics, "metrics", c.Metrics, "listen address for /metrics and /health without TLS or authentication, such as :15692 (off by default)")
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
