@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -53,8 +54,10 @@ func TestTheAlertRulesPassTheirPromtoolTests(t *testing.T) {
 func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T) {
 	metrics := "\n" + string(read(t, "../../../cmd/internal/tidy/testdata/metrics.txt"))
 	problems := ""
-	for _, file := range []string{"watch", "status", "trouble"} {
-		problems += string(read(t, "../../../cmd/internal/api/"+file+".go"))
+	files, err := filepath.Glob("../../../cmd/internal/api/*.go")
+	must(t, err)
+	for _, file := range files {
+		problems += string(read(t, file))
 	}
 	selector := regexp.MustCompile(`((?:understudy|rabbitmq)_\w+)(?:\{([^}]*)\})?`)
 	matcher := regexp.MustCompile(`(\w+)(?:=|=~|!~)"([^"]*)"`)
