@@ -74,7 +74,8 @@ func TestTheUIIsNotGreenWithoutQuorumOrWithoutItsNode(t *testing.T) {
 	b.shows("Tolerates 1 node failure")
 
 	undecided.Store(true)
-	b.shows("Status unknown", "Not decided yet", "Not protected")
+	b.shows("Status unknown", "Not decided yet", "Not protected", "Witness", "This site", "Other site")
+	b.check("sites", oneLook(0))
 	b.notGreen("an unknown verdict", "body")
 	undecided.Store(false)
 	b.awaitGreen()

@@ -105,12 +105,21 @@ export function Replication({ status }) {
     { title: "Last contact", number: true, minor: true, cell: (r) => (r.contact_age_seconds === null ? "never" : `${duration(r.contact_age_seconds)} ago`) },
   ];
   return html`
-    <${Table} caption="Replication" rows=${status?.replication} id=${["name"]} columns=${columns} empty="This cluster has no standby." />
-    ${status?.failover && html`<${AutomaticFailover} failover=${status.failover} />`}`;
+    ${status?.failover && html`<${AutomaticFailover} status=${status} failover=${status.failover} />`}
+    <${Table} caption="Replication" rows=${status?.replication} id=${["name"]} columns=${columns} empty="This cluster has no standby." />`;
 }
 
-/** @param {{ failover: api.Failover }} p */
-const AutomaticFailover = ({ failover: f }) => html`
-  <${Status} tone=${f.protected ? "good" : "warn"} label="Automatic failover">
-    ${f.summary} <span class="quiet">Witness <${Name} of=${f.witness.url} none="" />: ${f.witness.state}</span>
-  </${Status}>`;
+/** Says first whether losing this site would lose anything, then draws both sites and the witness.
+ * @param {{ status: api.Status, failover: api.Failover }} p */
+function AutomaticFailover({ status, failover: f }) {
+  const other = status.replication?.[0]?.state ?? "unknown";
+  const witnessTone = f.witness.state === "ok" ? "good" : "bad";
+  return html`
+    <${Status} tone=${f.protected ? "good" : "warn"} label="Automatic failover">${f.summary}</${Status}>
+    <ul class="sites" aria-label="Sites and witness">
+      <li><strong>Witness</strong> <${Badge} tone=${witnessTone}>${f.witness.state}</${Badge}>
+        <small><${Name} of=${f.witness.url} none="" /></small></li>
+      <li><strong>This site</strong> ${status.role}</li>
+      <li><strong>Other site</strong> <${Badge} tone=${tones[other]}>${other}</${Badge}></li>
+    </ul>`;
+}
