@@ -261,6 +261,8 @@ func printPlan(c *client, p *api.LinkPlan) {
 	case p.Role != api.RoleStandby:
 	case p.Loss == nil:
 		fmt.Fprintln(c.out, "failover: the possible loss is not known")
+	case *p.Loss == 0:
+		fmt.Fprintln(c.out, "failover: loses nothing that was confirmed")
 	default:
 		fmt.Fprintf(c.out, "failover: loses at most what the primary confirmed in the last %.1f seconds\n", *p.Loss)
 	}

@@ -420,6 +420,16 @@ func TestAPlanSaysWhatATakeOverLacksAndLoses(t *testing.T) {
 	if p.Planned || !strings.Contains(p.Missing[0], "this token may read") || p.Source != "01234567" || *p.Loss != 0.4 || *p.Silent != 0.1 {
 		t.Errorf("with a token that may not fence: %+v", p)
 	}
+	for want, automatic := range map[float64][]*api.Failover{
+		0:   {{Protected: true}},
+		0.4: {{Protected: false}, {Protected: true, LossyVhosts: []string{"v"}}},
+	} {
+		for _, f.Link.Automatic = range automatic {
+			if loss := *Plan(f, nil).Loss; loss != want {
+				t.Errorf("with %+v the loss is %v seconds, want %v", f.Link.Automatic, loss, want)
+			}
+		}
+	}
 }
 
 func TestSkewNamesTheNodesThatNoMajorityConfirms(t *testing.T) {

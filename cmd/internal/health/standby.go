@@ -44,6 +44,9 @@ func (l *Link) halted() *api.LinkGroup {
 
 // loss returns the seconds of confirms that a failover would lose at most, nil if that is not known.
 func (l *Link) loss() (seconds *float64) {
+	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 {
+		return new(0.0) // the primary confirms nothing that this standby does not have
+	}
 	for _, g := range l.Followers {
 		if g.CompleteAge == nil {
 			return nil
@@ -135,7 +138,7 @@ func (l *Link) silence() string {
 // consequences describes what an outage of replication means. The primary cannot be asked, so the
 // effect on its confirms is derived from the replicated policies.
 func (l *Link) consequences() (text string) {
-	if loss := l.loss(); loss != nil {
+	if loss := l.loss(); loss != nil && *loss > 0 {
 		text = fmt.Sprintf(" A failover now loses at most what the primary confirmed in the last %v.", rounded(*loss+0.5))
 	}
 	var block, degrade []Policy

@@ -29,6 +29,7 @@ export function Failover() {
   if (inProgress) return html`<${Progress} step=${step} />`;
   const alive = plan.silent_seconds !== null && plan.silent_seconds <= primaryAliveSeconds;
   const loss = plan.loss_seconds === null ? "The recovery point is unknown, so any number of messages may be lost."
+    : plan.loss_seconds === 0 ? "No confirmed message is lost."
     : `Messages that the primary confirmed in the last ${duration(plan.loss_seconds)} may be lost.`;
   /** @param {string} path @returns {import("./actions.js").Submit} */
   const start = (path) => async (form) => {
