@@ -241,7 +241,7 @@ func TestARestoreIntoAFolderThatIsInUseIsRefused(t *testing.T) {
 	if err := os.WriteFile(letter, []byte("dear"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	refused("is not empty, it has letter")
+	refused("is not empty, it contains letter")
 	if b, err := os.ReadFile(letter); string(b) != "dear" {
 		t.Errorf("the letter is gone: %v", err)
 	}

@@ -25,7 +25,7 @@ func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
 		{`{` + ends + `,"dest-publish-properties":{"delivery_mode":9,"colour":"red"}}`, "delivery_mode should be a number from 0 to 2|Unrecognised terms"},
 		{`{"src-uri":"http://h","src-queue":"q","dest-uri":["amqp://h/a/b",5],"dest-queue":"r"}`, "src-uri is not a valid URI|a vhost's name as %2F|dest-uri should be a URI"},
 		{`{"src-uri":[],"src-queue":"q","dest-uri":"amqp://h"}`, "src-uri has no URI"},
-		{`{"src-protocol":"amqp10","src-uri":"amqp://h","dest-uri":"amqp://h","src-delete-after":"queue-length"}`, `Key "src-address" not found|AMQP 1.0 does not tell`},
+		{`{"src-protocol":"amqp10","src-uri":"amqp://h","dest-uri":"amqp://h","src-delete-after":"queue-length"}`, `Key "src-address" not found|AMQP 1.0 does not report`},
 		{`{"src-protocol":"local","src-uri":"amqp://h","src-queue":"q","dest-uri":"amqp://h"}`, "src-uri names a host"},
 	} {
 		err := Check(ComponentShovel, "s", []byte(c.value))

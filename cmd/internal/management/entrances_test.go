@@ -103,6 +103,7 @@ func do091(ch *amqp.Channel, o operation) (err error) {
 
 // client10 is a session of AMQP 1.0 with its links to /management.
 type client10 struct {
+	conn      *amqp10.Conn
 	t         *testing.T
 	ctx       context.Context
 	session   *amqp10.Session
@@ -127,11 +128,18 @@ func over10(t *testing.T, n *running, user, password, vhost string) entrance {
 	options := &amqp10.ConnOptions{HostName: "vhost:" + vhost, SASLType: amqp10.SASLTypePlain(user, password)}
 	conn := must(amqp10.Dial(ctx, "amqp://"+address(n, "amqp"), options))(t)
 	t.Cleanup(func() { _ = conn.Close() })
-	c := &client10{t: t, ctx: ctx, session: must(conn.NewSession(ctx, nil))(t)}
+	c := &client10{t: t, ctx: ctx, conn: conn}
+	c.begin()
+	return c.do
+}
+
+// begin opens a session with a pair of management links.
+func (c *client10) begin() {
+	t, ctx := c.t, c.ctx
+	c.session = must(c.conn.NewSession(ctx, nil))(t)
 	settled := amqp10.SenderSettleModeSettled
 	c.requests = must(c.session.NewSender(ctx, "/management", &amqp10.SenderOptions{Name: "pair", SettlementMode: &settled}))(t)
 	c.responses = must(c.session.NewReceiver(ctx, "/management", &amqp10.ReceiverOptions{Name: "pair", RequestedSenderSettleMode: &settled, Credit: 10}))(t)
-	return c.do
 }
 
 func (c *client10) do(o operation) string {
@@ -191,7 +199,11 @@ func (c *client10) ask(method, path string, o operation) string {
 	if err := c.requests.Send(c.ctx, m, nil); err != nil {
 		c.t.Fatal(err)
 	}
-	response := must(c.responses.Receive(c.ctx, nil))(c.t)
+	response, err := c.responses.Receive(c.ctx, nil)
+	if err != nil { // a missing permission ends the session, as in RabbitMQ
+		c.begin()
+		return c.verdict(err)
+	}
 	return verdictOfStatus(must(strconv.Atoi(*response.Properties.Subject))(c.t))
 }
 

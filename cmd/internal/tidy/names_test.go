@@ -79,7 +79,7 @@ func TestRetiredWordsAreFoundInsideNames(t *testing.T) {
 }
 
 // wideCommentsMax is the number of older comment lines over 100 columns. Lower it; never raise it.
-const wideCommentsMax = 3645
+const wideCommentsMax = 2739
 
 func TestWideCommentsDoNotIncrease(t *testing.T) {
 	wide := 0
