@@ -130,8 +130,22 @@ func behind(t *testing.T) (down, up *member) {
 		t.Fatal("no leader")
 	}
 	up.write(64)
-	eventually(t, "the log was cut", func() bool { return up.group().Status().FirstIndex > reaches+1 })
+	up.writeUntilCut(reaches + 1)
 	return down, up
+}
+
+// writeUntilCut writes until the log no longer has an entry. Only new writes start a checkpoint
+// promptly, and the last one may have run before the previous writes were applied.
+func (m *member) writeUntilCut(index uint64) {
+	m.t.Helper()
+	wrote := time.Now()
+	eventually(m.t, "the log is cut", func() bool {
+		if time.Since(wrote) > time.Second {
+			m.write(4)
+			wrote = time.Now()
+		}
+		return m.group().Status().FirstIndex > index
+	})
 }
 
 // write submits so many times 32 KiB.
@@ -152,10 +166,11 @@ func TestFollowerTooFarBehindIsBroughtUpByASnapshot(t *testing.T) {
 		t.Error("caught up without a snapshot")
 	}
 	eventually(t, "caught up", func() bool { return down.machine.Fingerprint() == up.machine.Fingerprint() })
+	before := up.machine.Count()
 	if err := down.submit(1); err != nil {
 		t.Errorf("it does not serve: %v", err)
 	}
-	eventually(t, "it serves", func() bool { return up.machine.Count() == 65 })
+	eventually(t, "it serves", func() bool { return up.machine.Count() > before })
 }
 
 // stalling is a machine whose first snapshot is not staged before it may be.
@@ -183,7 +198,7 @@ func TestLogIsGivenBackThoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
 	<-s.begun
 	cut := up.group().Status().LastIndex
 	up.write(128)
-	eventually(t, "the log is cut behind the snapshot that is on its way", func() bool { return up.group().Status().FirstIndex > cut+1 })
+	up.writeUntilCut(cut + 1) // beyond the snapshot that is on its way
 	free()
 	eventually(t, "caught up", func() bool { return down.machine.Fingerprint() == up.machine.Fingerprint() })
 }
