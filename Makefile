@@ -19,8 +19,10 @@ RUNTESTS := $(GO) run ./cmd/internal/tidy/runtests -vet=off -ldflags='-s -w' -pa
 # Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
 test check lint lint-go macos race: export GOGC ?= 400
 
-# A profile guides the compiler of the binary (make profile), for which it compiles every package a second time. Lint and the tests beside the code do without.
-beside check lint lint-go race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off
+# A profile guides the compiler (make profile), which then compiles every package a second time.
+# make test saves that time, and the time for debug information. make interop and make failover
+# test the binary as it is released.
+test beside check lint lint-go race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
 # What is tested is what is released: a binary without C. That spares compiling C, too; the race detector alone needs it.
 export CGO_ENABLED ?= 0
@@ -70,7 +72,7 @@ check: lint-go ## the fast loop: lint of the main module and the tests beside th
 # Network, processors and waiting overlap: other languages' packages come while the tests beside the code are built and
 # run, and lint takes what the black-box tests leave of the processors, which mostly wait. What takes longest begins first.
 .PHONY: test
-test: ## everything that CI runs; a skipped test fails it
+test: ## the tests and the lint that CI runs; a skipped test fails it
 	@$(MAKE) --no-print-directory -j2 clients beside
 	@$(GO) list -export -test ./interop/... >/dev/null # or both of the next would compile them
 	@$(MAKE) --no-print-directory -j2 blackbox leisurely
@@ -96,7 +98,7 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 10 $(MAKE) --no-print-directory lint macos
+	@nice -n 10 $(MAKE) --no-print-directory lint
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos

@@ -81,7 +81,7 @@ func tlsConfig(o Options) (*tls.Config, error) {
 	return config, err
 }
 
-// token returns the content of the token file, or "" if none is set.
+// token returns the line of the token file, or "" if none is set.
 func (c *client) token() (string, error) {
 	if c.tokenFile == "" {
 		return "", nil
@@ -90,11 +90,16 @@ func (c *client) token() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--witness-token-file: %w", err)
 	}
-	token := strings.TrimSpace(string(b))
-	if token == "" || strings.ContainsFunc(token, unicode.IsControl) {
-		return "", fmt.Errorf("--witness-token-file: %s must hold exactly one line", c.tokenFile)
+	var lines []string
+	for line := range strings.Lines(string(b)) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			lines = append(lines, line)
+		}
 	}
-	return token, nil
+	if len(lines) != 1 || strings.ContainsFunc(lines[0], unicode.IsControl) {
+		return "", fmt.Errorf("--witness-token-file: %s must hold exactly one line besides comments (#)", c.tokenFile)
+	}
+	return lines[0], nil
 }
 
 // pair returns the two parts of a token of the given form, such as USER:PASSWORD.

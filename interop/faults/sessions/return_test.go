@@ -40,7 +40,7 @@ func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hasText(t, "how the former source comes back", string(out), "wound back to where its cluster was cut")
+	hasText(t, "how the former source comes back", string(out), "rewound to the promotion")
 	first.Without("--cluster")
 	follow := []string{"--link-source", links(serving), "--link-token-file", token}
 	if err := first.Start(append(follow, "--link-seed", "1")...); err != nil {

@@ -101,7 +101,7 @@ func TestALinkGetsItsCreditAndADrainEndsWithTheStream(t *testing.T) {
 	take(2, 10, 12)
 }
 
-func TestALinkHasFilterValuesAndIsToldThatThereAreNoExpressions(t *testing.T) {
+func TestALinkFiltersByValuesAndByAnExpression(t *testing.T) {
 	n, _ := alone(t, 200)
 	s := begin(t, n.URL(), nil)
 	w, err := s.NewSender(t.Context(), "/queues/s", nil)
@@ -111,10 +111,8 @@ func TestALinkHasFilterValuesAndIsToldThatThereAreNoExpressions(t *testing.T) {
 	for _, i := range []int{7, 42, 107, 142, 200} {
 		l.want(i, i+1)
 	}
-	_, err = s.NewReceiver(t.Context(), "/queues/s", &amqp10.ReceiverOptions{Filters: []amqp10.LinkFilter{amqp10.NewLinkFilter("sql", 0x120, "a = 1")}})
-	if err == nil || !strings.Contains(err.Error(), "amqp:not-implemented") {
-		t.Errorf("a link with an expression comes to %v", err)
-	}
+	must(t, w.Send(t.Context(), &amqp10.Message{Data: [][]byte{[]byte("201")}, ApplicationProperties: map[string]any{"a": 1}}, nil))
+	attach(t, s, "first", amqp10.ReceiverOptions{Filters: []amqp10.LinkFilter{amqp10.NewLinkFilter("sql-filter", 0x120, "a = 1")}}).want(201, 202)
 }
 
 func TestALinkHearsThatItsStreamIsDeleted(t *testing.T) {

@@ -61,6 +61,7 @@ var fileSettings = map[string]string{
 	"link-token-file": "token", "link-serve-token-file": "token", "link-fence-token-file": "fence",
 	"tls-cert": "cert", "tls-key": "key", "tls-ca": "cert", "admin-tls-cert": "cert", "admin-tls-key": "key", "admin-ca": "cert",
 	"peer-tls-cert": "cert", "peer-tls-key": "key", "peer-tls-ca": "cert", "link-tls-cert": "cert", "link-tls-key": "key", "link-tls-ca": "cert",
+	"witness-token-file": "token", "witness-tls-cert": "cert", "witness-tls-key": "key", "witness-tls-ca": "cert",
 }
 
 const password = "pä ss#1"
@@ -84,7 +85,7 @@ func cleanFiles(t *testing.T) map[string]string {
 func TestEverySettingThatNamesAFileHasItsKind(t *testing.T) {
 	printed := environment{}.ok(t, "serve", "--print-config")
 	for _, m := range regexp.MustCompile(`(?m)^(\S+-(file|cert|key|ca|definitions)):`).FindAllStringSubmatch(printed, -1) {
-		if fileSettings[m[1]] == "" {
+		if fileSettings[m[1]] == "" && m[1] != "pair-file" { // an invitation is generated, not edited
 			t.Errorf("%s is missing in fileSettings", m[1])
 		}
 	}
@@ -142,6 +143,7 @@ func settings(t *testing.T, files map[string]string, addresses []string) string 
 	for i, key := range []string{"admin", "link", "amqp", "amqps", "peer"} {
 		text += key + ": " + addresses[i] + "\n"
 	}
+	text += "witness: consul://" + addresses[1] + "/mq\n" // unused while failover is off
 	for key, kind := range fileSettings {
 		text += key + ": " + files[kind] + "\n"
 	}

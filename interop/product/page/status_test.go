@@ -125,6 +125,7 @@ func TestAStandbyIsNotGreenWhenItsPrimaryIsDead(t *testing.T) {
 	}
 	b.shows("Not possible")
 	b.press("", "Fail over")
+	b.shows("Type the primary's name to confirm")
 	b.fill("confirm", ask(b, chromedp.Evaluate[string](`document.querySelector("dialog[open] label").innerText.split(": ").pop()`)))
 	b.check("dialog-fail-over", oneLook(0))
 	b.confirm()
