@@ -124,6 +124,7 @@ func TestAStandbyIsNotGreenWhenItsPrimaryIsDead(t *testing.T) {
 		b.check("no-primary-"+place, oneLook(i))
 	}
 	b.shows("Not possible")
+	b.await("the primary counts as lost", func() bool { return !strings.Contains(b.text(), "The primary is still running") })
 	b.press("", "Fail over")
 	b.shows("Type the primary's name to confirm")
 	b.fill("confirm", ask(b, chromedp.Evaluate[string](`document.querySelector("dialog[open] label").innerText.split(": ").pop()`)))
