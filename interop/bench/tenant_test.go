@@ -79,12 +79,20 @@ var costlyInputs = []struct {
 		return err
 	}},
 	{"many links", func(x *noisy) error {
-		return x.session10(func(s *amqp10.Session) (err error) {
-			for i := 0; i < 1000 && err == nil; i++ { // a session has 1,024 handles
-				_, err = s.NewSender(x.ctx, "/queues/plain-0", nil)
-			}
-			return err
-		})
+		return x.attach(4000)
+	}},
+	{"borrowed authority", func(x *noisy) error {
+		return errors.Join(
+			x.parameter("shovel", `{"src-uri":"amqp://`+x.node.AMQP+`/%2F","src-queue":"quiet","dest-uri":"amqp:///noisy","dest-queue":"taken"}`),
+			x.parameter("federation-upstream", `{"uri":"amqp:///%2F","queue":"quiet"}`),
+			x.parameter("federation-upstream-set", `[{"upstream":"p","queue":"quiet"}]`))
+	}},
+	{"secrets and control characters", func(x *noisy) error {
+		x.bound("left\u202eright", "fanout", 1, nil, nil)
+		return errors.Join(
+			x.asPolicymaker(http.MethodGet, "/api/auth/hash_password/secret", ""),
+			x.parameter("federation-upstream", `{"uri":"amqps://`+x.node.AMQP+`?password=secret"}`),
+			x.parameter("federation-upstream", `{"uri":"amqps://`+x.node.AMQP+`?cacertfile=`+x.node.Data+`/missing"}`))
 	}},
 	{"many annotations", func(x *noisy) error {
 		m := &amqp10.Message{Annotations: amqp10.Annotations{}, Data: [][]byte{{1}}}
@@ -141,6 +149,47 @@ func (x *noisy) transaction(exchange string, count int, headers amqp091.Table) e
 func (x *noisy) policy(name, pattern string) error {
 	body, _ := json.Marshal(map[string]any{"pattern": pattern, "apply-to": "queues", "definition": map[string]int{"message-ttl": 60_000}})
 	return x.node.Put(x.ctx, "/api/policies/"+noisyVhost+"/"+name, string(body))
+}
+
+// asPolicymaker sends a request as a policymaker who has permissions only in the noisy vhost.
+func (x *noisy) asPolicymaker(method, path, body string) error {
+	err := errors.Join(
+		x.node.Put(x.ctx, "/api/users/maker", `{"password":"maker","tags":"policymaker"}`),
+		x.node.Put(x.ctx, "/api/permissions/"+noisyVhost+"/maker", `{"configure":".*","write":".*","read":".*"}`))
+	if err != nil {
+		return err
+	}
+	r, err := http.NewRequestWithContext(x.ctx, method, "http://maker:maker@"+x.node.Admin+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return err
+	}
+	if _ = answer.Body.Close(); answer.StatusCode >= http.StatusBadRequest {
+		return errors.New(answer.Status)
+	}
+	return nil
+}
+
+func (x *noisy) parameter(component, value string) error {
+	return x.asPolicymaker(http.MethodPut, "/api/parameters/"+component+"/"+noisyVhost+"/p", `{"value":`+value+`}`)
+}
+
+// attach holds so many links at once, 1,000 per connection: a session has 1,024 handles.
+func (x *noisy) attach(links int) error {
+	if links <= 0 {
+		return nil
+	}
+	return x.session10(func(s *amqp10.Session) error {
+		for range min(links, 1000) {
+			if _, err := s.NewSender(x.ctx, "/queues/plain-0", nil); err != nil {
+				return err
+			}
+		}
+		return x.attach(links - 1000)
+	})
 }
 
 // go-amqp cannot encode an array of described values. It sends a text of the same length, which
