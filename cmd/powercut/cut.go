@@ -124,6 +124,9 @@ func (c *cutter) undoBytes(dir string) error {
 		if d.IsDir() {
 			return c.undoBytes(path)
 		}
+		if !d.Type().IsRegular() { // such as the socket of a node
+			return nil
+		}
 		info, err := d.Info()
 		if err != nil {
 			return err

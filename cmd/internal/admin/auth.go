@@ -20,6 +20,10 @@ type callerKey struct{}
 // authenticated lets requests through that come with a good password or with a login of the web page.
 func (h *Handler) authenticated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if api.IsLocal(r.Context()) {
+			next.ServeHTTP(w, by(r, api.Whoami{Name: api.LocalCaller, Tags: api.Tags{api.TagAdministrator}}))
+			return
+		}
 		if !fromPage(r) && (r.Header.Get("Authorization") != "" || h.secretOf(r) == "") {
 			user, password, _ := r.BasicAuth() // who gives none is judged as nobody
 			if caller, ok := h.authenticate(w, r, user, password); ok {

@@ -54,13 +54,14 @@ type Program struct {
 
 // Dir is a locked data directory.
 type Dir struct {
-	fs       vfs.FS
-	path     string
-	lock     *os.File
-	program  Program
-	fresh    bool // there was no identity
-	changing sync.Mutex
-	identity Identity
+	fs        vfs.FS
+	path      string
+	lock      *os.File
+	program   Program
+	fresh     bool // there was no identity
+	listening bool // it has a socket
+	changing  sync.Mutex
+	identity  Identity
 }
 
 // ErrNoData is returned for a directory that no node has used.
@@ -253,8 +254,14 @@ func (d *Dir) Remove(name string) error {
 	return durable.Remove(d.fs, filepath.Join(d.path, name))
 }
 
-// Close releases the lock.
-func (d *Dir) Close() error { return d.lock.Close() }
+// Close removes the socket and releases the lock.
+func (d *Dir) Close() error {
+	if d.listening {
+		d.listening = false
+		_ = os.Remove(d.Path(SocketFile)) // the next Listen replaces it otherwise
+	}
+	return d.lock.Close()
+}
 
 // FS returns the file system. Everything in the directory is read and written through it.
 func (d *Dir) FS() vfs.FS { return d.fs }

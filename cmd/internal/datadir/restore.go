@@ -35,7 +35,7 @@ func OpenToRestore(fs vfs.FS, path string, by Program) (*Dir, error) {
 }
 
 // keptNames may exist in a directory that counts as empty.
-var keptNames = []string{lockFile, "lost+found"}
+var keptNames = []string{lockFile, SocketFile, "lost+found"}
 
 func (d *Dir) refuseOccupied() error {
 	names, err := d.fs.List(d.path)

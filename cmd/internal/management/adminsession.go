@@ -62,7 +62,7 @@ func (t *adminSession) signal() {
 // adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of refusal.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: make(chan struct{}, 1)}
-	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: adminSessionName})
+	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: api.IsLocal(ctx)})
 }
 
 // trusted is errand for what an administrator may have done in any vhost.

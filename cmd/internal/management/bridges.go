@@ -37,7 +37,7 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		return noVhost(vhost)
 	}
 	what := audit.Event{Event: "parameter_cleared", By: by, Vhost: vhost, Text: component + " " + name}
-	cmd := &entry.VhostParameter{Vhost: vhost, Component: component, Name: name, User: by}
+	cmd := &entry.VhostParameter{Vhost: vhost, Component: component, Name: name, User: actingUser(ctx, by)}
 	if value != nil {
 		if err := checkName("parameter name", name); err != nil {
 			return err

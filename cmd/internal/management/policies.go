@@ -70,7 +70,9 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 		return noVhost(cmd.Vhost)
 	}
 	var author []entry.Command
-	c.groups.View(home.Group, func(m *core.Machine) { err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, by, cmd) })
+	c.groups.View(home.Group, func(m *core.Machine) {
+		err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, actingUser(ctx, by), cmd)
+	})
 	if err != nil {
 		return err
 	}

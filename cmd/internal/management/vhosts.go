@@ -115,7 +115,7 @@ const descriptionBytesMax = 1024
 // PutVhost makes a vhost, or changes what is said of one. It answers once both groups have it; created says that it was not
 // there before.
 func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error) {
-	return c.putVhost(ctx, by, by, name, v)
+	return c.putVhost(ctx, by, actingUser(ctx, by), name, v)
 }
 
 // putVhost is PutVhost with the user who may do everything in a new vhost; "" for nobody.

@@ -96,6 +96,7 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 	} else {
 		n.admin = n.serveHTTP(protocolHTTPS, strictly(&n.adminHandler), n.adminTLS, n.shares.Admin)
 	}
+	n.socketServer = serveSocket(n)
 	n.metricsServer = n.serveHTTP(protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
 }
 

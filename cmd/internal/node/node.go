@@ -128,6 +128,7 @@ type Node struct {
 	bootstrapping atomic.Bool // the cluster is new and has no feature level yet
 	served        atomic.Bool // this process has served clients as a primary
 	metricsServer *http.Server
+	socketServer  *http.Server
 	draining      atomic.Bool
 	met           chan struct{} // closed when the cluster is first seen formed
 	meetOnce      sync.Once

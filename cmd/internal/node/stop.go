@@ -18,7 +18,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	go func() {
 		err := n.raft.Stop(ctx)
 		n.stop()
-		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.site.Close())
+		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.socketServer.Close(), n.site.Close())
 		n.background.Wait()
 		done <- errors.Join(err, n.release())
 	}()
@@ -49,7 +49,7 @@ func (n *Node) release() error {
 		_ = n.admin.Close() // of a node that did not come up, too
 	}
 	if n.metricsServer != nil {
-		_ = n.metricsServer.Close()
+		_, _ = n.metricsServer.Close(), n.socketServer.Close()
 	}
 	for _, l := range n.listeners {
 		_ = l.Close() // a server may have closed it

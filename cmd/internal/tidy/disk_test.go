@@ -13,7 +13,7 @@ var pastVFS = map[string]string{
 	"cmd/internal/certs":          "certstest: tests",
 	"cmd/internal/drill":          "a copy, which the next start throws away",
 	"cmd/internal/manual":         "tests",
-	"cmd/internal/datadir":        "the lock file, which has no content",
+	"cmd/internal/datadir":        "the lock file and the socket, which have no content",
 	"cmd/internal/surface":        "tests",
 	"cmd/loopback":                "tests",
 	"cmd/powercut":                "it is the file system whose power goes",
