@@ -243,6 +243,7 @@ func (c *mixed091) settle(x *mixed, channel uint16, y *taker) {
 		case requeue:
 			x.giveBack(h, how == "reject")
 		default:
+			h.failed++
 			x.deadLetter(h.from, h.stored, "rejected")
 		}
 	})

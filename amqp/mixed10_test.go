@@ -252,6 +252,9 @@ func (c *mixed10) settle(x *mixed, y *taker) {
 			switch {
 			case how == "accepted":
 			case how == "rejected" || modified.UndeliverableHere:
+				if how == "rejected" || modified.DeliveryFailed {
+					h.failed++
+				}
 				x.deadLetter(h.from, h.stored, "rejected")
 			default:
 				x.giveBack(h, modified.DeliveryFailed)

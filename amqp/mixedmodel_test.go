@@ -51,6 +51,8 @@ type stored struct {
 	expires       int64
 	redelivered   bool
 	failed        int
+	acquired      int  // requeues, failed or not
+	failedEarlier int  // in the queue that it died in
 	remarks       look // over 0-9-1 and over 1.0 alike
 	death         *death
 	waited        bool // an exchange has held it back
@@ -171,6 +173,9 @@ func (m *mixedModel) deadLetter(q *mixedQueue, x *stored, reason string) {
 	}
 	r := x.route()
 	letter := &stored{content: x.content, exchange: q.dead, key: x.key, rank: 2*m.step + 1, remarks: x.remarks, waited: x.waited}
+	if q.quorum {
+		letter.failedEarlier = x.failed
+	}
 	letter.death = &death{queue: q.name, reason: reason, at: m.now, exchange: x.exchange, keys: []any{x.key}, expiration: r.ttl, keyed: q.deadKey != ""}
 	letter.death.either = reason != "rejected" && q.limit > 0 && x.expires > 0 && x.expires <= m.now
 	for _, key := range r.copies {
@@ -185,6 +190,7 @@ func (m *mixedModel) deadLetter(q *mixedQueue, x *stored, reason string) {
 // giveBack returns a delivery to its place.
 func (m *mixedModel) giveBack(h holding, failed bool) {
 	h.redelivered = true
+	h.acquired++
 	if failed {
 		h.failed++
 	}
@@ -326,13 +332,16 @@ func (x *stored) seen(v10 bool, q *mixedQueue) look {
 	l, said := x.over091(), "headers."
 	if v10 {
 		l, said = x.over10(), "annotation "
-		l["first"], l["failed"] = fmt.Sprint(!x.redelivered && x.death == nil), fmt.Sprint(x.failed)
+		l["first"], l["failed"] = fmt.Sprint(!x.redelivered && x.death == nil), fmt.Sprint(x.failed+x.failedEarlier)
 		l["annotation x-exchange"], l["annotation x-routing-key"] = shown(x.exchange), shown(x.key)
 	} else {
 		l["redelivered"], l["exchange"], l["routing-key"] = fmt.Sprint(x.redelivered), x.exchange, x.key
 	}
 	if q.quorum && x.failed > 0 {
 		l[said+"x-delivery-count"] = shown(int64(x.failed))
+	}
+	if q.quorum && x.acquired > 0 {
+		l[said+"x-acquired-count"] = shown(int64(x.acquired))
 	}
 	if x.waited { // it does not wait again for who publishes what came
 		l[said+"x-delay"] = shown(-x.route().delay)

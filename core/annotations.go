@@ -36,6 +36,8 @@ type annotationData struct {
 	Waited      bool    // an exchange has held it back
 	Lowest      bool    // see rank
 	Spread      uint32  // copies that it has become by dying, since a client last rejected it; 0 for one
+
+	EarlierFailures uint32 // failed deliveries in the queues that it died in
 }
 
 // Death is how often a message left a queue for a reason, and how it was when it first did.
@@ -78,9 +80,12 @@ func (t *annotationData) code(c *rowCoder) {
 	c.strs(&t.BCC)
 	c.bytes(&t.Headers)
 	c.u8(&t.Priority)
-	spread := t.Spread != 0
-	if c.booleans(&t.Moved, &t.Waited, &t.Lowest, &spread); spread {
+	spread, failed := t.Spread != 0, t.EarlierFailures != 0
+	if c.booleans(&t.Moved, &t.Waited, &t.Lowest, &spread, &failed); spread {
 		c.u32(&t.Spread)
+	}
+	if failed {
+		c.u32(&t.EarlierFailures)
 	}
 	c.str(&t.Exchange)
 	c.boolean(&t.NewKey)
@@ -132,7 +137,7 @@ func (t *annotationData) steps() int { return t.size() / 4 }
 func (t *annotationData) equal(o *annotationData) bool {
 	return t.Key == o.Key && slices.EqualFunc(t.Deaths, o.Deaths, Death.equal) && t.Exchange == o.Exchange &&
 		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved && t.Waited == o.Waited && t.NewKey == o.NewKey && t.Priority == o.Priority && t.Lowest == o.Lowest && t.Spread == o.Spread &&
-		slices.Equal(t.CC, o.CC) && slices.Equal(t.BCC, o.BCC) && slices.Equal(t.Headers, o.Headers)
+		t.EarlierFailures == o.EarlierFailures && slices.Equal(t.CC, o.CC) && slices.Equal(t.BCC, o.BCC) && slices.Equal(t.Headers, o.Headers)
 }
 
 func (d Death) equal(o Death) bool {
@@ -276,13 +281,15 @@ func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 		t, said = q.vhost.annotations.of[r.Number], q.vhost.remarks.of[r.Number].in(q.ID)
 	}
 	failed, moved, waited := r.Flags>>countShift, t != nil && t.Moved, t != nil && t.Waited
-	if !moved && !waited && failed == 0 && said == nil {
+	acquired := m.acquired(q, r)
+	if !moved && !waited && failed == 0 && acquired == 0 && said == nil {
 		return nil
 	}
-	x := &Extra{Failed: failed, Counted: q.counts, Waited: waited, Remarks: said}
+	x := &Extra{Failed: failed, Acquired: acquired, Counted: q.counts, Waited: waited, Remarks: said}
 	if moved {
 		x.Moved, x.Exchange, x.RoutingKey, x.NewKey = true, t.Exchange, t.Key, t.NewKey
 		x.FirstQueue, x.FirstReason, x.Deaths = t.FirstQueue, reasonNames[t.FirstReason], t.Deaths
+		x.EarlierFailures = t.EarlierFailures
 	}
 	return x
 }

@@ -13,7 +13,8 @@ const remarksMax = 16 << 10
 
 type remarksRow struct {
 	sideRow
-	Said []said // one per queue
+	Said     []said     // one per queue
+	Releases []releases // by queue
 }
 
 type said struct {
@@ -41,6 +42,7 @@ func (t *remarksRow) code(c *rowCoder) {
 		c.u32(&t.Said[i].Queue)
 		c.bytes(&t.Said[i].Remarks)
 	}
+	t.codeReleases(c)
 }
 
 // in answers what is said of a message in a queue, nil for nothing.

@@ -23,10 +23,13 @@ type Extra struct {
 	Deaths      []Death // most recent first
 	Remarks     []byte  // a table: what consumers have said of it
 	Step        *Step   // of a traced message: nothing that its client sees
+
+	Acquired        uint32 // earlier deliveries from this queue, failed or not; 0 unless Counted
+	EarlierFailures uint32 // failed deliveries of a dead letter in the queues that it died in
 }
 
 // Render makes of a record what a client is to see: without its BCC header, and with what extra (nil for nothing) says:
-// the headers x-death, x-first-death-*, x-last-death-* and x-delivery-count as RabbitMQ writes them, the exchange and
+// the headers x-death, x-first-death-*, x-last-death-*, x-delivery-count and x-acquired-count as RabbitMQ writes them, the exchange and
 // key of a dead letter, which has lost its expiration, and consumers' remarks. The delay of a message that has waited is below 0: who publishes it
 // again with its headers does not have it wait again.
 func Render(r *message.Record, extra *Extra) { RenderWithin(r, extra, 0) }
@@ -135,6 +138,9 @@ func (x *Extra) headers(t message.Table, r *message.Record, p *message.Propertie
 	}
 	if x.Counted && x.Failed > 0 {
 		t = set(t, "x-delivery-count", int64(x.Failed))
+	}
+	if x.Acquired > 0 {
+		t = set(t, "x-acquired-count", int64(x.Acquired))
 	}
 	return t
 }

@@ -121,6 +121,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		return aReader
 	}
 	p := afterDeath(x, old)
+	p.EarlierFailures = m.failuresAtDeath(q, x, old)
 	routes := m.routeLetter(v, x, p, old, said)
 	m.deadLetterRoutes = routes[:0]
 	size := p.size()

@@ -37,6 +37,13 @@ func TestTasksLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/tasks.golden", now.String())
 }
 
+func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
+	letter, requeued := rowCoder{encoding: true}, rowCoder{encoding: true}
+	(&annotationData{Moved: true, Spread: 300, EarlierFailures: 301}).code(&letter)
+	(&remarksRow{Releases: []releases{{300, 301}}}).code(&requeued)
+	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
+}
+
 // Rows as they lie in the store: of every table one in which each field says something of its own. Their number is the store's.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
@@ -49,6 +56,10 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		seen[table] = true
 		o = reflect.New(reflect.TypeOf(o).Elem()).Interface().(object)
 		fields := slices.DeleteFunc(fieldsOf(row(o), ""), func(x rowField) bool {
+			if strings.HasSuffix(x.name, ".EarlierFailures") || strings.HasPrefix(x.name, ".Releases.") {
+				x.value.SetZero() // TestDeliveryCountsLookAsTheirFormatSays covers them
+				return true
+			}
 			return table == byte(tableBacklog) && slices.Contains(taskFields, x.name)
 		})
 		slices.SortStableFunc(fields, func(a, b rowField) int { return slices.Index(tails, a.name) - slices.Index(tails, b.name) })

@@ -50,7 +50,7 @@ func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 		"restart": restart, "leader": leader, "both": func(d *coretest.Driver) { leader(d); restart(d) },
 	} {
 		scripts := []string{
-			"arguments", "basics", "bindings", "confirms", "consumers", "deadletters", "delays", "exchangetypes", "fragments", "limits", "moves",
+			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters", "delays", "exchangetypes", "fragments", "limits", "moves",
 			"priorities", "queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a new leader is a use of the queues that expire without one, and gives sessions their time again

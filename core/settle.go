@@ -139,20 +139,23 @@ func (m *Machine) settleTag(h *channel, tag uint64, outcome entry.Outcome, gathe
 	switch outcome {
 	case entry.Released, entry.Modified:
 		m.giveBack(h, tag, outcome)
-	case entry.Rejected:
-		m.discard(h, tag)
+	case entry.Rejected, entry.Declined:
+		m.discard(h, tag, outcome)
 	default:
 		m.drop(h, tag)
 	}
 }
 
 // discard ends a delivery that was rejected without requeue, and dead-letters its message.
-func (m *Machine) discard(h *channel, tag uint64) {
+func (m *Machine) discard(h *channel, tag uint64, outcome entry.Outcome) {
 	r, q := m.takeFlight(h, tag)
 	m.settled(StepRejected, h, tag, &r.Ref, r.Queue)
 	if q == nil {
 		m.dispose(h.session.vhost, nil, &r.Ref)
 		return
+	}
+	if outcome == entry.Rejected && q.counts && m.header.guarded() {
+		countFailure(&r.Ref)
 	}
 	m.deadLetter(q, &r.Ref, reasonRejected)
 }
@@ -185,6 +188,9 @@ func (m *Machine) giveBack(h *channel, tag uint64, outcome entry.Outcome) {
 	if q.failedTooOften(&r.Ref) {
 		m.deadLetter(q, &r.Ref, reasonDeliveryLimit)
 		return
+	}
+	if outcome != entry.Modified {
+		m.countRelease(q, &r.Ref)
 	}
 	m.settled(StepReturned, h, tag, &r.Ref, r.Queue)
 	wait := q.retryAfter(r.Flags, outcome)

@@ -13,17 +13,18 @@ import (
 
 // Keys of annotations and headers that have a meaning to the broker.
 const (
-	keyExchange   = "x-exchange"
-	keyRoutingKey = "x-routing-key"
-	keyCopies     = "x-cc"
-	keyDeaths     = "x-opt-deaths"
-	keyDedup      = "x-opt-dedup-id" // for the broker: whoever publishes what it received must not repeat it
-	headerDeaths  = "x-death"
-	headerCount   = "x-delivery-count"
-	headerDelay   = "x-delay"
-	keyType       = "x-basic-type"
-	basicPrefix   = "x-basic-"
-	uuidPrefix    = "urn:uuid:"
+	keyExchange    = "x-exchange"
+	keyRoutingKey  = "x-routing-key"
+	keyCopies      = "x-cc"
+	keyDeaths      = "x-opt-deaths"
+	keyDedup       = "x-opt-dedup-id" // for the broker: whoever publishes what it received must not repeat it
+	headerDeaths   = "x-death"
+	headerCount    = "x-delivery-count"
+	headerAcquired = "x-acquired-count"
+	headerDelay    = "x-delay"
+	keyType        = "x-basic-type"
+	basicPrefix    = "x-basic-"
+	uuidPrefix     = "urn:uuid:"
 	// TypeSections is the type of a 0-9-1 message whose body is encoded sections of AMQP 1.0.
 	TypeSections = "amqp-1.0"
 )

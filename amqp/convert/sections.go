@@ -36,7 +36,7 @@ func Sections(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte 
 	if err := amqp10.ParseSections(r.Sections, &h); err != nil {
 		return append(dst, r.Sections...)
 	}
-	if h.MessageAnnotations == nil && d.Remarks == nil && !d.Read && !bytes.Contains(x.Headers, []byte(headerDeaths)) && !bytes.Contains(x.Headers, []byte(headerCount)) {
+	if h.MessageAnnotations == nil && d.Remarks == nil && !d.Read && !mayHaveHistory(x.Headers) {
 		dst = route(dst, r)
 	} else {
 		own, _ := parseMap("", h.MessageAnnotations)
@@ -81,11 +81,17 @@ func milliseconds(text []byte) (uint32, bool) {
 	return uint32(n), err == nil
 }
 
+// mayHaveHistory reports whether encoded headers may record deaths or earlier deliveries.
+func mayHaveHistory(headers []byte) bool {
+	return bytes.Contains(headers, []byte(headerDeaths)) || bytes.Contains(headers, []byte(headerCount)) ||
+		bytes.Contains(headers, []byte(headerAcquired))
+}
+
 // ofBroker are the headers by which the broker tells of a message's past, but for its deaths. A delay below 0 is over.
 func ofBroker(headers message.Table) (told message.Table) {
 	for _, f := range headers {
 		delay, _ := message.Integer(f.Value)
-		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == message.HeaderOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
+		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == headerAcquired || f.Key == message.HeaderOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
 			told = append(told, f)
 		}
 	}

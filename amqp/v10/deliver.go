@@ -164,7 +164,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	s.traced.Add(e, &s.record)
 	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag)}
 	if e.Extra != nil {
-		d.Failed, d.Remarks = e.Extra.Failed, e.Extra.Remarks
+		d.Failed, d.Remarks = e.Extra.Failed+e.Extra.EarlierFailures, e.Extra.Remarks
 		d.First = d.First && !e.Extra.Moved // a dead letter
 	}
 	if e.Resent && !o.resumed {

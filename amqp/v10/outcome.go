@@ -14,8 +14,9 @@ import (
 // outcome is what becomes of a delivery.
 type outcome struct {
 	entry.Outcome
-	until   int64  // when the message is there again, in Unix milliseconds
-	remarks string // what its client says of it, a table of AMQP 0-9-1
+	until    int64  // when the message is there again, in Unix milliseconds
+	remarks  string // what its client says of it, a table of AMQP 0-9-1
+	declined bool   // it is rejected, but the delivery has not failed
 }
 
 // releasedOutcome is that of deliveries whose source has no default-outcome.
@@ -86,7 +87,7 @@ func modified(list []byte) (how outcome, f *fault) {
 	}
 	switch {
 	case m.UndeliverableHere:
-		how.Outcome = entry.Rejected
+		how.Outcome, how.declined = entry.Rejected, !m.DeliveryFailed
 	case m.DeliveryFailed:
 		how.Outcome = entry.Modified
 	default:

@@ -252,6 +252,9 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	if untold := state == nil && x.Settled; f != nil || !terminal && !untold {
 		return f
 	}
+	if told.declined && r.session.Grant().Identified { // which implies the feature level
+		told.Outcome = entry.Declined
+	}
 	if x.Settled && t == nil && terminal && told.remarks == "" && !r.shared.readers.Any() {
 		r.settleRuns(s, x, told.Outcome)
 		return nil

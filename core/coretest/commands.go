@@ -214,7 +214,7 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 
 // settlement reads "ack 3", "ack 2..4", "ack 3 multiple" and the like. With until=1000 or a remark, arg:x-said=no, it is a Modify.
 func (l *line) settlement(ref entry.Ref) entry.Command {
-	outcomes := map[string]entry.Outcome{"ack": entry.Accepted, "reject": entry.Rejected, "release": entry.Released, "modify": entry.Modified}
+	outcomes := map[string]entry.Outcome{"ack": entry.Accepted, "reject": entry.Rejected, "release": entry.Released, "modify": entry.Modified, "decline": entry.Declined}
 	outcome, ok := outcomes[l.verb]
 	if !ok {
 		return nil

@@ -359,6 +359,12 @@ func extraText(e *core.Effect) string {
 	if x.Counted && x.Failed > 0 {
 		text += fmt.Sprintf(" failed %d", x.Failed)
 	}
+	if x.Acquired > x.Failed {
+		text += fmt.Sprintf(" acquired %d", x.Acquired)
+	}
+	if x.EarlierFailures > 0 {
+		text += fmt.Sprintf(" failed earlier %d", x.EarlierFailures)
+	}
 	remarks, _ := message.ParseTable(x.Remarks)
 	for _, f := range remarks {
 		text += fmt.Sprintf(" %s=%v", f.Key, f.Value)

@@ -277,6 +277,8 @@ const (
 	Rejected
 	Released
 	Modified
+	// Declined is Rejected without a failed delivery. It needs LevelGuards.
+	Declined
 	// ByNack beside Rejected says that it was 0-9-1's nack and not its reject. The machine tells them apart only where it
 	// refuses the command.
 	ByNack Outcome = 1 << 7

@@ -33,7 +33,6 @@ var declarations = []declaration{
 	{"`modified` outcome", `^(delivery|dead letter) delivery-count classic`, `^[1-9]`, `^0$`, false},
 	{"`modified` outcome", `^(delivery|dead letter) annotation classic x-opt`, `^\S+ \S`, `^none$`, false},
 	{"`modified` outcome", ` annotation quorum x-opt`, `^int32 1$`, `^int64 1$`, false},
-	{"Delivery count of a dead letter", `^dead letter( delivery-count|'s x-delivery-count) quorum`, `^(0|none)$`, `[1-9]\d*$`, false},
 	{"Argument types", `^queue.declare.*x-delivery-limit:1\b`, `^406 .*expected integer`, `^ok$`, true},
 	{"Placement arguments", `^queue.declare again .*x-(queue-leader-locator|quorum-initial-group-size)`, `^ok$`, `^406 `, false},
 	{"AMQP 1.0 header", `^1.0 to 0-9-1 Priority`, `^uint8 4$`, `^uint8 0$`, false},

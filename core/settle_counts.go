@@ -1,0 +1,77 @@
+package core
+
+import (
+	"math"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/internal/ready"
+)
+
+// A reference counts its failed deliveries in its flags, and has no bits left for the requeues that
+// were no failure. Those are counted in the message's remarks row, so only requeued messages pay.
+
+// releases counts how often a queue has taken a message back without a failure.
+type releases struct{ Queue, Count uint32 }
+
+func (t *remarksRow) codeReleases(c *rowCoder) {
+	n := uint64(len(t.Releases))
+	if !c.tail(n > 0 && t.Releases[0] != releases{}) {
+		return
+	}
+	if c.count(&n); !c.encoding {
+		t.Releases = make([]releases, n)
+	}
+	for i := range t.Releases {
+		c.u32(&t.Releases[i].Queue)
+		c.u32(&t.Releases[i].Count)
+	}
+}
+
+func (t *remarksRow) searchReleases(queue uint32) (at int, ok bool) {
+	return slices.BinarySearchFunc(t.Releases, queue, func(x releases, id uint32) int { return compare(x.Queue, id) })
+}
+
+// countRelease counts a requeue that was no failure, if the queue shows such counts to clients.
+func (m *Machine) countRelease(q *queue, r *ready.Ref) {
+	if !q.counts || !m.header.guarded() {
+		return
+	}
+	m.layMore(q.vhost, r, sideData{remarked: true})
+	t := q.vhost.remarks.of[r.Number]
+	at, ok := t.searchReleases(q.ID)
+	if !ok {
+		t.Releases = slices.Insert(t.Releases, at, releases{Queue: q.ID})
+	}
+	t.Releases[at].Count = addCounts(t.Releases[at].Count, 1)
+	m.steps += stepsLetter + len(t.Releases)/pointersMoved
+	m.touch(t)
+}
+
+// acquired returns how often a queue has taken a message back, with or without a failure. It
+// returns 0 if the queue does not count that.
+func (m *Machine) acquired(q *queue, r *ready.Ref) uint32 {
+	if !q.counts || !m.header.guarded() {
+		return 0
+	}
+	n := r.Flags >> countShift
+	if t := q.vhost.remarks.of[r.Number]; t != nil {
+		if at, ok := t.searchReleases(q.ID); ok {
+			n = addCounts(n, t.Releases[at].Count)
+		}
+	}
+	return n
+}
+
+// failuresAtDeath returns the failed deliveries that a dead letter takes along from queue q, which
+// may be nil, and from the queues before it.
+func (m *Machine) failuresAtDeath(q *queue, x *delayedRow, old *annotationData) (n uint32) {
+	if old != nil {
+		n = old.EarlierFailures
+	}
+	if q != nil && q.counts && m.header.guarded() {
+		n = addCounts(n, x.Flags>>countShift)
+	}
+	return n
+}
+
+func addCounts(a, b uint32) uint32 { return a + min(b, math.MaxInt32-a) }
