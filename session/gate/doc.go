@@ -17,7 +17,7 @@
 // after the policy was set becomes the synchronous one. If it lags for longer than the policy
 // allows, the gate is degraded until it catches up again. Nothing waits before a standby has caught
 // up once. With automatic failover the group's guard (entry.Guard) replaces these proposals, and a
-// vhost without a policy is in mode sync.
+// vhost without a policy is in mode sync. So is one whose policy the standby does not have yet.
 //
 // Guarantees: a channel's effects keep their order, and reach only the connection that they were
 // made for. All held effects of a vhost are released when it stops waiting. A held delivery keeps

@@ -65,6 +65,7 @@ type group struct {
 	mu       sync.Mutex
 	link     core.Link
 	confirms []core.Confirm
+	relaxed  map[string]position         // see consent.go
 	behind   map[string]bool             // vhosts whose replication lag is over their limit
 	modes    map[string]core.ConfirmMode // vhosts that wait at present
 	vhosts   map[uint64]string           // cache of the sessions' vhosts
@@ -212,6 +213,13 @@ func (g *group) applied() (p position) {
 	return p
 }
 
+// visible is applied, but includes an entry whose changes a View already shows.
+func (g *group) visible() position {
+	at := g.applied()
+	g.g.View(func(m *core.Machine) { at.index = max(at.index, m.Applying()) })
+	return at
+}
+
 // covered returns the synchronous standby's position. g.mu is held.
 func (g *group) covered() position {
 	x := g.gate
@@ -236,8 +244,9 @@ func (x *Gate) Refresh(id uint64) {
 // refresh rereads the group's policies and gate state.
 func (g *group) refresh() {
 	g.mu.Lock()
-	was := g.link
+	was, policies := g.link, g.confirms
 	g.g.View(func(m *core.Machine) { g.link, g.confirms = m.Link(), m.Confirms() })
+	g.noteRelaxed(policies)
 	g.set(g.gate.o.Now())
 	g.release()
 	leftOver := g.link.Guard.Off && g.link.Confirms != entry.GateOff // by failover; Decide turns it off
@@ -260,6 +269,9 @@ func (g *group) set(now time.Time) (changed bool) {
 	for _, c := range g.confirms {
 		if !g.holds(&c) {
 			continue
+		}
+		if _, unreplicated := g.relaxed[c.Vhost]; unreplicated {
+			c.Mode = core.ConfirmSync
 		}
 		if g.late(&c, now) {
 			behind[c.Vhost] = true
@@ -331,6 +343,9 @@ func (g *group) release() {
 	} else {
 		g.samples = slices.Delete(g.samples, 0, n)
 	}
+	if g.dropRelaxed(covered) {
+		g.set(g.gate.o.Now())
+	}
 	g.streams.release(covered, g.mode) // first: a client that has a confirm can read the message
 	g.releaseEffects(covered)
 	if g.released != nil {
@@ -347,8 +362,7 @@ func (x *Gate) Await(ctx context.Context, id uint64, vhost string) error {
 	if g == nil || !g.strict.Load() {
 		return nil
 	}
-	at := g.applied()
-	g.g.View(func(m *core.Machine) { at.index = max(at.index, m.Applying()) })
+	at := g.visible()
 	for {
 		released := g.nextRelease(vhost, at)
 		if released == nil {

@@ -42,6 +42,18 @@ type rig struct {
 
 func newRig(t *testing.T, policy ...any) *rig {
 	r := &rig{t: t, data: machine{coretest.New(t)}, system: machine{coretest.New(t)}, now: time.Unix(1_700_000_000, 0), leads: true}
+	r.start()
+	r.apply(r.data.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"}))
+	r.do(&entry.Attach{Vhost: "/"})
+	r.do(&entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q"}, &entry.ConfirmSelect{Ref: ref})
+	if len(policy) > 0 {
+		r.policy(policy...)
+	}
+	return r
+}
+
+// start gives the node a new gate, as a restart does.
+func (r *rig) start() {
 	r.gate = gate.New(gate.Options{
 		Groups: map[uint64]gate.Group{dataGroup: r.data}, System: r.system,
 		Dispatch: func(_ uint64, fx *core.Effects) { r.told = append(r.told, fx.List...) },
@@ -56,13 +68,6 @@ func newRig(t *testing.T, policy ...any) *rig {
 		Now:        func() time.Time { return r.now },
 		Changed:    func(_ uint64, s entry.GateState, _, _ string) { r.states = append(r.states, s) },
 	})
-	r.apply(r.data.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"}))
-	r.do(&entry.Attach{Vhost: "/"})
-	r.do(&entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q"}, &entry.ConfirmSelect{Ref: ref})
-	if len(policy) > 0 {
-		r.policy(policy...)
-	}
-	return r
 }
 
 func (r *rig) apply(fx []core.Effect) {
@@ -79,12 +84,14 @@ func (r *rig) publish() {
 	r.do(&entry.Publish{Ref: ref, Record: coretest.Record("", "q", nil, "body")})
 }
 
-func (r *rig) policy(fields ...any) {
+func (r *rig) policy(fields ...any) { r.setPolicy(false, fields...) }
+
+func (r *rig) setPolicy(operator bool, fields ...any) {
 	var t message.Table
 	for i := 0; i < len(fields); i += 2 {
 		t = append(t, message.Field{Key: fields[i].(string), Value: fields[i+1]})
 	}
-	r.apply(r.data.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: ".*", ApplyTo: "vhost", Definition: message.AppendTable(nil, t)}))
+	r.apply(r.data.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: ".*", ApplyTo: "vhost", Operator: operator, Definition: message.AppendTable(nil, t)}))
 }
 
 // pass lets time pass, with looks at it.

@@ -128,8 +128,8 @@ func (s *Site) report(live map[uint64]int) {
 	}
 	if first.SwitchState == core.SwitchAccepted {
 		p.Kind, p.NothingCanMissing = "planned", true
-	} else if f := s.failover.Status(); f != nil && s.failover.Automatic() {
-		p.Kind, p.NothingCanMissing = "automatic", len(f.LossyVhosts) == 0
+	} else if s.failover.Automatic() {
+		p.Kind, p.NothingCanMissing = "automatic", s.failover.Lossless()
 	}
 	for _, f := range s.follow.Followers() {
 		row := api.PromotionGroup{

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/core"
 )
 
 const (
@@ -58,6 +59,17 @@ func (d *Driver) Enabled() bool {
 func (d *Driver) Automatic() bool {
 	s := d.refresh()
 	return automatic(&s)
+}
+
+// Lossless reports whether every vhost is in mode sync, by the policies that are applied now.
+func (d *Driver) Lossless() bool {
+	lossy := false
+	for _, id := range d.o.Groups.Data() {
+		d.o.Groups.View(id, func(m *core.Machine) {
+			lossy = lossy || slices.ContainsFunc(m.GuardedConfirms(), func(c core.Confirm) bool { return c.Mode != core.ConfirmSync })
+		})
+	}
+	return !lossy
 }
 
 func automatic(s *failover.Site) bool { return !s.Standby && s.State.Won }
