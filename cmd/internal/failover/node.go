@@ -1,6 +1,9 @@
 package failover
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Fault is the reason why the witness cannot be used.
 type Fault uint8
@@ -153,8 +156,10 @@ func (n *Node) reaches(s *Site, now Time) bool {
 	return n.Fault == NoFault && within(n.Contact, s.State.Settings.Timeout(), now)
 }
 
+// stranded reports whether the site has been without the witness for waiveAfter. A new leader knows
+// its predecessor's last contact, but first tries its own path.
 func (n *Node) stranded(now Time) bool {
-	return n.Leads != 0 && now-max(n.Contact, n.Leads) >= waiveAfter
+	return n.Leads != 0 && now-n.Leads >= DefaultAfter && now-cmp.Or(n.Contact, n.Leads) >= waiveAfter
 }
 
 // Note returns this node's note for the other site.

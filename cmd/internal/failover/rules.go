@@ -63,6 +63,8 @@ func decidePrimary(s *Site, n *Node, now Time) Action {
 	switch {
 	case r.Generation > s.Generation && !s.Fenced: // Finish
 		return Action{Kind: FenceSelf, Record: r}
+	case s.Retracts(r) && n.reaches(s, now):
+		return write(s, n, s.Generation, entry.Guard{Number: top.Number})
 	case r.Generation > s.Generation, s.Stopped, !s.On():
 		return Action{}
 	case set.Paused && set.PausedUntil != 0 && s.Wall >= set.PausedUntil:

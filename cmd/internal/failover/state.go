@@ -150,6 +150,12 @@ func (s *Site) On() bool {
 	return s.State.Settings.Enabled
 }
 
+// Retracts reports whether failover was turned off without the witness, whose record r may still
+// let the standby take over. After `disable --force` that standby has given no waiver.
+func (s *Site) Retracts(r Record) bool {
+	return !s.Standby && !s.On() && s.owns(r) && r.Generation == s.Generation && r.Guard < s.top().Number
+}
+
 // owns reports whether a record names this cluster as the active one.
 func (s *Site) owns(r Record) bool { return r.Seq > 0 && r.Active == s.Cluster }
 

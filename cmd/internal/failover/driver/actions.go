@@ -134,7 +134,7 @@ func (d *Driver) read(ctx context.Context) (r failover.Record, version witness.V
 
 // poll reads the record on the leader.
 func (d *Driver) poll(ctx context.Context, s *failover.Site) {
-	if s.Term != 0 {
+	if _, n := d.snapshot(); s.Term != 0 && (s.On() || s.Retracts(n.Known)) {
 		ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout())
 		defer cancel()
 		d.read(ctx)

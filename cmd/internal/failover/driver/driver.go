@@ -120,7 +120,7 @@ func (d *Driver) Run(ctx context.Context) {
 		{d.observe, stepInterval, true},
 		{d.joinRace, shareInterval, true},
 		{d.act, stepInterval, true}, // a standby learns from a note that failover is enabled
-		{d.poll, readInterval, false},
+		{d.poll, readInterval, true},
 		{d.prove, shareInterval, false},
 		{d.share, shareInterval, false},
 		{d.readPolicies, time.Second, false},
