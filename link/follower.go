@@ -35,6 +35,7 @@ const (
 	backOffMax  = 5 * time.Second
 	haltedPause = 10 * time.Second
 	idlePause   = 50 * time.Millisecond // between checks of whether this node should read
+	handOver    = 4 * idlePause
 	// stallTimeout is how long forwarded entries may remain unapplied before they are read again.
 	// The leader, or the message to it, may have been lost.
 	stallTimeout = time.Second
@@ -64,6 +65,7 @@ type follower struct {
 	round []wire.Status // the status from each address in this round; 0 for none
 	tries int           // addresses tried in this round
 	pause time.Duration
+	led   time.Time // when this node was last seen leading the group
 
 	mu       sync.Mutex // guards the fields below
 	state    State
@@ -93,9 +95,13 @@ func (f *follower) run(ctx context.Context) {
 }
 
 // toRead reports whether this node should read the group: it is the leader, or the group has been
-// behind the primary for silentBefore.
+// behind the primary for silentBefore. A former leader continues for handOver, so that no confirm
+// waits until its successor has begun.
 func (f *follower) toRead(now Standing) bool {
-	return now.Leads || f.shared.view.behindFor(f.group, now.Position.Index) >= silentBefore
+	if now.Leads {
+		f.led = time.Now()
+	}
+	return time.Since(f.led) < handOver || f.shared.view.behindFor(f.group, now.Position.Index) >= silentBefore
 }
 
 // try reads once from one node of the primary, and updates the state.
