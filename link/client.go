@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/link/internal/tokenfile"
+	"github.com/understudy-mq/understudy/internal/tokenfile"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 

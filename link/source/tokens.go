@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/link/internal/tokenfile"
+	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
 // tokensMax is how many tokens a file may hold: the present one and, while it is being replaced, its successor.

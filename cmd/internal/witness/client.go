@@ -16,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/understudy-mq/understudy/internal/textfile"
+	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
 // answerBytesMax bounds an answer of the store.
@@ -90,12 +91,7 @@ func (c *client) token() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--witness-token-file: %w", err)
 	}
-	var lines []string
-	for line := range strings.Lines(string(b)) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			lines = append(lines, line)
-		}
-	}
+	lines := tokenfile.Parse(b)
 	if len(lines) != 1 || strings.ContainsFunc(lines[0], unicode.IsControl) {
 		return "", fmt.Errorf("--witness-token-file: %s must hold exactly one line besides comments (#)", c.tokenFile)
 	}

@@ -1,4 +1,5 @@
-// Package tokenfile reads the link's token files, the same way on the primary and on the standby.
+// Package tokenfile reads token files, the same way on the primary, on the standby and for the
+// witness.
 //
 // Guarantees: blank lines and lines that begin with # are never tokens.
 //
