@@ -69,8 +69,10 @@ func (t *Transport) incoming(conn net.Conn) {
 	if err == nil || t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 		return
 	}
-	if unsaid, say := t.knocking(h.From).tell(err, time.Now()); say {
-		t.opts.Logger.Warn("peer connection closed", "peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", unsaid)
+	failures, now := t.knocking(h.From), time.Now()
+	if unsaid, say := failures.tell(err, now); say {
+		t.opts.Logger.Log(t.ctx, failures.level(err, now), "peer connection closed",
+			"peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", unsaid)
 	}
 }
 

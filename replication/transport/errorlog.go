@@ -3,8 +3,10 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
+	"strings"
 	"sync"
 	"time"
 )
@@ -27,10 +29,11 @@ const (
 type errorLog struct {
 	begun time.Time // when the peer became known
 
-	mu     sync.Mutex
-	told   map[string]time.Time // by cause
-	unsaid int                  // failures since one was told
-	last   bool                 // whether the last word was of a failure
+	mu      sync.Mutex
+	told    map[string]time.Time // by cause
+	unsaid  int                  // failures since one was told
+	foreign time.Time            // when a refusal of another cluster was last logged
+	last    bool                 // whether the last word was of a failure
 }
 
 // tell says whether a failure is to be told, and how many before it were not.
@@ -49,6 +52,21 @@ func (x *errorLog) tell(err error, now time.Time) (unsaid int, say bool) {
 	x.told[c], x.last = now, true
 	unsaid, x.unsaid = x.unsaid, 0
 	return unsaid, true
+}
+
+// level returns the level at which to log a failure. The nodes of a rejoining site change their
+// cluster one after another, so a refusal of another cluster is a warning only if it lasts.
+func (x *errorLog) level(err error, now time.Time) slog.Level {
+	if !strings.HasSuffix(err.Error(), otherCluster) {
+		return slog.LevelWarn
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	before := x.foreign
+	if x.foreign = now; now.Sub(before) < 2*tellEvery {
+		return slog.LevelWarn
+	}
+	return slog.LevelInfo
 }
 
 // starting says that a failure is one of a peer that is not up yet.

@@ -3,7 +3,9 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -140,6 +142,15 @@ func TestRefusedPeerIsToldOfOnceWhereItKnocks(t *testing.T) {
 	eventually(t, "some attempts", func() bool { return knocks.Load() > 6 })
 	if n := strings.Count(b.logged(), "peer connection closed"); n != 1 {
 		t.Errorf("told %d times of %d attempts:\n%s", n, knocks.Load(), b.logged())
+	}
+}
+
+func TestARefusalOfAnotherClusterIsAWarningOnlyIfItLasts(t *testing.T) {
+	var x errorLog
+	refusal, now := fmt.Errorf("%w: refused: %s", errPeerRefuses, otherCluster), time.Now()
+	got := []slog.Level{x.level(ErrRefused, now), x.level(refusal, now), x.level(refusal, now.Add(tellEvery)), x.level(refusal, now.Add(time.Hour))}
+	if want := []slog.Level{slog.LevelWarn, slog.LevelInfo, slog.LevelWarn, slog.LevelInfo}; !slices.Equal(got, want) {
+		t.Errorf("the levels are %v, want %v", got, want)
 	}
 }
 

@@ -41,6 +41,9 @@ type Hello struct {
 // ErrRefused is what a refusal at the hello wraps.
 var ErrRefused = errors.New("refused")
 
+// otherCluster ends the refusal of another cluster's node. The peer receives it as text.
+const otherCluster = "this is normal for a moment during a rejoin; otherwise check the members' addresses"
+
 // errPeerRefuses is wrapped by a peer's refusal of this node's hello.
 var errPeerRefuses = errors.New("the peer reports")
 
@@ -87,7 +90,7 @@ func (t *Transport) validate(h *Hello) error {
 		return fmt.Errorf("%w: the peer has node id %d, as this node does: give each node a unique id", ErrRefused, h.From)
 	}
 	if own := t.opts.ClusterID(); own != "" && h.Cluster != "" && own != h.Cluster {
-		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s", ErrRefused, h.From, h.Cluster, own)
+		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s: %s", ErrRefused, h.From, h.Cluster, own, otherCluster)
 	}
 	if err := t.opts.Admit(*h); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)

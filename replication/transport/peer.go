@@ -137,7 +137,7 @@ func (p *pipe) log(err error) {
 		return
 	}
 	if unsaid, say := p.errorLog.tell(err, time.Now()); say {
-		p.t.opts.Logger.Warn("no connection to a peer", "peer", p.to, "error", err, "failures_before", unsaid)
+		p.t.opts.Logger.Log(p.t.ctx, p.errorLog.level(err, time.Now()), "no connection to a peer", "peer", p.to, "error", err, "failures_before", unsaid)
 	}
 }
 

@@ -121,6 +121,10 @@ func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
 		}
 		cause = cmp.Or(append(errs, cause)...)
 	}
+	if s.o.Keys.Applies(&s.o.Config) {
+		return nil, fmt.Errorf("cannot replicate from the new primary: %w. It must reach that site's link port, "+
+			"whose address --link-advertise sets there", cause)
+	}
 	return nil, fmt.Errorf("cannot replicate from the new primary: %w. It needs a token that may fence, in --link-token-file or else "+
 		"--link-fence-token-file, and can be given the addresses in --link-source", cause)
 }

@@ -207,9 +207,9 @@ func (p *progress) summary(complete bool, blocked, silent string) (state, reason
 	case blocked != "":
 		return api.RejoinBlocked, blocked
 	case p.Plan == nil && silent != "":
-		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable, refuses the token or runs an older version"
+		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable, refuses this cluster or runs an older version"
 	case p.Plan == nil:
-		return api.RejoinWaiting, "no fenced node of the former primary answers at --link-source"
+		return api.RejoinWaiting, "no fenced node of the former primary answers yet"
 	case !p.Started:
 		return api.RejoinRunning, fmt.Sprintf("node %d is rewinding or loading an initial snapshot", p.Plan.First)
 	}
