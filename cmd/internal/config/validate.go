@@ -219,8 +219,8 @@ func (c Config) checkLink(f *Faults) {
 }
 
 func (c Config) checkPairing(f *Faults) {
-	if c.PairFile != "" && (c.LinkSource != "" || c.LoadDefinitions != "") {
-		f.add("pair-file", "cannot be combined with --link-source or --load-definitions: the invitation names the primary, which has the definitions; remove one of them")
+	if c.PairFile != "" && c.LinkSource != "" {
+		f.add("pair-file", "cannot be combined with --link-source: the invitation names the primary; remove one of them")
 	}
 	if c.LinkAdvertise != "" {
 		if err := checkAddress(c.LinkAdvertise, true); err != nil {

@@ -26,6 +26,9 @@ func (n *Node) acceptInvitation(ctx context.Context) (err error) {
 	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
 		n.unattended = true
 	}
+	if n.cfg.PairFile != "" && n.dir.Fresh() && n.loader.pending.Swap(nil) != nil {
+		n.log.Info("--load-definitions is ignored at this start: a standby gets its definitions from the primary")
+	}
 	followPair(n)
 	return err
 }

@@ -213,6 +213,20 @@ func TestAStoppedNodeOfAPairIsRewoundWithItsKeys(t *testing.T) {
 	awaitStandby(t, second, start(t, first, "--link-seed", "1", "--link-source", source))
 }
 
+func TestBothSitesMayHaveTheSameDefinitionsFile(t *testing.T) {
+	parallel(t)
+	const queues = `{"queues":[{"name":"%s","vhost":"/","durable":true}]}`
+	file := write(t, fmt.Sprintf(queues, "first"))
+	first := start(t, site(t, 1, 0, "--load-definitions", file))
+	second := start(t, site(t, 1, 0, "--load-definitions", file), "--pair-file", invite(t, first))
+	awaitStandby(t, first, second)
+	succeed(t, second.Node(1), "link", "switchover")
+	second.KillAll()
+	start(t, second).KillAll()
+	must(t, os.WriteFile(file, fmt.Appendf(nil, queues, "orders"), 0o600))
+	wantOrders(t, start(t, second).Node(1), 0)
+}
+
 func TestTokensKeepWorkingOnAPairedLinkPort(t *testing.T) {
 	parallel(t)
 	token := write(t, "a token of the tests")
