@@ -102,6 +102,28 @@ groups:
           summary: "A failover can lose confirmed messages despite the link-confirm policy"
           remedy: "Restore replication."
 
+      - alert: UnderstudyNotProtected
+        expr: |
+          group by (cluster_id) (understudy_health and on (job, instance) understudy_link_protected == 0)
+            unless on (cluster_id) understudy_problem{problem=~"failover-paused|fenced"}
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Automatic failover is not possible for cluster {{ $labels.cluster_id }}"
+          remedy: "Run understudy link status, which begins with the reason. Restore the standby and the witness."
+
+      - alert: UnderstudyNotProtected
+        expr: |
+          group by (cluster_id) (understudy_health and on (job, instance) understudy_link_protected == 0)
+            unless on (cluster_id) understudy_problem{problem=~"failover-paused|fenced"}
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Automatic failover is not possible for cluster {{ $labels.cluster_id }}"
+          remedy: "Run understudy link status, which begins with the reason. Restore the standby and the witness."
+
       - alert: UnderstudySplitBrain
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="split-brain"})
         for: 10s
@@ -137,7 +159,7 @@ groups:
             problem!~"no-leader|node-silent|partition|not-ready|node-excluded|group-stalled|group-stopped|memory|disk",
             problem!~"read-only|clock-skew|cluster-time|primary-unreachable|standby-absent|link-refused|link-halted",
             problem!~"hold-running-out|standby-lagging|standby-unhealthy|primary-unhealthy|confirms-blocked|confirms-degraded",
-            problem!~"split-brain|fenced|lost-tail|bridge-down|bridge-waiting|bridge-set-aside|backup-stale"})
+            problem!~"exposed|split-brain|fenced|lost-tail|bridge-down|bridge-waiting|bridge-set-aside|backup-stale"})
         for: 1m
         annotations:
           summary: "Cluster {{ $labels.cluster_id }} has the problem {{ $labels.problem }}"

@@ -30,6 +30,30 @@ tests:
               remedy: "Free disk space or memory, or consume or purge queues."
       - {alertname: UnderstudyResourceAlarm, eval_time: 35s, exp_alerts: []}
 
+  - name: an unprotected pair raises a warning and then a critical alert, unless failover is paused
+    interval: 5s
+    input_series:
+      - {series: 'understudy_health{instance="a", cluster_id="exposed", verdict="ok"}', values: 0x80}
+      - {series: 'understudy_link_protected{instance="a"}', values: 0x69 1x10}
+      - {series: 'understudy_problem{instance="a", cluster_id="exposed", problem="exposed"}', values: 1x69 stale}
+      - {series: 'understudy_health{instance="b", cluster_id="paused", verdict="ok"}', values: 0x80}
+      - {series: 'understudy_link_protected{instance="b"}', values: 0x80}
+      - {series: 'understudy_problem{instance="b", cluster_id="paused", problem="failover-paused"}', values: 1x80}
+      - {series: 'understudy_health{instance="c", cluster_id="brief", verdict="ok"}', values: 1x80}
+      - {series: 'understudy_link_protected{instance="c"}', values: 1 0x3 1x75}
+      - {series: 'understudy_health{instance="d", cluster_id="without-failover", verdict="ok"}', values: 1x80}
+    promql_expr_test:
+      - expr: &unprotected count by (alertname, cluster_id, severity) (ALERTS{alertstate="firing", problem!="failover-paused"})
+        eval_time: 30s
+        exp_samples:
+          - {labels: '{alertname="UnderstudyNotProtected", cluster_id="exposed", severity="warning"}', value: 1}
+      - expr: *unprotected
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="UnderstudyNotProtected", cluster_id="exposed", severity="warning"}', value: 1}
+          - {labels: '{alertname="UnderstudyNotProtected", cluster_id="exposed", severity="critical"}', value: 1}
+      - {expr: *unprotected, eval_time: 6m, exp_samples: []}
+
   - name: each state raises exactly one alert
     interval: 5s
     input_series:
