@@ -13,9 +13,11 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -54,7 +56,12 @@ func TestCase01TheActiveSiteGoesDark(t *testing.T) {
 
 // mostlyWithin checks a time bound for 95 % of the failovers.
 func mostlyWithin(t *testing.T, times []time.Duration, bound float64) {
-	if slices.Sort(times); len(times) > 0 && times[(len(times)-1)*95/100] > seconds(bound) {
+	if len(times) == 0 {
+		return
+	}
+	slices.Sort(times)
+	n, most := len(times), times[(len(times)*95+99)/100-1]
+	if t.Logf("%d failovers: median %v, 95th percentile %v, longest %v", n, times[n/2], most, times[n-1]); most > seconds(bound) {
 		t.Errorf("more than 5 %% of the failovers took longer than %v: %v", seconds(bound), times)
 	}
 }
@@ -123,14 +130,25 @@ func TestCase03ACutLinkOrADeadStandbyOnlyPausesConfirms(t *testing.T) {
 	}
 }
 
+// inMemory puts the directories that a test makes afterwards on a tmpfs. All six nodes share one
+// disk, and a virtual one can stall a single fsync for longer than a bound of 100 ms.
+func inMemory(t *testing.T) {
+	harness.Binary(t) // it is built elsewhere
+	dir := t.TempDir()
+	check(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, ""))
+	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	t.Setenv("TMPDIR", dir)
+}
+
 func TestCase04TheWitnessIsDownAndThenTheStandbyDies(t *testing.T) {
+	inMemory(t)
 	r := pair(t, startEtcd)
 	l := r.startLoad("/", "q", false)
 	began := time.Now()
 	r.net.isolate(third, first, second)
 	r.awaitOutput(first, "(witness-silent,", "problems")
 	r.awaitOutput(second, "gave up automatic failover", "link", "status")
-	r.staysStandby(full(5*time.Minute, 35*time.Second) - time.Since(began))
+	r.staysStandby(full(5*time.Minute, 40*time.Second) - time.Since(began))
 	r.within("confirms pause without the witness", l.longestPause(began), 0.1+0.05) // and one round trip of the publisher
 	r.sites[second].KillAll()
 	r.within("confirms pause without the standby too", l.awaitConfirm(first, time.Now().Add(seconds(0.2))), 5)
@@ -175,10 +193,37 @@ func TestCase06APrimaryThatDiesWhileExposedIsReplacedOnlyByForce(t *testing.T) {
 }
 
 func TestCase07AFrozenPrimaryIsFencedWhenItResumes(t *testing.T) {
-	r := pair(t, startEtcd)
-	l := r.startLoad("/", "q", false)
+	for name, clock := range map[string]struct{ before, after string }{
+		"its clocks are an hour ahead":    {"1h", "1h"},
+		"its clocks are an hour behind":   {"-1h", "-1h"},
+		"its clocks are set back an hour": {"0s", "-1h"},
+		"its clocks jump an hour ahead":   {"0s", "1h"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, startEtcd, "", func(p party, o *harness.Options) {
+				if p == first {
+					o.Cuttable, o.Env = true, []string{"POWERCUT_FAULTS=1"}
+					place := o.NodeArgs
+					o.NodeArgs = func(n *harness.Node) []string { setClock(t, n, clock.before); return place(n) }
+				}
+			})
+			r.enable()
+			r.freezeAndResume(clock.after)
+		})
+	}
+}
+
+// setClock offsets the wall clock of a node that was started with POWERCUT_FAULTS.
+func setClock(t *testing.T, n *harness.Node, offset string) {
+	check(t, os.WriteFile(n.Data+".clock", []byte(offset), 0o600))
+}
+
+func (r *rig) freezeAndResume(clock string) {
+	t, l := r.t, r.startLoad("/", "q", false)
+	r.awaitProtected()
 	for _, n := range r.sites[first].Members() {
 		check(t, n.Pause())
+		setClock(t, n, clock)
 	}
 	paused := time.Now()
 	l.awaitConfirm(second, paused)
@@ -209,22 +254,23 @@ func TestCase09AFlappingLinkCausesNoFailoverAndFewExposures(t *testing.T) {
 	}
 }
 
+func (r *rig) setPolicy(vhost, definition string) error {
+	return r.node(first).Put(r.t.Context(), "/api/policies/"+url.PathEscape(vhost)+"/link", `{"pattern":".*","apply-to":"vhost","definition":`+definition+`}`)
+}
+
 func TestCase10ABoundedVhostLosesItsLagAndASyncVhostNothing(t *testing.T) {
 	r := pair(t, startEtcd)
 	const sync, bounded = `{"link-confirm":"sync","link-on-loss":"degrade(30s)"}`, `{"link-confirm":"bounded","link-max-lag":"1s"}`
-	setPolicy := func(ctx context.Context, vhost, definition string) error {
-		return r.node(first).Put(ctx, "/api/policies/"+url.PathEscape(vhost)+"/link", `{"pattern":".*","apply-to":"vhost","definition":`+definition+`}`)
-	}
 	for _, vhost := range []string{"a", "b", "bounded"} { // the third shares the group of the first vhost
 		check(t, harness.MakeVhost("http://"+r.node(first).Admin, vhost))
 	}
-	check(t, errors.Join(setPolicy(t.Context(), "/", sync), setPolicy(t.Context(), "bounded", bounded)))
+	check(t, errors.Join(r.setPolicy("/", sync), r.setPolicy("bounded", bounded)))
 	strict, lossy := r.startLoad("/", "q", false), r.startLoad("bounded", "q", false)
 	r.awaitOutput(first, "except up to link-max-lag of confirms in the vhosts bounded", "link", "status")
 	r.net.isolate(first, second, third)
 	cut := time.Now()
-	go func() { _ = setPolicy(t.Context(), "/", sync) }() // the answer waits for the standby
-	go func() { _ = setPolicy(t.Context(), "bounded", bounded) }()
+	go func() { _ = r.setPolicy("/", sync) }() // the answer waits for the standby
+	go func() { _ = r.setPolicy("bounded", bounded) }()
 	strict.awaitConfirm(second, cut)
 	strict.verify()
 	lossy.awaitConfirm(second, time.Now())
@@ -340,26 +386,6 @@ func TestCase13HAProxyAndConsulFollowTheActiveSite(t *testing.T) {
 	cut := time.Now()
 	awaitOnly(second)
 	r.within("both checkers have followed", time.Since(cut), 5)
-}
-
-func TestAPrimaryWithoutStandbyAndWitnessServesOnlyByForce(t *testing.T) {
-	r := pair(t, startEtcd)
-	l, standby := r.startLoad("/", "q", false), r.status(second).Cluster
-	r.sites[second].KillAll()
-	r.net.isolate(first, third)
-	r.awaitOutput(first, "reaches neither its standby nor the witness", "problems")
-	r.refuses(first, "--other-site "+standby, "link", "failover", "disable", "--force")
-	r.must(first, "link", "failover", "disable", "--force", "--other-site", standby)
-	l.awaitConfirm(first, time.Now())
-	r.net.heal()
-	r.restart(second)
-	r.await(second, "without failover", func(s status) bool { return s.Failover.Summary == "" && s.Role == "standby" })
-	r.enable()
-	r.must(first, "link", "failover", "disable")
-	r.sites[first].KillAll()
-	r.staysStandby(seconds(5))
-	r.restart(first)
-	l.verify()
 }
 
 var release = flag.String("release", "", "the binary of 0.2.0 (default: built from the repository)")

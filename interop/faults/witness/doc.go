@@ -7,7 +7,7 @@
 // loopback address and ends with its test.
 //
 // Not guaranteed: the time bounds on a busy host; -stretch multiplies them, and the failover
-// timeout. -long needs root and /dev/net/tun.
+// timeout. -long needs root and /dev/net/tun. Case 4 keeps its data on a tmpfs.
 //
 // Concurrency: the tests run one at a time.
 //

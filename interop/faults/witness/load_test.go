@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -35,6 +36,7 @@ type load struct {
 	confirms    []confirm
 	received    map[string]party // where a message was first delivered
 	unmarked    []string         // delivered again without the flag
+	marked      int              // deliveries that came again with the flag
 	connections int
 }
 
@@ -145,6 +147,8 @@ func (l *load) consume(ch *amqp.Channel, site party) {
 				l.received[id] = site
 			} else if !d.Redelivered && !l.stream {
 				l.unmarked = append(l.unmarked, id)
+			} else {
+				l.marked++
 			}
 		})
 		_ = d.Ack(false) // after a lost acknowledgement, the message comes again
@@ -203,14 +207,20 @@ func (l *load) verify() {
 		return nil
 	}))
 	l.locked(func() {
+		t.Logf("%d confirmed, 0 lost, %d duplicated, %d redelivered with the flag", len(l.confirms), len(l.unmarked), l.marked)
 		if len(l.unmarked) > 0 {
 			t.Errorf("delivered again without the flag: %v", l.unmarked)
 		}
-		turns := slices.CompactFunc(slices.Clone(l.confirms), func(a, b confirm) bool { return a.site == b.site })
-		if len(turns) > max(l.failovers, 1)+1 {
-			t.Errorf("a site confirmed after the other had taken over: %+v", turns)
-		}
+		wantTurns(t, l.confirms, max(l.failovers, 1))
 	})
+}
+
+// wantTurns checks that the confirming site changes no more often than there were failovers.
+func wantTurns(t *testing.T, confirms []confirm, failovers int) {
+	t.Helper()
+	if turns := slices.CompactFunc(slices.Clone(confirms), func(a, b confirm) bool { return a.site == b.site }); len(turns) > failovers+1 {
+		t.Errorf("a site confirmed after the other had taken over: %+v", turns)
+	}
 }
 
 // fill publishes numbered messages with a padding to a new queue, and waits for the confirms.

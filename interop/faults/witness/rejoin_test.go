@@ -111,7 +111,8 @@ func (r *rig) awaitRejoin(p party) {
 
 func TestOnePairSurvivesManyUnattendedFailoversAndRejoins(t *testing.T) {
 	r, random := pair(t, startEtcd), rand.New(rand.NewPCG(100, 35))
-	l := r.startLoad("/", "q", false)
+	check(t, harness.MakeVhost("http://"+r.node(first).Admin, "second")) // in another Raft group
+	loads := []*load{r.startLoad("/", "q", false), r.startLoad("second", "q", false)}
 	faults := []func(lost, other party){
 		func(lost, other party) { r.net.isolate(lost, other, third, clients) },
 		func(lost, other party) { r.net.isolate(lost, other, third) },
@@ -124,13 +125,20 @@ func TestOnePairSurvivesManyUnattendedFailoversAndRejoins(t *testing.T) {
 		time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
 		r.awaitProtected()
 		faults[round%len(faults)](lost, first+second-lost)
-		times = append(times, l.awaitConfirm(first+second-lost, time.Now()))
+		began := time.Now()
+		times = append(times, max(loads[0].awaitConfirm(first+second-lost, began), loads[1].awaitConfirm(first+second-lost, began)))
 		r.within("clients are served again", times[round], 12)
 		r.net.heal()
 		r.restart(lost)
 		r.awaitRejoin(lost)
 	}
-	l.failovers = *rounds
-	l.verify()
+	var confirms []confirm
+	for _, l := range loads {
+		l.failovers = *rounds
+		l.verify()
+		confirms = append(confirms, l.confirms...)
+	}
+	slices.SortFunc(confirms, func(a, b confirm) int { return a.at.Compare(b.at) })
+	wantTurns(t, confirms, *rounds)
 	mostlyWithin(t, times, 5)
 }

@@ -25,6 +25,7 @@ import (
 // store is a running witness. Each requires credentials.
 type store struct {
 	url, token string
+	args       []string // further arguments of the nodes
 	// deleteRecord removes the pair's record; only etcd has it.
 	deleteRecord func()
 }
@@ -107,22 +108,34 @@ func call(t *testing.T, method, url, body string, header ...string) (answer stri
 	return answer
 }
 
-func startEtcd(t *testing.T, host string) store {
-	address, p := ports(t, host, 2)
+func startEtcd(t *testing.T, host string) store { return etcdWith(t, host, "") }
+
+// etcdWith starts etcd. A certificate makes it demand mutual TLS from the nodes; it is its own
+// CA, and its key is in the file with the suffix .key.
+func etcdWith(t *testing.T, host, certificate string) store {
+	address, p := ports(t, host, 3)
 	url, peer := "http://"+address, "http://127.0.0.1:"+p[1]
-	serve(t, "etcd", nil, "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--bcrypt-cost", "4",
-		"--listen-client-urls", url, "--advertise-client-urls", url,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
+	s, listen, args := store{url: "etcd+" + url + "/mq", token: "root:" + secret}, url, []string(nil)
+	if certificate != "" {
+		secure := net.JoinHostPort(host, p[2])
+		s.url, listen = "etcd://"+secure+"/mq", url+",https://"+secure
+		s.args = []string{"--witness-tls-ca", certificate, "--witness-tls-cert", certificate, "--witness-tls-key", certificate + ".key"}
+		args = []string{"--client-cert-auth", "--trusted-ca-file", certificate, "--cert-file", certificate, "--key-file", certificate + ".key"}
+	}
+	serve(t, "etcd", nil, append(args, "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--bcrypt-cost", "4",
+		"--listen-client-urls", listen, "--advertise-client-urls", listen,
+		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)...)
 	login := `{"name":"root","password":"` + secret + `"}`
 	for _, step := range [][2]string{{"user/add", login}, {"user/grant", `{"user":"root","role":"root"}`}, {"enable", "{}"}} {
 		call(t, "POST", url+"/v3/auth/"+step[0], step[1])
 	}
-	return store{"etcd+" + url + "/mq", "root:" + secret, func() {
+	s.deleteRecord = func() {
 		_, token, _ := strings.Cut(call(t, "POST", url+"/v3/auth/authenticate", login), `"token":"`)
 		token, _, _ = strings.Cut(token, `"`)
 		key := base64.StdEncoding.EncodeToString([]byte("mq/record"))
 		call(t, "POST", url+"/v3/kv/deleterange", `{"key":"`+key+`"}`, "Authorization", token)
-	}}
+	}
+	return s
 }
 
 func startConsul(t *testing.T, host string) store {
