@@ -25,7 +25,7 @@ import (
 
 // At a cluster's first start, the definitions of --load-definitions are validated before anything
 // else, and copied into the data directory until they are loaded, so that a crash does not lose
-// them. Later starts load them again if they have changed. Errors are then logged, and do not stop
+// them. Later starts load them if they are new or have changed. Errors are then logged, and do not stop
 // the node.
 
 const (
@@ -99,7 +99,10 @@ func (l *loader) validate(load *toLoad) error {
 func (l *loader) takeChanged(load *toLoad) {
 	last, err := l.dir.ReadFile(loadedFile)
 	switch {
-	case errors.Is(err, os.ErrNotExist): // older versions loaded them only at the first start
+	case errors.Is(err, os.ErrNotExist) && l.dir.Identity().Version != "": // the setting is new
+		l.pending.Store(load)
+		return
+	case errors.Is(err, os.ErrNotExist): // 0.1.0 ran here last, and kept no record of loading them
 		l.log.Info("definitions are assumed to be loaded: they are loaded again when they change", "path", l.cfg.LoadDefinitions)
 		err = l.dir.Replace(loadedFile, []byte(load.hash))
 	case err == nil && string(last) == load.hash:

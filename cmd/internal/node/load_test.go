@@ -72,6 +72,18 @@ func TestALaterStartLoadsDefinitionsThatHaveChanged(t *testing.T) {
 	}
 }
 
+func TestDefinitionsAddedToAnExistingNodeAreLoadedAtItsNextStart(t *testing.T) {
+	t.Parallel() // it mostly waits
+	c := settings(t, 1)
+	n := start(t, c)
+	ready(t, n)
+	stop(t, n)
+	c.LoadDefinitions = definitionsFile(t, `{"queues":[{"name":"added","vhost":"/"}]}`)
+	n = start(t, c)
+	ready(t, n)
+	talk(t, n, []exchange{{"GET", "/api/queues/%2F/added", "", 200, ""}})
+}
+
 func TestEachFileOfAFolderOfDefinitionsIsLoaded(t *testing.T) {
 	c := settings(t, 1)
 	c.LoadDefinitions = t.TempDir()
