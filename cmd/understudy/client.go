@@ -135,6 +135,9 @@ func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte
 	if answer.StatusCode/100 != 2 {
 		return nil, c.refused(path, answer, text)
 	}
+	if len(text) > 0 && text[len(text)-1] != '\n' { // subcommands print responses as they are
+		text = append(text, '\n')
+	}
 	return text, nil
 }
 

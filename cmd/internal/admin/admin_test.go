@@ -50,6 +50,8 @@ func (f *fake) in(vhost string) []api.Queue {
 	}
 	return f.queues
 }
+func (f *fake) HeadTimestamp(_, _ string) *int64 { return nil }
+
 func (f *fake) Queue(vhost, name string, _ api.Ranges) (api.Queue, bool) {
 	for _, q := range f.in(vhost) {
 		if q.Name == name {
@@ -352,7 +354,7 @@ func TestMemberVerbs(t *testing.T) {
 		{"DELETE", "/api/cluster/members/2", "", "remove 2"},
 		{"DELETE", "/api/cluster/members/2?force=true", "", "remove 2 by force"},
 		{"POST", "/api/cluster/transfer-leader", `{"group":1,"id":2}`, "transfer 1 to 2"},
-		{"DELETE", "/api/connections/a%20-%3E%20b", "", "close a -> b: Closed via management API"},
+		{"DELETE", "/api/connections/a%20-%3E%20b", "", "close a -> b: Closed via management plugin"},
 	} {
 		f := &fake{}
 		if w := f.call(c.method, c.path, c.body); w.Code != 204 || len(f.calls) != 1 || f.calls[0] != c.call {

@@ -15,10 +15,12 @@ import (
 // answerBytes of a long answer are gathered before they are sent.
 const answerBytes = 64 << 10
 
-// answer writes a JSON body. An error while writing means that the caller is gone.
+// answer writes a JSON body. No newline follows it, because some tools compare the bytes. An error
+// while writing means that the caller is gone.
 func answer(w http.ResponseWriter, status int, body any) {
 	begin(w, status)
-	_ = json.NewEncoder(w).Encode(body)
+	text, _ := json.Marshal(body) // the API's types
+	_, _ = w.Write(text)
 }
 
 // begin writes what is ahead of a JSON body.
@@ -67,7 +69,18 @@ func oneLine(err error) string {
 // decode reads a JSON body into v; false if it has answered the caller already. As RabbitMQ does it looks at no field that it
 // does not know: its tools repeat there what the path says, and more.
 func decode(w http.ResponseWriter, r *http.Request, v any) bool {
-	return decodeWith(w, json.NewDecoder(r.Body), v)
+	var text json.RawMessage
+	if !decodeWith(w, json.NewDecoder(r.Body), &text) {
+		return false
+	}
+	if text == nil {
+		return true
+	}
+	err := jsontext.Unmarshal(text, v)
+	if err != nil {
+		unreadable(w, err)
+	}
+	return err == nil
 }
 
 // decodeStrictly is decode for bodies of our own making, where a field that is not known is a slip.

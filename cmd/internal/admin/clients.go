@@ -122,7 +122,7 @@ func closeReason(r *http.Request) string {
 	if reason := r.Header.Get("X-Reason"); reason != "" {
 		return reason
 	}
-	return "Closed via management API"
+	return "Closed via management plugin"
 }
 
 func (h *Handler) channels(w http.ResponseWriter, r *http.Request) {
@@ -142,7 +142,7 @@ func (h *Handler) channel(w http.ResponseWriter, r *http.Request) {
 			row.ConsumerDetails = append(row.ConsumerDetails, c)
 		}
 	}
-	answer(w, http.StatusOK, row)
+	answerRow(w, r, row)
 }
 
 func (h *Handler) consumers(w http.ResponseWriter, r *http.Request) {

@@ -96,13 +96,13 @@ func TestOnlyItsOwnerAndAdministratorsCloseAConnection(t *testing.T) {
 		status     int
 		calls      string
 	}{
-		{"a%20-%3E%20b", "administrator", 204, "close a -> b: Closed via management API"},
+		{"a%20-%3E%20b", "administrator", 204, "close a -> b: Closed via management plugin"},
 		{"a%20-%3E%20b", "monitoring", 403, ""},
-		{"c%20-%3E%20d", "policymaker", 204, "close c -> d: Closed via management API"},
-		{"none", "administrator", 404, "close none: Closed via management API"},
-		{"username/u", "administrator", 204, "close those of u: Closed via management API"},
+		{"c%20-%3E%20d", "policymaker", 204, "close c -> d: Closed via management plugin"},
+		{"none", "administrator", 404, "close none: Closed via management plugin"},
+		{"username/u", "administrator", 204, "close those of u: Closed via management plugin"},
 		{"username/u", "monitoring", 403, ""},
-		{"username/policymaker", "policymaker", 204, "close those of policymaker: Closed via management API"},
+		{"username/policymaker", "policymaker", 204, "close those of policymaker: Closed via management plugin"},
 	} {
 		f := &fake{vhost: "/"}
 		w := f.call("DELETE", "/api/connections/"+c.path, "", as(c.user))

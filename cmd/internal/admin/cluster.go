@@ -42,7 +42,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 			})
 		}
 	}
-	answer(w, http.StatusOK, o)
+	answerRow(w, r, o)
 }
 
 func (h *Handler) nodes(w http.ResponseWriter, r *http.Request) {

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 )
 
 // Definitions are all that a cluster has but for messages; vhost "" is the whole cluster.
@@ -48,9 +49,8 @@ func (h *Handler) definitionRoutes() router {
 func (h *Handler) exportDefinitions(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
 		begin(w, http.StatusOK)
-		e := json.NewEncoder(w)
-		e.SetEscapeHTML(false) // escapes could push a parameter's value over its limit at an import
-		_ = e.Encode(h.o.Definitions.Definitions(vhost))
+		// HTML escapes could push a parameter's value over its limit at an import.
+		_, _ = w.Write(jsontext.Marshal(h.o.Definitions.Definitions(vhost)))
 	}
 }
 

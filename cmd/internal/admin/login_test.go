@@ -109,7 +109,7 @@ func TestWithACookieChangesAreJSONFromThePageItself(t *testing.T) {
 
 func TestRabbitMQsFormsLogInOrLeadToThePage(t *testing.T) {
 	f, form := &fake{}, header("Content-Type", "application/x-www-form-urlencoded")
-	if w := f.call("POST", "/api/login", "username=monitoring&password=p", form); w.Code != 200 || w.Body.String() != "\"ok\"\n" || w.Header().Get("Set-Cookie") == "" {
+	if w := f.call("POST", "/api/login", "username=monitoring&password=p", form); w.Code != 200 || w.Body.String() != `"ok"` || w.Header().Get("Set-Cookie") == "" {
 		t.Errorf("a form: %d %v %s", w.Code, w.Header(), w.Body)
 	}
 	for method, body := range map[string]string{"POST": "preferred_auth_mechanism=basic", "GET": ""} {

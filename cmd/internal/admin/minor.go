@@ -49,7 +49,7 @@ func (h *Handler) minorRoutes() router {
 		{"GET", "/api/extensions", fixed([]any{})},
 		{"GET", "/api/feature-flags", fixed(featureFlags)},
 		{"PUT", "/api/feature-flags/{name}/enable", h.administrators(enableFeature)},
-		{"GET", "/api/deprecated-features", fixed([]any{})},
+		{"GET", "/api/deprecated-features", fixed(deprecatedFeatures)},
 		{"GET", "/api/deprecated-features/used", fixed([]any{})},
 		{"GET", "/api/auth", fixed(map[string]bool{"oauth_enabled": false})},
 		{"GET", "/api/auth/attempts/{node}", h.monitors(h.loginAttempts)},
@@ -122,6 +122,24 @@ var featureFlags = []api.FeatureFlag{
 
 func flag(name, desc string) api.FeatureFlag {
 	return api.FeatureFlag{Name: name, State: "enabled", Stability: "stable", ProvidedBy: "rabbit", Desc: desc}
+}
+
+// deprecatedFeatures lists the features that RabbitMQ deprecates, and whether they work here.
+var deprecatedFeatures = []api.DeprecatedFeature{
+	deprecated("amqp_address_v1", true, "AMQP 1.0 addresses in the format of RabbitMQ 3"),
+	deprecated("classic_queue_mirroring", false, "Mirroring keys in policies are ignored: every queue is replicated"),
+	deprecated("global_qos", true, "A prefetch limit for a whole channel"),
+	deprecated("management_metrics_collection", true, "Rates and samples in the HTTP API"),
+	deprecated("queue_master_locator", true, "The argument and the policy key are ignored: a queue is on every node"),
+	deprecated("ram_node_type", false, "Every node stores its state on disk"),
+	deprecated("transient_nonexcl_queues", true, "Queues that are neither durable nor exclusive"),
+}
+
+func deprecated(name string, permitted bool, desc string) api.DeprecatedFeature {
+	if permitted {
+		return api.DeprecatedFeature{Name: name, State: "permitted", Phase: "permitted_by_default", ProvidedBy: "rabbit", Desc: desc}
+	}
+	return api.DeprecatedFeature{Name: name, State: "denied", Phase: "removed", ProvidedBy: "rabbit", Desc: desc}
 }
 
 // enableFeature has nothing to do for what is always enabled.

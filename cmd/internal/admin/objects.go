@@ -114,7 +114,7 @@ func (h *Handler) bindingsBetween(w http.ResponseWriter, r *http.Request, toQueu
 func (h *Handler) bindingBetween(w http.ResponseWriter, r *http.Request, toQueue bool) {
 	if at, ok := h.bindingRef(w, r, toQueue); ok {
 		one(h, w, r, func(string) []api.Binding { return h.bindingsAt(r, at) },
-			func(b api.Binding) bool { return b.PropertiesKey == r.PathValue("properties") })
+			func(b api.Binding) bool { return b.PropertiesKey == api.ListedPropertiesKey(r.PathValue("properties")) })
 	}
 }
 
@@ -143,6 +143,6 @@ func (h *Handler) bind(w http.ResponseWriter, r *http.Request, toQueue bool) {
 
 func (h *Handler) unbind(w http.ResponseWriter, r *http.Request, toQueue bool) {
 	if at, ok := h.bindingRef(w, r, toQueue); ok {
-		made(w, true, h.o.Objects.Unbind(r.Context(), caller(r).Name, at, r.PathValue("properties")))
+		made(w, true, h.o.Objects.Unbind(r.Context(), caller(r).Name, at, api.ListedPropertiesKey(r.PathValue("properties"))))
 	}
 }

@@ -58,7 +58,7 @@ func list[T any](w http.ResponseWriter, r *http.Request, rows []T, name func(T) 
 func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], rows rowsOf[K, T]) {
 	if q.Get("page") == "" {
 		keys, _, _ := pick(func(string) bool { return true }, math.MaxInt)
-		answerRows(w, rows(keys), q.Get("columns"))
+		answerRows(w, rows(keys), columnsOf(q))
 		return
 	}
 	var gaveUp atomic.Bool
@@ -84,9 +84,9 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		return
 	}
 	keys = keys[min(from, len(keys)):min(from+page.ItemCount, len(keys))] // one may have gone meanwhile
-	items := make([]any, 0, len(keys))
+	items, selected := make([]any, 0, len(keys)), columnsOf(q)
 	for _, row := range rows(keys) {
-		item, err := chosen(row, q.Get("columns"))
+		item, err := chosen(row, selected)
 		if err != nil {
 			fail(w, http.StatusBadRequest, "bad_request", err.Error())
 			return
@@ -97,15 +97,25 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 	answer(w, http.StatusOK, page)
 }
 
+// answerRow writes one object, with only the columns that the query selects.
+func answerRow[T any](w http.ResponseWriter, r *http.Request, row T) {
+	item, err := chosen(row, columnsOf(r.URL.Query()))
+	if err != nil {
+		fail(w, http.StatusBadRequest, "bad_request", err.Error())
+		return
+	}
+	answer(w, http.StatusOK, item)
+}
+
 // answerRows answers the list of rows, encoding one at a time. One that JSON cannot say ends the answer, and spoils it.
-func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], columns string) {
+func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], selected columns) {
 	begin(w, http.StatusOK)
 	out := bufio.NewWriterSize(w, answerBytes)
 	var one bytes.Buffer
 	encoder := json.NewEncoder(&one)
 	ahead := "["
 	for _, row := range rows {
-		item, err := chosen(row, columns)
+		item, err := chosen(row, selected)
 		one.Reset()
 		if err != nil || encoder.Encode(item) != nil {
 			return
@@ -119,7 +129,7 @@ func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], columns st
 	if ahead == "[" {
 		_, _ = out.WriteString(ahead)
 	}
-	_, _ = out.WriteString("]\n")
+	_, _ = out.WriteString("]")
 	_ = out.Flush()
 }
 
@@ -155,22 +165,6 @@ func matcher(q url.Values, gaveUp *atomic.Bool) (func(string) bool, error) {
 func containing(part string) func(string) bool {
 	part = strings.ToLower(part)
 	return func(s string) bool { return strings.Contains(strings.ToLower(s), part) }
-}
-
-// chosen picks columns of a row, names with commas between them; "" leaves it as it is.
-func chosen[T any](row T, columns string) (any, error) {
-	if columns == "" {
-		return row, nil
-	}
-	b, err := json.Marshal(row)
-	if err != nil {
-		return nil, err
-	}
-	var object map[string]any
-	if err := json.Unmarshal(b, &object); err != nil {
-		return nil, err
-	}
-	return pick(object, columns), nil
 }
 
 // sorted sorts keys by the field of their rows that the query names, if it does; keys without a row are left out then.
@@ -261,21 +255,6 @@ func orderOf(q url.Values) int {
 	return 1
 }
 
-// field reads a dotted path.
-func field(o map[string]any, path string) any {
-	for {
-		head, rest, deeper := strings.Cut(path, ".")
-		if !deeper {
-			return o[head]
-		}
-		inner, ok := o[head].(map[string]any)
-		if !ok {
-			return nil
-		}
-		o, path = inner, rest
-	}
-}
-
 // compare orders numbers by size and all else as text; what a row lacks comes before that.
 func compare(a, b any) int {
 	if a == nil || b == nil {
@@ -294,34 +273,6 @@ func order(v any) int {
 		return 0
 	}
 	return 1
-}
-
-func pick(o map[string]any, columns string) map[string]any {
-	if columns == "" {
-		return o
-	}
-	out := make(map[string]any)
-	for _, c := range strings.Split(columns, ",") {
-		if v := field(o, c); v != nil {
-			put(out, c, v)
-		}
-	}
-	return out
-}
-
-// put sets a dotted path.
-func put(o map[string]any, path string, v any) {
-	head, rest, deeper := strings.Cut(path, ".")
-	if !deeper {
-		o[head] = v
-		return
-	}
-	inner, ok := o[head].(map[string]any)
-	if !ok {
-		inner = make(map[string]any)
-		o[head] = inner
-	}
-	put(inner, rest, v)
 }
 
 // cut answers the page of so many rows that q asks for, and which row is its first.

@@ -47,7 +47,7 @@ func one[T any](h *Handler, w http.ResponseWriter, r *http.Request, rows func(st
 	}
 	all := rows(vhost)
 	if i := slices.IndexFunc(all, is); i >= 0 {
-		answer(w, http.StatusOK, all[i])
+		answerRow(w, r, all[i])
 		return
 	}
 	notFound(w, r)
@@ -135,7 +135,13 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 	if q.Consumers > 0 {
 		row.ConsumerDetails = slices.DeleteFunc(h.state(r).Consumers(vhost), func(c api.Consumer) bool { return c.Queue.Name != q.Name })
 	}
-	answer(w, http.StatusOK, row)
+	if len(row.ConsumerDetails) == 1 && row.ConsumerDetails[0].Exclusive {
+		row.ExclusiveConsumerTag = &row.ConsumerDetails[0].ConsumerTag
+	}
+	if q.MessagesReady > 0 {
+		row.HeadMessageTimestamp = h.o.State.HeadTimestamp(vhost, q.Name)
+	}
+	answerRow(w, r, row)
 }
 
 // queueThere is the queue that the path names; false if there is none and the caller has been answered.

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -34,13 +33,13 @@ func TestABareListIsByteForByteWhatItWouldBeEncodedAsAWhole(t *testing.T) {
 		{"?sort=messages&sort_reverse=true&columns=name", some[1:], []any{map[string]any{"name": "c"}, map[string]any{"name": "a\""}}},
 		{"?disable_stats=true", some, basics},
 	} {
-		var want bytes.Buffer
-		if err := json.NewEncoder(&want).Encode(c.whole); err != nil {
+		want, err := json.Marshal(c.whole)
+		if err != nil {
 			t.Fatal(err)
 		}
 		w := (&fake{queues: slices.Clone(c.rows)}).call("GET", "/api/queues"+c.query, "")
-		if w.Code != 200 || w.Body.String() != want.String() {
-			t.Errorf("%q of %d queues: %d\n got %s\nwant %s", c.query, len(c.rows), w.Code, w.Body, &want)
+		if w.Code != 200 || w.Body.String() != string(want) {
+			t.Errorf("%q of %d queues: %d\n got %s\nwant %s", c.query, len(c.rows), w.Code, w.Body, want)
 		}
 	}
 }

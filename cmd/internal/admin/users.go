@@ -102,7 +102,7 @@ func (h *Handler) user(w http.ResponseWriter, r *http.Request) {
 		notFound(w, r)
 		return
 	}
-	answer(w, http.StatusOK, u)
+	answerRow(w, r, u)
 }
 
 func (h *Handler) putUser(w http.ResponseWriter, r *http.Request) {
@@ -167,7 +167,7 @@ func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) permission(w http.ResponseWriter, r *http.Request) {
 	all := h.o.Accounts.Permissions()
 	if i := slices.IndexFunc(all, func(p api.Permission) bool { return of(r, p.User, p.Vhost) }); i >= 0 {
-		answer(w, http.StatusOK, all[i])
+		answerRow(w, r, all[i])
 		return
 	}
 	notFound(w, r)
@@ -190,6 +190,10 @@ func (h *Handler) clearPermission(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) topicPermissions(w http.ResponseWriter, r *http.Request) {
 	if h.known(w, r) {
 		rows := slices.DeleteFunc(h.o.Accounts.TopicPermissions(), func(p api.TopicPermission) bool { return !of(r, p.User, p.Vhost) })
+		if len(rows) == 0 && r.PathValue("user") != "" && r.PathValue("vhost") != "" {
+			notFound(w, r)
+			return
+		}
 		list(w, r, rows, func(p api.TopicPermission) string { return p.User })
 	}
 }

@@ -212,6 +212,13 @@ type Queue struct {
 	MessagesPersistent uint64 `json:"messages_persistent"`
 	MemoryBytes        uint64 `json:"memory"` // that the queue takes, about
 	QueueBytes
+	QueueResidence
+	// ConsumerCapacity is 1 while consumers take messages at once, otherwise 0. ConsumerUtilisation
+	// is its older name.
+	ConsumerCapacity    float64 `json:"consumer_capacity"`
+	ConsumerUtilisation float64 `json:"consumer_utilisation"`
+	// IdleSince is absent while messages pass, and if none has passed since the node's start.
+	IdleSince string `json:"idle_since,omitempty"`
 	// Policy and OperatorPolicy are the names of those that count for it, null for none.
 	Policy         *string `json:"policy"`
 	OperatorPolicy *string `json:"operator_policy"`
@@ -245,11 +252,25 @@ type QueueBytes struct {
 	MessageBytesPersistent uint64 `json:"message_bytes_persistent"`
 }
 
+// QueueResidence counts the messages that are held in memory, or were moved out of it. All counts
+// are 0, because messages are read from the log. Monitoring tools expect the fields.
+type QueueResidence struct {
+	MessagesRAM               uint64 `json:"messages_ram"`
+	MessagesReadyRAM          uint64 `json:"messages_ready_ram"`
+	MessagesUnacknowledgedRAM uint64 `json:"messages_unacknowledged_ram"`
+	MessagesPagedOut          uint64 `json:"messages_paged_out"`
+	MessageBytesRAM           uint64 `json:"message_bytes_ram"`
+	MessageBytesPagedOut      uint64 `json:"message_bytes_paged_out"`
+}
+
 // QueueDetails is /api/queues/VHOST/NAME.
 type QueueDetails struct {
 	Queue
 	ConsumerDetails []Consumer `json:"consumer_details"`
 	May             []string   `json:"may"` // what the caller may do with it: configure, write, read
+	// HeadMessageTimestamp is the timestamp property of the first ready message, null for none.
+	HeadMessageTimestamp *int64  `json:"head_message_timestamp"`
+	ExclusiveConsumerTag *string `json:"exclusive_consumer_tag"` // null for none
 }
 
 // Exchange is one row of /api/exchanges.

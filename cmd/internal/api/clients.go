@@ -73,6 +73,16 @@ type FeatureFlag struct {
 	DocURL     string `json:"doc_url"`
 }
 
+// DeprecatedFeature is one row of /api/deprecated-features.
+type DeprecatedFeature struct {
+	Name       string `json:"name"`
+	State      string `json:"state"` // permitted or denied
+	Phase      string `json:"deprecation_phase"`
+	ProvidedBy string `json:"provided_by"`
+	Desc       string `json:"desc"`
+	DocURL     string `json:"doc_url"`
+}
+
 // Name is the body of PUT /api/cluster-name.
 type Name struct {
 	Name string `json:"name"`

@@ -144,7 +144,7 @@ func (l *federation) run(ctx context.Context, w *worker, attempt int) error {
 // runExchange has the upstream keep what is published there and wanted here in a queue of its own, and draws that.
 func (l *federation) runExchange(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.exchange, l.resource)
-	w.between(End{Protocol: amqp091, URI: at.String(), Exchange: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Exchange: l.resource})
+	w.between(End{Protocol: amqp091, URI: at.written, Exchange: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Exchange: l.resource})
 	to := l.outlet(w, &terminus{exchange: &l.resource})
 	if err := to.connect(ctx); err != nil {
 		return err
@@ -214,7 +214,7 @@ func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, ex
 // runQueue draws from the upstream's queue while a consumer here has nothing to do.
 func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.queue, l.resource)
-	w.between(End{Protocol: amqp091, URI: at.String(), Queue: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Queue: l.resource})
+	w.between(End{Protocol: amqp091, URI: at.written, Queue: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Queue: l.resource})
 	mood := func() Mood {
 		switch d := w.s.o.Look.Queue(w.bridge.Vhost, l.resource); {
 		case d.Consumers == 0:

@@ -3,6 +3,7 @@ package bridge
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"time"
 
@@ -164,11 +165,10 @@ func (x *definition) terminus(side, name string) terminus {
 	if side == "dest" {
 		e.annotations, e.applicationProperties = x.texts("dest-message-annotations"), x.texts("dest-application-properties")
 		e.properties = x.texts("dest-properties")
-		for key := range e.properties {
-			if _, known := properties10[key]; !known {
-				x.fault("Unrecognised terms [%q] in dest-properties", key)
-			}
-		}
+		maps.DeleteFunc(e.properties, func(key string, _ any) bool { // RabbitMQ ignores unknown keys
+			_, known := properties10[key]
+			return !known
+		})
 	}
 	return e
 }

@@ -17,6 +17,7 @@ type place struct {
 	vhost      string // "" where the URI names none
 	user       *url.Userinfo
 	secure     bool
+	written    string // the URI as it was written, without credentials and options
 	options
 }
 
@@ -53,6 +54,7 @@ func placeOf(u *url.URL) (place, error) {
 		return place{}, errors.New("it is not of the form amqp://USER:PASSWORD@HOST:PORT/VHOST")
 	}
 	p := place{user: u.User, secure: u.Scheme == "amqps", vhost: strings.TrimPrefix(u.Path, "/")}
+	p.written = u.Scheme + "://" + u.Host + u.EscapedPath()
 	if strings.Contains(strings.TrimPrefix(u.EscapedPath(), "/"), "/") {
 		return place{}, errors.New("write a slash in a vhost's name as %2F")
 	}

@@ -1,7 +1,6 @@
 package definitions
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -224,7 +223,7 @@ func (c *check) parameter(p api.Parameter) {
 	switch p.Component {
 	case api.ComponentOperatorPolicy:
 		var policy api.NewPolicy
-		if err := json.Unmarshal(p.Value, &policy); err != nil {
+		if err := jsontext.Unmarshal(p.Value, &policy); err != nil {
 			c.fault("parameters: operator policy '%s': %v", p.Name, jsontext.Explain(err))
 			return
 		}
@@ -256,7 +255,7 @@ func (c *check) bridge(p api.Parameter) {
 
 func (c *check) limits(p api.Parameter) {
 	var values map[string]int64
-	if err := json.Unmarshal(p.Value, &values); err != nil {
+	if err := jsontext.Unmarshal(p.Value, &values); err != nil {
 		c.fault("parameters: limits of vhost '%s': %v", p.Vhost, jsontext.Explain(err))
 		return
 	}

@@ -132,7 +132,7 @@ func (c *check) rehearse(w *Within) {
 	}
 	w.Objects = slices.DeleteFunc(w.Objects, func(cmd entry.Addressed) bool {
 		text := r.do(cmd)
-		if text == "" || !c.skip && c.follows(w.Vhost, cmd) {
+		if text == "" || !c.skip && (reserved(cmd) || c.follows(w.Vhost, cmd)) {
 			return text != ""
 		}
 		c.faulty[w.Vhost+called(cmd)] = true
@@ -140,6 +140,13 @@ func (c *check) rehearse(w *Within) {
 		c.fault("%s: %s", called(cmd), text)
 		return true
 	})
+}
+
+// reserved reports whether a command declares an exchange that only a broker may declare. Exports
+// list those of plugins, and RabbitMQ's import skips them.
+func reserved(cmd entry.Addressed) bool {
+	x, ok := cmd.(*entry.ExchangeDeclare)
+	return ok && generated(x.Name)
 }
 
 // follows says that a fault of a binding would follow from another: what it binds may be what could not be read, or is refused.

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Faults are all that is wrong with a file, each a line.
@@ -45,17 +46,23 @@ func lists(d *api.Definitions) map[string]func(json.RawMessage) error {
 		"parameters":        into(&d.Parameters),
 		"global_parameters": into(&d.GlobalParameters),
 		"policies":          into(&d.Policies),
-		"queues":            into(&d.Queues),
-		"exchanges":         into(&d.Exchanges),
+		"queues":            intoWith(&d.Queues, api.DefinedQueue{Durable: true}),
+		"exchanges":         intoWith(&d.Exchanges, api.DefinedExchange{Durable: true}),
 		"bindings":          into(&d.Bindings),
 	}
 }
 
 // into reads an entry of a list.
 func into[T any](to *[]T) func(json.RawMessage) error {
+	var zero T
+	return intoWith(to, zero)
+}
+
+// intoWith is into for entries whose missing keys have defaults.
+func intoWith[T any](to *[]T, defaults T) func(json.RawMessage) error {
 	return func(text json.RawMessage) error {
-		var x T
-		if err := json.Unmarshal(text, &x); err != nil {
+		x := defaults
+		if err := jsontext.Unmarshal(text, &x); err != nil {
 			return jsontext.Explain(err)
 		}
 		*to = append(*to, x)
@@ -124,6 +131,7 @@ func (f *File) read(vhost string, s Source) error {
 	if begin, _ := d.Token(); begin != json.Delim('{') {
 		return errors.New("line 1: definitions must be a JSON object with lists such as \"queues\": [...]")
 	}
+	firstUser := len(f.Users)
 	firstParameter, ours, hasLevel := len(f.Parameters), false, false
 	for d.More() {
 		key, err := d.Token()
@@ -149,10 +157,22 @@ func (f *File) read(vhost string, s Source) error {
 			f.faults.add("%s: %s: unknown section", place(begin), name)
 		}
 	}
+	f.nameOldHashes(firstUser)
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}
 	return nil
+}
+
+// nameOldHashes sets the algorithm of the MD5 hashes among the users from first on. Exports before
+// RabbitMQ 3.6.1 name no algorithm, and the oldest no version, so the length of the hash decides.
+func (f *File) nameOldHashes(first int) {
+	for i := first; i < len(f.Users); i++ {
+		u := &f.Users[i]
+		if u.HashingAlgorithm == "" && u.PasswordHash != nil && *u.PasswordHash != "" && auth.CheckHash(*u.PasswordHash, auth.AlgorithmMD5) == nil {
+			u.HashingAlgorithm = auth.AlgorithmMD5
+		}
+	}
 }
 
 // upgradeBridges rewrites the parameters from first on, which a version before feature level 3 has

@@ -24,6 +24,17 @@ func Decode(b []byte) map[string]any {
 	return plainTable(t)
 }
 
+// Listed is Decode for the arguments in listings, where RabbitMQ shows a void as "undefined".
+func Listed(b []byte) map[string]any {
+	arguments := Decode(b)
+	for key, value := range arguments {
+		if value == nil {
+			arguments[key] = "undefined"
+		}
+	}
+	return arguments
+}
+
 func plainTable(t message.Table) map[string]any {
 	out := make(map[string]any, len(t))
 	for _, f := range slices.Backward(t) { // of duplicate keys the first counts, as in the machine

@@ -90,7 +90,7 @@ func streamOf(s *core.StreamInfo) *api.Stream {
 }
 
 func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *core.QueueInfo) api.Queue {
-	arguments := jsontable.Decode(q.Arguments)
+	arguments := jsontable.Listed(q.Arguments)
 	kind, _ := arguments["x-queue-type"].(string)
 	if kind == "" {
 		kind = "classic"
@@ -118,6 +118,8 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *cor
 		SingleActiveConsumerTag: orNull(q.Active), MessageStats: c.rates.stats(now, spans.Rates, whose, afterTotals, passed[:]),
 	}
 	row.MessagesPersistent = row.Messages
+	row.ConsumerCapacity, row.ConsumerUtilisation = consumerCapacity(q), consumerCapacity(q)
+	row.IdleSince = c.rates.idleSince(now, whose[0], append(counts, passed[:]...))
 	if row.Node == "" {
 		row.State = "down"
 	}
@@ -150,7 +152,7 @@ func (c *Cluster) Exchanges(vhost string) []api.Exchange {
 	return gather(c, vhost, c.exchanges, func(x core.ExchangeInfo) api.Exchange {
 		return api.Exchange{
 			Name: x.Name, Vhost: x.Vhost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
-			Arguments: jsontable.Decode(x.Arguments), Policy: orNull(x.Policy), OperatorPolicy: orNull(x.OperatorPolicy),
+			Arguments: jsontable.Listed(x.Arguments), Policy: orNull(x.Policy), OperatorPolicy: orNull(x.OperatorPolicy),
 			MessageStats: c.rates.stats(now, api.Range{}, []subject{{"exchange", x.Vhost, x.Name}}, 0, exchangeCounts(&x.Counters)),
 		}
 	})
@@ -199,7 +201,7 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 		return api.Consumer{
 			Reading:     (*api.Reading)(x.Reading),
 			ConsumerTag: x.Tag, Queue: api.QueueRef{Name: x.Queue, Vhost: x.Vhost}, AckRequired: !x.NoAck, Exclusive: x.Exclusive,
-			PrefetchCount: x.Prefetch, Active: x.Active, ActivityStatus: status, Arguments: jsontable.Decode(x.Arguments), TimeoutMillis: x.TimeoutMillis,
+			PrefetchCount: x.Prefetch, Active: x.Active, ActivityStatus: status, Arguments: jsontable.Listed(x.Arguments), TimeoutMillis: x.TimeoutMillis,
 			ChannelDetails: api.ChannelRef{
 				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
 				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,

@@ -90,5 +90,5 @@ func TestEveryNodeListsAndClosesTheClientsOfAll(t *testing.T) {
 		})
 	}
 	talk(t, nodes[2], []exchange{{"DELETE", "/api/connections/" + urlPath(name), "", 204, ""}})
-	wantClosed(t, closed, "Closed via management API")
+	wantClosed(t, closed, "Closed via management plugin")
 }

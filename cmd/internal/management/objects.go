@@ -5,9 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
-	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
@@ -139,18 +137,12 @@ func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.Binding
 	return list[i], true
 }
 
-// propertiesKeyOf tells the bindings between the same two ends apart: the routing key, and a hash of the arguments where there
-// are any. (As in RabbitMQ's API, where the hash is another one; tools take the key from a listing.)
+// propertiesKeyOf returns a binding's properties key. RabbitMQ uses another hash; tools take the
+// key from a listing.
 func propertiesKeyOf(key string, arguments []byte) string {
-	switch {
-	case len(arguments) > 0:
-		sum := sha256.Sum256(arguments)
-		return escapeKey(key) + "~" + base64.RawURLEncoding.EncodeToString(sum[:16])
-	case key == "":
-		return "~"
+	if len(arguments) == 0 {
+		return api.PropertiesKey(key, "")
 	}
-	return escapeKey(key)
+	sum := sha256.Sum256(arguments)
+	return api.PropertiesKey(key, base64.RawURLEncoding.EncodeToString(sum[:16]))
 }
-
-// escapeKey writes a routing key as RabbitMQ does there, and keeps the tilde for what propertiesKeyOf says with it.
-func escapeKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E") }

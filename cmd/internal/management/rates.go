@@ -126,6 +126,9 @@ func (m *meter) stats(now time.Time, span api.Range, whose []subject, from int, 
 	for i, c := range counts {
 		rate := api.Rate{Rate: m.rate(stamp, base, whose, from+i, c)}
 		m.samples(&rate, stamp, span, whose, from+i)
+		if span.Step > 0 && len(rate.Samples) == 0 { // no step has ended yet, and tools read the first sample
+			rate.Samples = []api.Sample{{Sample: c.value, Timestamp: stamp}}
+		}
 		if !c.gauge {
 			out[c.name] = c.value
 		}

@@ -27,7 +27,7 @@ func TestAUsersConnectionsAreCountedAndClosedAtOnce(t *testing.T) {
 		t.Errorf("connections by user: %v", users)
 	}
 	adminCall(t, n, "DELETE", "/api/connections/username/app", "", 204)
-	wantClosed(t, closed, "Closed via management API")
+	wantClosed(t, closed, "Closed via management plugin")
 	eventually(t, "all of the user's are gone", func() bool { return n.Management().ConnectionsByUser(t.Context())["app"] == 0 })
 	select {
 	case err := <-other:

@@ -137,7 +137,7 @@ declare namespace api {
   }
   interface QueueWithTotals extends QueueBasics, QueueTotals {
   }
-  interface Queue extends QueueBasics, QueueTotals, QueueBytes, Partial<Stream> {
+  interface Queue extends QueueBasics, QueueTotals, QueueBytes, QueueResidence, Partial<Stream> {
     messages_details: Rate;
     messages_ready_details: Rate;
     messages_unacknowledged_details: Rate;
@@ -146,6 +146,9 @@ declare namespace api {
     dead_letters?: boolean;
     messages_persistent: number;
     memory: number;
+    consumer_capacity: number;
+    consumer_utilisation: number;
+    idle_since?: string;
     policy: string | null;
     operator_policy: string | null;
     effective_policy_definition: Record<string, any>;
@@ -169,9 +172,19 @@ declare namespace api {
     message_bytes_unacknowledged: number;
     message_bytes_persistent: number;
   }
+  interface QueueResidence {
+    messages_ram: number;
+    messages_ready_ram: number;
+    messages_unacknowledged_ram: number;
+    messages_paged_out: number;
+    message_bytes_ram: number;
+    message_bytes_paged_out: number;
+  }
   interface QueueDetails extends Queue {
     consumer_details: Consumer[];
     may: string[];
+    head_message_timestamp: number | null;
+    exclusive_consumer_tag: string | null;
   }
   interface Exchange {
     name: string;
@@ -409,6 +422,14 @@ declare namespace api {
     name: string;
     state: string;
     stability: string;
+    provided_by: string;
+    desc: string;
+    doc_url: string;
+  }
+  interface DeprecatedFeature {
+    name: string;
+    state: string;
+    deprecation_phase: string;
     provided_by: string;
     desc: string;
     doc_url: string;
