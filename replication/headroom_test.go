@@ -109,5 +109,6 @@ func TestAFullBatchGetsHeadroomOnlyWhileItsNodeLeads(t *testing.T) {
 				t.Errorf("leading %v: batch %d is %.9q, in %d bytes with headroom", g.lead != nil, i, b.commands, len(b.roomy))
 			}
 		}
+		s.applied(taken)
 	}
 }

@@ -287,7 +287,7 @@ func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSubmitter(func() {})
 		s.register(1, 0)
-		command := make([]byte, 64<<10)
+		command := make([]byte, bulkSubmitBytes/2)
 		accepted := 0
 		go func() {
 			for accepted < 4*windowBytes/len(command) && s.submit(command, 1, false) == nil { // bounded, should the bound not hold

@@ -32,6 +32,7 @@ type batch struct {
 	commands []byte
 	roomy    []byte // commands with headroom, as in forward; may be nil
 	n        int
+	bulk     int // bytes that count against the bulk window
 	sealed   time.Time
 	sent     int // number of times sent
 }
@@ -49,6 +50,7 @@ type submitter struct {
 	seq         uint64 // of the last batch sealed
 	open        []byte
 	openN       int
+	openBulk    int
 	urgent      bool // somebody waits for a command in open
 	later       *time.Timer
 	armed       bool    // the timer later is running
@@ -56,6 +58,7 @@ type submitter struct {
 	held        bool    // the sealed batches may wait for more
 	flying      int     // batches taken and unapplied
 	bytes       int     // of all unapplied commands
+	bulk        bulkWindow
 	woken       bool
 	free        [][]byte
 
@@ -70,12 +73,12 @@ func newSubmitter(wake func()) *submitter {
 	return s
 }
 
-// submit appends n encoded commands to the open batch. It blocks while windowBytes are unapplied.
+// submit appends n encoded commands to the open batch. It blocks while the window is full.
 // If later is set, the commands may wait for up to laterDelay.
 func (s *submitter) submit(commands []byte, n int, later bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.awaitRoom(len(commands)); err != nil {
+	if err := s.reserve(len(commands)); err != nil {
 		return err
 	}
 	if s.openN > 0 && (len(s.open)+len(commands) > 2*batchBytes || s.openN+n > batchCommands) {
@@ -83,7 +86,7 @@ func (s *submitter) submit(commands []byte, n int, later bool) error {
 	}
 	s.open = append(s.open, commands...)
 	s.openN += n
-	s.bytes += len(commands)
+	s.openBulk += bulkOf(len(commands))
 	if len(s.open) >= batchBytes || s.openN >= batchCommands {
 		s.seal()
 	}
@@ -103,7 +106,7 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 	roomy, commands := withHeadroom(pieces...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.awaitRoom(len(commands)); err != nil {
+	if err := s.reserve(len(commands)); err != nil {
 		return err
 	}
 	held := !s.urgent && !s.due() && len(s.sealed) < joinedHeld
@@ -111,8 +114,7 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 		s.seal()
 	}
 	s.seq++
-	s.sealed = append(s.sealed, batch{seq: s.seq, commands: commands, roomy: roomy, n: n, sealed: time.Now()})
-	s.bytes += len(commands)
+	s.sealed = append(s.sealed, batch{seq: s.seq, commands: commands, roomy: roomy, n: n, bulk: bulkOf(len(commands)), sealed: time.Now()})
 	if s.held = held; held {
 		s.arm()
 	}
@@ -120,10 +122,12 @@ func (s *submitter) submitJoined(pieces [][]byte, n int) error {
 	return nil
 }
 
-// awaitRoom waits until the window has room for bytes. s.mu is held.
-func (s *submitter) awaitRoom(bytes int) error {
-	losses := s.losses
-	for s.err == nil && s.bytes > 0 && s.bytes+bytes > windowBytes {
+// reserve waits until the windows have room for bytes, and takes that room. s.mu is held.
+func (s *submitter) reserve(bytes int) error {
+	losses, bulk := s.losses, bulkOf(bytes)
+	for s.err == nil && (s.bytes > 0 && s.bytes+bytes > windowBytes || bulk > 0 && s.bulk.full()) {
+		s.held = false // the rest of the body cannot come until these batches are applied
+		s.rouse()
 		s.room.Wait()
 	}
 	if s.err != nil {
@@ -132,6 +136,8 @@ func (s *submitter) awaitRoom(bytes int) error {
 	if s.losses != losses {
 		return ErrUnregistered
 	}
+	s.bytes += bytes
+	s.bulk.unapplied += bulk
 	return nil
 }
 
@@ -166,8 +172,8 @@ func (s *submitter) due() bool { return len(s.sealed) > 0 && !s.held }
 
 func (s *submitter) seal() {
 	s.seq++
-	b := batch{seq: s.seq, commands: s.open, n: s.openN, sealed: time.Now()}
-	s.open, s.openN, s.urgent, s.held = nil, 0, false, false
+	b := batch{seq: s.seq, commands: s.open, n: s.openN, bulk: s.openBulk, sealed: time.Now()}
+	s.open, s.openN, s.openBulk, s.urgent, s.held = nil, 0, 0, false, false
 	switch n := len(s.free); {
 	case len(b.commands) >= inPlaceBytes && cap(b.commands) <= bufferBytes && s.leads.Load():
 		// Copy it into its entry now, while it is in the CPU cache, and reuse the cached buffer.
@@ -209,11 +215,13 @@ func (s *submitter) applied(done []batch) {
 	if len(done) == 0 {
 		return
 	}
-	s.latency.Store(int64(time.Since(done[len(done)-1].sealed)))
+	now := time.Now()
+	s.latency.Store(int64(now.Sub(done[len(done)-1].sealed)))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, b := range done {
 		s.bytes -= len(b.commands)
+		s.bulk.applied(now, len(b.commands), b.bulk)
 		s.landed.Add(int64(len(b.commands)))
 		if b.sent <= 1 && b.roomy == nil && len(s.free) < buffersKept && cap(b.commands) <= bufferBytes {
 			s.free = append(s.free, b.commands[:0])
@@ -236,5 +244,6 @@ func (s *submitter) close(err error) {
 	defer s.mu.Unlock()
 	s.err, s.incarnation, s.losses = err, 0, s.losses+1
 	s.open, s.openN, s.urgent, s.sealed, s.flying, s.bytes, s.free = nil, 0, false, nil, 0, 0, nil
+	s.openBulk, s.bulk = 0, bulkWindow{}
 	s.room.Broadcast()
 }
