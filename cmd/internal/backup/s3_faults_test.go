@@ -19,8 +19,10 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // warnings counts the log lines that are written to it.
@@ -180,19 +182,24 @@ func TestEveryNodeShowsTheAgeOfTheLastBackupAlsoAfterARestart(t *testing.T) {
 	first, o := source(t)
 	settings := nodetest.Together(t, 2)
 	settings[0].Link, settings[0].LinkServeTokenFile = first.Link, first.LinkServeTokenFile
-	halt := func(n *node.Node) { // without a majority an orderly stop would wait in vain
+	halt := func(n *node.Node, c config.Config) { // without a majority an orderly stop would wait in vain
 		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 		defer cancel()
-		if !stopped(n) {
-			_ = n.Stop(ctx)
+		if stopped(n) {
+			return
 		}
+		_ = n.Stop(ctx)
+		nodetest.Eventually(t, "the node has released its directory", func() bool { // Stop may return earlier
+			dir, err := datadir.Open(nil, c.Data, datadir.Program{Level: entry.Level})
+			return err == nil && dir.Close() == nil
+		})
 	}
 	launch := func(c config.Config) *node.Node {
 		n, err := node.Start(t.Context(), options(t, c))
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { halt(n) })
+		t.Cleanup(func() { halt(n, c) })
 		return n
 	}
 	knows := func(n *node.Node) bool { return n.Management().Cluster().BackupAge != nil }
@@ -206,8 +213,8 @@ func TestEveryNodeShowsTheAgeOfTheLastBackupAlsoAfterARestart(t *testing.T) {
 	if _, metrics := nodetest.Ask(t, other, "/metrics"); !strings.Contains(metrics, "\nunderstudy_backup_age_seconds ") || strings.Contains(metrics, "backup_age_seconds +Inf") {
 		t.Error("the metric has no age")
 	}
-	halt(other)
-	halt(asked)
+	halt(other, settings[1])
+	halt(asked, settings[0])
 	if !knows(launch(settings[1])) {
 		t.Error("a restart forgets the backup")
 	}

@@ -50,6 +50,7 @@ func TestQueuesAreSortedByTheirNumbersAsByTheirRows(t *testing.T) {
 		}
 	}
 	eventually(t, "rates are there", func() bool {
+		send(t, client, "q0", "x") // the first sample may have counted all earlier messages
 		_, text := ask(t, n, "/api/queues?sort=message_stats.publish_details.rate&sort_reverse=true&page=1&page_size=1&columns=message_stats.publish_details.rate")
 		return !strings.Contains(text, `"rate":0}`)
 	})
