@@ -48,9 +48,17 @@ trace: build ## one message's way over the death of its consumer's node, as Open
 	bin/understudy demo --trace
 
 .PHONY: lint
-lint: lint-go ## lint every Go module and all JavaScript, Python and shell files
+lint: lint-go lint-modules lint-scripts ## lint every Go module and all JavaScript, Python and shell files
+
+.PHONY: lint-scripts
+lint-scripts:
 	@$(MAKE) --no-print-directory clients FOR=lint
-	@for what in shell python javascript modules; do echo "lint $$what"; GO=$(GO) .ci/lint/run $$what; done
+	@for language in shell python javascript; do echo "lint $$language"; .ci/lint/run $$language; done
+
+# These modules use the main module's versions of common dependencies, which are then compiled once.
+.PHONY: lint-modules
+lint-modules:
+	GO=$(GO) .ci/lint/run modules
 
 .PHONY: lint-go
 lint-go:
@@ -69,13 +77,17 @@ UNTAGGED = $$(git grep -l '^//go:build !' -- '*.go' | xargs -n1 dirname | sort -
 check: lint-go ## the fast loop: lint of the main module and the tests beside the code
 	$(RUNTESTS) -timeout 10m $$($(PACKAGES) | grep -v /interop)
 
-# Network, processors and waiting overlap: other languages' packages come while the tests beside the code are built and
-# run, and lint takes what the black-box tests leave of the processors, which mostly wait. What takes longest begins first.
+# Downloads, compiling and waiting overlap. Other languages' packages are installed while the unit tests run, and lint
+# uses the processor time that the black-box tests leave idle. The slowest packages start first.
 .PHONY: test
 test: ## the tests and the lint that CI runs; a skipped test fails it
-	@$(MAKE) --no-print-directory -j2 clients beside
+	@$(MAKE) --no-print-directory -j2 installs beside
 	@$(GO) list -export -test ./interop/... >/dev/null # or both of the next would compile them
 	@$(MAKE) --no-print-directory -j2 blackbox leisurely
+
+.PHONY: installs
+installs: clients
+	@$(MAKE) --no-print-directory lint-scripts
 
 .PHONY: beside
 beside:
@@ -98,7 +110,7 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 10 $(MAKE) --no-print-directory lint
+	@nice -n 19 $(MAKE) --no-print-directory -j1 lint-go lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos
