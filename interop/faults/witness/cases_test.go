@@ -274,14 +274,11 @@ func TestCase10ABoundedVhostLosesItsLagAndASyncVhostNothing(t *testing.T) {
 	strict.awaitConfirm(second, cut)
 	strict.verify()
 	lossy.awaitConfirm(second, time.Now())
-	lossy.stop()
-	check(t, harness.Await(harness.Patience, func(context.Context) error {
-		lost := lossy.missing()
-		if n := len(lost); n > 0 && lost[n-1].at.Sub(lost[0].at) > time.Second+seconds(0.2) {
-			return fmt.Errorf("the bounded vhost lost the confirms from %v to %v", lost[0].at, lost[n-1].at)
-		}
-		return nil
-	}))
+	alone := lossy.confirmedSince(first, cut)
+	if len(alone) < 2 {
+		t.Fatal("the bounded vhost waited like a sync one")
+	}
+	r.within("the bounded vhost confirms alone", alone[len(alone)-1].at.Sub(alone[0].at), 1)
 }
 
 func TestCase11APauseAllowsNoFailoverAndASwitchoverNeedsNoWitness(t *testing.T) {

@@ -4,6 +4,7 @@ package witness
 
 import (
 	"os/exec"
+	"slices"
 	"testing"
 	"time"
 
@@ -55,6 +56,9 @@ func TestNoCommandMakesAnIsolatedPrimaryConfirmAlone(t *testing.T) {
 			weaken(r)
 			l.awaitConfirm(second, cut)
 			r.awaitOutput(second, `"nothing_can_be_missing":true`, "link", "promote", "--json")
+			if alone := l.confirmedSince(first, cut); len(alone) > 1 { // one may have been under way
+				t.Errorf("the isolated primary confirmed %d messages", len(alone))
+			}
 			l.verify()
 		})
 	}
@@ -65,9 +69,10 @@ func TestAPromotionReportsThatAReplicatedPolicyAllowsLoss(t *testing.T) {
 	l := r.startLoad("/", "q", false)
 	check(t, r.setPolicy("/", `{"link-confirm":"async"}`))
 	r.net.isolate(first, second, third)
-	l.awaitConfirm(second, time.Now())
+	cut := time.Now()
+	l.awaitConfirm(second, cut)
 	r.awaitOutput(second, `"nothing_can_be_missing":false`, "link", "promote", "--json")
-	if len(l.missing()) == 0 {
+	if len(l.confirmedSince(first, cut)) < 2 {
 		t.Error("the primary confirmed nothing alone")
 	}
 }
@@ -104,4 +109,13 @@ func TestAStandbyThatReturnsAfterAForcedDisableDoesNotTakeOver(t *testing.T) {
 	r.awaitOutput(second, "the primary confirms without waiting for this standby", "link", "status")
 	r.staysStandby(seconds(6))
 	l.verify()
+}
+
+// confirmedSince returns a site's confirms after a time. Unlike missing, it includes those of
+// messages that the same site has delivered.
+func (l *load) confirmedSince(site party, since time.Time) (list []confirm) {
+	l.locked(func() {
+		list = slices.DeleteFunc(slices.Clone(l.confirms), func(c confirm) bool { return c.site != site || !c.at.After(since) })
+	})
+	return list
 }
