@@ -307,12 +307,18 @@ func (g *group) holds(c *core.Confirm) bool {
 		(g.link.Confirms == entry.GateUp || g.link.Confirms == entry.GateDegraded && c.Degrade < 0)
 }
 
+// lagSlack is how much longer the lag can be than measured: Decide notices both an entry and its
+// age only at its next call. Under an odd guard the limit bounds a loss, so it applies that earlier.
+const lagSlack = 200 * time.Millisecond
+
 // late reports whether the replication lag exceeds a vhost's limit. Once it has, it must fall to
 // half the limit, so that publishers are not blocked and unblocked at every check.
 func (g *group) late(c *core.Confirm, now time.Time) bool {
 	bound := time.Duration(c.MaxLag) * time.Millisecond
 	if g.behind[c.Vhost] {
 		bound /= 2
+	} else if g.link.Guard.Holds() {
+		bound -= min(lagSlack, bound/2)
 	}
 	return g.lag(now) > bound
 }

@@ -41,9 +41,9 @@ func TestUnderAnOddGuardAnAsyncVhostConfirmsUntilItsLagIsTooLong(t *testing.T) {
 	r.hear()
 	r.publish()
 	r.wantHeard("within the bound", core.EffectConfirmed)
-	r.pass(2 * time.Second)
+	r.pass(time.Second)
 	r.publish()
-	r.wantHeard("beyond the bound")
+	r.wantHeard("at the bound")
 }
 
 // Every change of a vhost's policies, from every state, by the user or the operator.
