@@ -63,7 +63,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(listCommands()...)
 	cmd.AddCommand(accountCommands()...)
 	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand())
-	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand())
+	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand(), benchCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
 	cmd.AddCommand(versionCommand(), preStopCommand())
 	acceptCommonForms(cmd)

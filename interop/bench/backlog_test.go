@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -62,7 +63,7 @@ func (b *backlog) url() string { return b.broker.URLs()[0] }
 func (b *backlog) fill(t *testing.T) {
 	must(t, b.arrange(b.url(), b.declare))
 	m := newMeter()
-	b.until(t, "filled", m, m.confirmed.Load, b.length)
+	b.until(t, "filled", m, m.Confirmed.Load, b.length)
 }
 
 func (b *backlog) restart(t *testing.T, start func()) {
@@ -77,7 +78,7 @@ func (b *backlog) restart(t *testing.T, start func()) {
 		if time.Since(begin) > harness.Patience {
 			t.Fatalf("%d of %d messages are there: %v", q.Messages, b.length, err)
 		}
-		wait(t.Context(), 10*time.Millisecond)
+		loadgen.Wait(t.Context(), 10*time.Millisecond)
 	}
 	t.Logf("ready with all messages %.2f s after the start", time.Since(begin).Seconds())
 	b.resident(t)
@@ -91,21 +92,21 @@ func (b *backlog) drain(t *testing.T, n int64) {
 	rate, confirm := b.publish(t, b.half)
 	t.Logf("at half, %d/s: confirm %v", rate, confirm)
 	m := newMeter()
-	m.consuming.Add(1)
-	b.until(t, "drained while more came", m, m.consumed.Load, n, func(ctx context.Context) { rawConsume(ctx, b.load, m, b.url(), b.names()) })
+	m.Consuming.Add(1)
+	b.until(t, "drained while more came", m, m.Consumed.Load, n, func(ctx context.Context) { rawConsume(ctx, b.load, m, b.url(), b.names()) })
 }
 
 // publish adds to the queue for a span, by the client library.
 func (b *backlog) publish(t *testing.T, rate int) (reached int, confirm percentiles) {
 	l, m := b.load, newMeter()
 	l.rate = rate
-	m.on.Store(true)
+	m.Sampling.Store(true)
 	defer drive(t, func(ctx context.Context) { libProduce(ctx, l, m, b.url(), l.names()) })()
 	must(t, m.hold(b.span))
 	confirm, _ = m.latencies()
-	reached = int(float64(m.confirmed.Load()) / b.span.Seconds())
-	m.rest() // nothing of it is to come behind the next publisher's messages
-	must(t, m.until(func() bool { return m.rested.Load() == 1 && m.confirmed.Load() >= m.published.Load() }))
+	reached = int(float64(m.Confirmed.Load()) / b.span.Seconds())
+	m.Pause() // nothing of it is to come behind the next publisher's messages
+	must(t, m.until(func() bool { return m.Paused.Load() == 1 && m.Confirmed.Load() >= m.Published.Load() }))
 	return reached, confirm
 }
 
@@ -119,7 +120,7 @@ func (b *backlog) until(t *testing.T, what string, m *meter, reached func() int6
 		must(t, m.hold(10*time.Millisecond))
 		must(t, m.until(func() bool { return reached() > at }))
 	}
-	m.rest()
+	m.Pause()
 	n, took := float64(reached()), time.Since(begin)
 	after, err := b.broker.spent()
 	must(t, err)

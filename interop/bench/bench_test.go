@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"encoding/binary"
 	"flag"
 	"os"
 	"slices"
@@ -117,47 +116,6 @@ func rabbitMQ(t *testing.T, n int) (b other) {
 
 func named(name string) load {
 	return loads[slices.IndexFunc(loads, func(l load) bool { return l.name == name })]
-}
-
-func TestABodyOfAnotherSizeOrOutOfItsOrderIsRefused(t *testing.T) {
-	l := load{bytes: 16}
-	body := make([]byte, 16)
-	binary.BigEndian.PutUint64(body, 100)
-	if at, err := l.examine(body, 99); err != nil || at != 100 {
-		t.Errorf("a good body: %d, %v", at, err)
-	}
-	if _, err := l.examine(body, 101); err == nil {
-		t.Error("out of order and taken")
-	}
-	if _, err := l.examine(body[:15], 0); err == nil {
-		t.Error("too short and taken")
-	}
-}
-
-func TestAWindowHoldsItsSizeAndLetsGoWhenItEnds(t *testing.T) {
-	w := newWindow(2)
-	for range 2 {
-		if !w.enter(nil) {
-			t.Fatal("no room in an empty window")
-		}
-	}
-	idle, entered := make(chan struct{}), make(chan bool)
-	go func() { entered <- w.enter(func() { close(idle) }) }()
-	<-idle // it has to wait
-	select {
-	case <-entered:
-		t.Fatal("a third found room")
-	default:
-	}
-	w.leave(1)
-	if !<-entered {
-		t.Fatal("ended")
-	}
-	go func() { entered <- w.enter(func() {}) }()
-	w.end()
-	if <-entered {
-		t.Fatal("entered a window that has ended")
-	}
 }
 
 func TestAStallInOneRoundOfThreeShowsInTheLatencies(t *testing.T) {

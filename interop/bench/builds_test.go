@@ -93,10 +93,10 @@ func profiles(t *testing.T, l load, warmup time.Duration, seconds string) []*pro
 		var clients sync.WaitGroup
 		defer clients.Wait()
 		if err := l.start(ctx, c.URLs(), m, &clients); err != nil {
-			m.fail(err)
+			m.Fail(err)
 		}
 	})()
-	must(t, m.until(func() bool { return m.consumed.Load() > 0 }))
+	must(t, m.until(func() bool { return m.Consumed.Load() > 0 }))
 	must(t, m.hold(warmup))
 	all, errs := make([]*profile.Profile, l.nodes), make([]error, l.nodes)
 	var wg sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 func drive10(ctx context.Context, m *meter, url string, work func(*amqp10.Session) error) {
 	conn, err := amqp10.Dial(ctx, url, nil)
 	if err != nil {
-		m.fail(err)
+		m.Fail(err)
 		return
 	}
 	defer conn.Close()
@@ -23,7 +23,7 @@ func drive10(ctx context.Context, m *meter, url string, work func(*amqp10.Sessio
 		err = work(s)
 	}
 	if ctx.Err() == nil {
-		m.fail(err)
+		m.Fail(err)
 	}
 }
 
@@ -34,17 +34,17 @@ func lib10Produce(ctx context.Context, l load, m *meter, url string, queues []st
 		message := &amqp10.Message{Header: &amqp10.MessageHeader{Durable: true, Priority: 4}, Data: [][]byte{make([]byte, l.bytes)}}
 		receipts := make([]amqp10.SendReceipt, l.window)
 		for n := 0; err == nil; n++ {
-			m.await(ctx, func() {})
+			m.Await(ctx, func() {})
 			if n >= l.window {
 				state, err := receipts[n%l.window].Wait(ctx)
 				if _, ok := state.(*amqp10.StateAccepted); !ok {
 					return errors.Join(err, fmt.Errorf("a publish came to %v", state))
 				}
-				m.confirmed.Add(1)
+				m.Confirmed.Add(1)
 			}
 			binary.BigEndian.PutUint64(message.Data[0], uint64(time.Now().UnixNano()))
 			receipts[n%l.window], err = link.SendWithReceipt(ctx, message, nil)
-			m.published.Add(1)
+			m.Published.Add(1)
 		}
 		return err
 	})
@@ -52,13 +52,13 @@ func lib10Produce(ctx context.Context, l load, m *meter, url string, queues []st
 
 // lib10Consume takes and accepts with go-amqp until ctx ends.
 func lib10Consume(ctx context.Context, l load, m *meter, url string, queues []string) {
-	m.consuming.Done() // the queue keeps what comes before it is there
+	m.Consuming.Done() // the queue keeps what comes before it is there
 	drive10(ctx, m, url, func(s *amqp10.Session) error {
 		link, err := s.NewReceiver(ctx, "/queues/"+queues[0], &amqp10.ReceiverOptions{Credit: int32(l.prefetch)})
 		for err == nil {
 			var message *amqp10.Message
 			if message, err = link.Receive(ctx, nil); err == nil {
-				m.consumed.Add(1)
+				m.Consumed.Add(1)
 				err = link.AcceptMessage(ctx, message)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 	"github.com/understudy-mq/understudy/interop/rawlink"
 )
@@ -50,40 +51,40 @@ func (l load) dialRaw(url, queue string) (c rawConn, p rawPublisher, err error) 
 func rawProduce(ctx context.Context, l load, m *meter, url string, queues []string) {
 	conn, p, err := l.dialRaw(url, queues[0])
 	if err != nil {
-		m.fail(err)
+		m.Fail(err)
 		return
 	}
-	w := newWindow(l.window)
+	w := loadgen.NewWindow(l.window)
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
-		defer w.end()
+		defer w.End()
 		rawConfirms(ctx, m, conn, w)
 	}()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close(); w.end() })
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close(); w.End() })
 	defer stop()
 	flush := func() { _ = conn.Flush() } // an error comes to the reader too
-	for tag := uint64(1); w.enter(flush); tag++ {
-		m.await(ctx, flush)
+	for tag := uint64(1); w.Enter(flush); tag++ {
+		m.Await(ctx, flush)
 		now := time.Now()
-		w.stamp(tag, now)
-		binary.BigEndian.PutUint64(p.Body(), uint64(now.UnixNano()))
+		w.Sent(tag, now)
+		binary.BigEndian.PutUint64(p.Body(), uint64(loadgen.Stamp(now)))
 		if p.Publish() != nil {
 			break
 		}
-		m.published.Add(1)
+		m.Published.Add(1)
 	}
 	_ = conn.Close()
 	<-read
 }
 
-func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *window) {
+func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *loadgen.Window) {
 	last := uint64(0)
 	for {
 		tag, multiple, err := conn.Confirm()
 		if err != nil {
 			if ctx.Err() == nil {
-				m.fail(fmt.Errorf("producer: %w", err))
+				m.Fail(fmt.Errorf("producer: %w", err))
 			}
 			return
 		}
@@ -92,11 +93,11 @@ func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *window) {
 			n = tag - last
 		}
 		last += n // single confirms may come out of order; for a window their number is enough
-		m.confirmed.Add(int64(n))
-		if m.on.Load() {
-			m.sample(&m.confirms, w.since(tag))
+		m.Confirmed.Add(int64(n))
+		if m.Sampling.Load() {
+			m.SampleConfirm(w.Since(tag))
 		}
-		w.leave(n)
+		w.Leave(n)
 	}
 }
 
@@ -106,30 +107,30 @@ func rawConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 	if err == nil {
 		err = conn.Consume(queues[0], l.prefetch)
 	}
-	m.consuming.Done()
+	m.Consuming.Done()
 	if err != nil {
-		m.fail(err)
+		m.Fail(err)
 		return
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	newest, n := int64(0), 0
+	traffic, newest, n := l.traffic(), int64(0), 0
 	for {
 		d, err := conn.Next()
 		if err != nil {
 			if ctx.Err() == nil {
-				m.fail(fmt.Errorf("consumer: %w", err))
+				m.Fail(fmt.Errorf("consumer: %w", err))
 			}
 			return
 		}
-		if newest, err = l.examine(d.Body, newest); err != nil {
-			m.fail(err)
+		if newest, err = traffic.Examine(d.Body, newest); err != nil {
+			m.Fail(err)
 			return
 		}
-		if n++; m.on.Load() && n%31 == 0 {
-			m.sample(&m.e2es, time.Duration(time.Now().UnixNano()-newest))
+		if n++; m.Sampling.Load() && n%31 == 0 {
+			m.SampleDelivery(loadgen.Age(newest))
 		}
-		m.consumed.Add(1)
+		m.Consumed.Add(1)
 		if n%l.ackEvery == 0 {
 			conn.Ack(d.Tag, l.ackEvery > 1)
 		}

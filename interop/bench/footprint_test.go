@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -49,7 +50,7 @@ func TestTheFootprintOfWhatIsIdle(t *testing.T) {
 				_, err = conn.Channel()
 				must(t, err)
 			}
-			wait(t.Context(), calm)
+			loadgen.Wait(t.Context(), calm)
 			n := int64(x.connections + x.queues)
 			t.Logf("%s: %d bytes resident for each of %d", x.name, (resident(t, c.Node(1))-before)/n, n)
 		})

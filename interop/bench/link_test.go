@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -67,7 +68,7 @@ func TestAStandbyCostsItsSourceNoSyncs(t *testing.T) {
 // syncsOf publishes n messages, each once the one before is confirmed, and counts the syncs.
 func syncsOf(t *testing.T, c *harness.Cluster, n int) int {
 	t.Helper()
-	conn, ch, err := dialLib(c.URLs()[0])
+	conn, ch, err := loadgen.Dial(c.URLs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -36,7 +37,7 @@ func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 1, Direct: true})
 	node := c.Running()[0]
 	must(t, node.DeclareQueues(t.Context(), queues))
-	conn, ch, err := dialLib(c.URLs()[0])
+	conn, ch, err := loadgen.Dial(c.URLs()[0])
 	if err != nil {
 		t.Fatal(err)
 	}

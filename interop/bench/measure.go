@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
@@ -34,16 +34,16 @@ type load struct {
 	rate      int        // publishes per second and producer, 0 as fast as confirms allow; not with raw
 }
 
-// examine checks a body's size and its place behind the one before, and answers when it was published.
-func (l load) examine(body []byte, newest int64) (int64, error) {
-	if len(body) != l.bytes {
-		return 0, fmt.Errorf("a body of %d bytes instead of %d", len(body), l.bytes)
-	}
-	at := int64(binary.BigEndian.Uint64(body))
-	if at < newest {
-		return 0, errors.New("deliveries ran backwards")
-	}
-	return at, nil
+func (l load) traffic() loadgen.Traffic {
+	return loadgen.Traffic{Exchange: l.exchange(), Bytes: l.bytes, Window: l.window, Prefetch: l.prefetch, AckEvery: l.ackEvery, Rate: l.rate, Headers: l.headers}
+}
+
+func libProduce(ctx context.Context, l load, m *meter, url string, queues []string) {
+	l.traffic().Produce(ctx, m.Meter, url, queues)
+}
+
+func libConsume(ctx context.Context, l load, m *meter, url string, queues []string) {
+	l.traffic().Consume(ctx, m.Meter, url, queues)
 }
 
 // broker is what a load is put on.
@@ -89,9 +89,9 @@ func (m *meter) measure(c broker, warmup, duration time.Duration) (figures, erro
 	if err := m.hold(warmup); err != nil {
 		return figures{}, err
 	}
-	m.on.Store(true)
+	m.Sampling.Store(true)
 	f, err := m.span(c, duration)
-	m.on.Store(false)
+	m.Sampling.Store(false)
 	f.confirm, f.e2e = m.latencies()
 	return f, err
 }
@@ -103,17 +103,17 @@ func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 	if err != nil {
 		return figures{}, err
 	}
-	confirmed, consumed, begin := m.confirmed.Load(), m.consumed.Load(), time.Now()
+	confirmed, consumed, begin := m.Confirmed.Load(), m.Consumed.Load(), time.Now()
 	if err := m.hold(duration); err != nil {
 		return figures{}, err
 	}
-	for m.consumed.Load() == consumed && time.Since(begin) < duration+harness.Patience {
+	for m.Consumed.Load() == consumed && time.Since(begin) < duration+harness.Patience {
 		if err := m.hold(10 * time.Millisecond); err != nil {
 			return figures{}, err
 		}
 	}
 	took := time.Since(begin).Seconds()
-	confirmed, consumed = m.confirmed.Load()-confirmed, m.consumed.Load()-consumed
+	confirmed, consumed = m.Confirmed.Load()-confirmed, m.Consumed.Load()-consumed
 	after, err := c.spent()
 	if err != nil {
 		return figures{}, err
@@ -129,7 +129,7 @@ func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 // hold waits, or answers the drivers' first error.
 func (m *meter) hold(d time.Duration) error {
 	select {
-	case err := <-m.failed:
+	case err := <-m.Failed():
 		return err
 	case <-time.After(d):
 		return nil
@@ -148,11 +148,11 @@ func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitG
 		produce, consume = lib10Produce, lib10Consume
 	}
 	shares := slices.Collect(slices.Chunk(l.names(), max(l.share, 1)))
-	m.consuming.Add(len(shares))
+	m.Consuming.Add(len(shares))
 	for i, queues := range shares {
 		wg.Go(func() { consume(ctx, l, m, urls[(i+1)%len(urls)], queues) })
 	}
-	m.consuming.Wait()
+	m.Consuming.Wait()
 	for i, queues := range shares {
 		if i == 0 || !l.fanout {
 			wg.Go(func() { produce(ctx, l, m, urls[i%len(urls)], queues) })
@@ -166,7 +166,7 @@ func (l load) arrange(url string, do func(*amqp.Channel) error) error {
 	if l.null {
 		return nil
 	}
-	conn, ch, err := dialLib(url)
+	conn, ch, err := loadgen.Dial(url)
 	if err != nil {
 		return err
 	}
@@ -184,17 +184,13 @@ func (l load) names() (queues []string) {
 	return queues
 }
 
-// awaited says whether the answer to request i of n is waited for: it stands for those before. A client that is thousands of
-// requests ahead of RabbitMQ may hear nothing until it times out.
-func awaited(i, n int) bool { return i == n-1 || i%50 == 49 }
-
 // declare makes the load's queues.
 func (l load) declare(ch *amqp.Channel) (err error) {
 	if l.fanout {
 		err = ch.ExchangeDeclare(l.exchange(), amqp.ExchangeFanout, true, false, false, false, nil)
 	}
 	for i := 0; i < l.queues && err == nil; i++ {
-		queue, last := l.queue(i), awaited(i, l.queues)
+		queue, last := l.queue(i), loadgen.Awaited(i, l.queues)
 		if _, err = ch.QueueDeclare(queue, true, false, false, !last, l.arguments); err == nil && l.fanout {
 			err = ch.QueueBind(queue, "", l.exchange(), !last, nil)
 		}

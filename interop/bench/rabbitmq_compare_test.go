@@ -85,7 +85,7 @@ func (c *contest) run(t *testing.T, all ...*side) {
 	for _, s := range all {
 		begin := time.Now()
 		s.meter = newMeter()
-		s.meter.rest()
+		s.meter.Pause()
 		must(t, s.load.start(ctx, s.broker.URLs(), s.meter, &wg))
 		must(t, s.settle())
 		t.Logf("%s has its queues and clients after %.1f s", s.name, time.Since(begin).Seconds())
@@ -100,7 +100,7 @@ func (c *contest) run(t *testing.T, all ...*side) {
 // take answers copies of the sides that have the figures of all rounds.
 func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken sides) {
 	for _, s := range all {
-		s.meter.interval.Store(int64(between))
+		s.meter.Interval.Store(int64(between))
 		taken = append(taken, new(*s))
 	}
 	for range c.rounds {
@@ -110,10 +110,10 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 			if s.load.null {
 				warmup, lasts = warmup/5, lasts/5
 			}
-			s.meter.resume()
+			s.meter.Resume()
 			f, err := s.meter.measure(s.broker, warmup, lasts)
 			must(t, err)
-			s.meter.rest()
+			s.meter.Pause()
 			must(t, s.settle())
 			s.rounds = append(s.rounds, f)
 		}
@@ -125,6 +125,6 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 func (s *side) settle() error {
 	m := s.meter
 	return m.until(func() bool {
-		return m.rested.Load() == int64(s.load.producers()) && m.consumed.Load() >= m.published.Load()*int64(s.load.copies())
+		return m.Paused.Load() == int64(s.load.producers()) && m.Consumed.Load() >= m.Published.Load()*int64(s.load.copies())
 	})
 }

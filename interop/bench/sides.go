@@ -77,7 +77,7 @@ func (all sides) take(times int, warmup, duration time.Duration) error {
 	defer cancel()
 	for _, s := range all {
 		s.meter = newMeter()
-		s.meter.rest()
+		s.meter.Pause()
 		if err := s.load.start(ctx, s.broker.URLs(), s.meter, &wg); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -108,7 +108,7 @@ func (all sides) round(duration time.Duration) error {
 		if err != nil {
 			return err
 		}
-		consumed := s.meter.consumed.Load()
+		consumed := s.meter.Consumed.Load()
 		f := spent.minus(s.spent).per(float64(consumed - s.consumed))
 		f.consumeRate = float64(consumed-s.consumed) / took[i].Seconds()
 		s.rounds, s.spent, s.consumed = append(s.rounds, f), spent, consumed
@@ -118,14 +118,14 @@ func (all sides) round(duration time.Duration) error {
 
 // work lets the side's clients work for a spell, and waits until all is consumed.
 func (s *side) work() error {
-	m, before := s.meter, s.meter.published.Load()
-	m.resume()
-	err := errors.Join(m.hold(spell), m.until(func() bool { return m.published.Load() > before }))
-	m.rest()
+	m, before := s.meter, s.meter.Published.Load()
+	m.Resume()
+	err := errors.Join(m.hold(spell), m.until(func() bool { return m.Published.Load() > before }))
+	m.Pause()
 	if err != nil {
 		return err
 	}
-	return m.until(func() bool { return m.consumed.Load() >= m.published.Load() })
+	return m.until(func() bool { return m.Consumed.Load() >= m.Published.Load() })
 }
 
 // until waits for what the clients are about to do.

@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/internal/loadgen"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
@@ -49,21 +50,21 @@ func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces [
 	must(t, l.arrange(url, l.declare))
 	for _, part := range []int64{n / 5, n} {
 		stop := drive(t, func(ctx context.Context) { rawProduce(ctx, l, m, url, queues) })
-		for m.confirmed.Load() < part {
+		for m.Confirmed.Load() < part {
 			must(t, m.hold(10*time.Millisecond))
 		}
 		stop()
-		t.Logf("%d messages", m.confirmed.Load())
+		t.Logf("%d messages", m.Confirmed.Load())
 		look()
 	}
 	for _, pace := range paces {
 		l.rate = int(pace.publisher)
 		readers := newMeter()
-		readers.rest()
+		readers.Pause()
 		reader := func(ctx context.Context) {
 			for ctx.Err() == nil {
 				if err := readStream(ctx, l, readers, url, n, pace.readers/streamReaders); err != nil && ctx.Err() == nil {
-					m.fail(err)
+					m.Fail(err)
 					return
 				}
 			}
@@ -71,15 +72,15 @@ func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces [
 		stop := drive(t, append(slices.Repeat([]func(context.Context){reader}, streamReaders), func(ctx context.Context) { libProduce(ctx, l, m, url, queues) })...)
 		var published, took [2]float64 // beside readers, and alone
 		for range max(lasts/(2*spell), 1) {
-			for i, turn := range []func(){readers.resume, readers.rest} {
-				confirmed, begin := m.confirmed.Load(), time.Now()
+			for i, turn := range []func(){readers.Resume, readers.Pause} {
+				confirmed, begin := m.Confirmed.Load(), time.Now()
 				turn()
 				must(t, m.hold(2*spell))
-				published[i] += float64(m.confirmed.Load() - confirmed)
+				published[i] += float64(m.Confirmed.Load() - confirmed)
 				took[i] += time.Since(begin).Seconds()
 			}
 		}
-		read = float64(readers.consumed.Load()) / took[0]
+		read = float64(readers.Consumed.Load()) / took[0]
 		t.Logf("at %.0f: %d readers get %.0f messages/s; the publisher makes %.0f/s beside them, %.0f/s alone", pace, streamReaders, read, published[0]/took[0], published[1]/took[1])
 		look()
 		stop()
@@ -110,13 +111,13 @@ func readStream(ctx context.Context, l load, m *meter, url string, n int64, rate
 	for i := 1; int64(i) <= n && err == nil; i++ {
 		var d rawclient.Delivery
 		if d, err = conn.Next(); err == nil && i%l.ackEvery == 0 {
-			m.consumed.Add(int64(l.ackEvery))
+			m.Consumed.Add(int64(l.ackEvery))
 			conn.Ack(d.Tag, true)
-			m.await(ctx, func() { due = time.Time{} })
+			m.Await(ctx, func() { due = time.Time{} })
 		}
 		if rate > 0 && i%l.prefetch == 0 {
 			due = cmp.Or(due, time.Now()).Add(time.Duration(float64(l.prefetch) / rate * float64(time.Second)))
-			wait(ctx, time.Until(due))
+			loadgen.Wait(ctx, time.Until(due))
 		}
 		if err == nil && !conn.Pending() {
 			err = conn.Flush()

@@ -40,6 +40,7 @@ var exceptions = map[[2]string]string{
 	{"interop/faults/sessions", "session/resume"}:      "it is a client library, made for applications",
 	{"interop/faults/sessions", "amqp/v10/wire"}:       "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
 	{"interop/faults/sessions", "core/message/amqp10"}: "it is the values of that codec",
+	{"interop/bench", "internal/loadgen"}:              "it is a client, which `understudy bench` uses too",
 	{"core/store", "internal/panics"}:                  "it runs the machine, and reports a panic of it",
 	{"core/store", "replication/durable"}:              "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
 }
