@@ -60,8 +60,8 @@ func mostlyWithin(t *testing.T, times []time.Duration, bound float64) {
 		return
 	}
 	slices.Sort(times)
-	n, most := len(times), times[(len(times)*95+99)/100-1]
-	if t.Logf("%d failovers: median %v, 95th percentile %v, longest %v", n, times[n/2], most, times[n-1]); most > seconds(bound) {
+	n, p95 := len(times), times[(len(times)*95+99)/100-1]
+	if t.Logf("%d failovers: median %v, 95th percentile %v, longest %v", n, times[n/2], p95, times[n-1]); p95 > seconds(bound) {
 		t.Errorf("more than 5 %% of the failovers took longer than %v: %v", seconds(bound), times)
 	}
 }
