@@ -548,7 +548,6 @@ func TestAConnectionIsRefusedInWords(t *testing.T) {
 		condition amqp10.Symbol
 	}{
 		"small frames":       {&wire.Open{ContainerID: "c", MaxFrameSize: 511}, "amqp:frame-size-too-small"},
-		"an unknown vhost":   {&wire.Open{ContainerID: "c", Hostname: "vhost:none"}, "amqp:not-allowed"},
 		"half a second idle": {&wire.Open{ContainerID: "c", IdleTimeOut: wire.Some(500)}, "amqp:not-allowed"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -36,9 +36,19 @@ func (r *receiver) attachConnection(a session.Attach, about endpoint.Info) (endp
 		f.field = "container-id"
 		return nil, f
 	case err != nil:
-		return nil, refusal(err)
+		f := refusal(err)
+		f.silent = vhostRefused(err)
+		return nil, f
 	}
 	return s, nil
+}
+
+// vhostRefused reports whether the vhost is missing, forbidden or at a connection limit. RabbitMQ
+// then ends the stream without a frame. Its Python client takes any close frame for a lost
+// connection, and would reconnect instead of reporting the error.
+func vhostRefused(err error) bool {
+	var e *session.Error
+	return errors.As(err, &e) && e.Code == core.CodeNotAllowed && !e.Named
 }
 
 // needsLevel3 refuses a feature that the cluster did not have yet when the connection was opened.

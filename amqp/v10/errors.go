@@ -54,6 +54,7 @@ type fault struct {
 	text      string
 	tag       []byte        // of the delivery at fault, where nothing else tells it
 	field     amqp10.Symbol // that is invalid, where clients look for its name
+	silent    bool          // the connection ends without a frame, and only the log has the text
 }
 
 func (f *fault) Error() string { return string(f.condition) + ": " + f.text }

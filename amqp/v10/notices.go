@@ -42,10 +42,11 @@ type (
 		window  uint32
 		echo    bool
 	}
-	// incomingNotice says that so many transfers have come: the client may send more.
+	// incomingNotice says that so many transfers have come, and whether the client may send more.
 	incomingNotice struct {
 		channel uint16
 		next    uint32
+		shut    bool
 	}
 	// attachNotice makes a link known; answer is sent once the machine has it.
 	attachNotice struct {
@@ -138,6 +139,7 @@ func (n windowNotice) send(s *sender) {
 func (n incomingNotice) send(s *sender) {
 	if x := s.sessions[n.channel]; x != nil {
 		x.told.Store(n.next)
+		x.shut = n.shut
 		s.flow(x, &wire.Flow{})
 	}
 }

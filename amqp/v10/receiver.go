@@ -111,7 +111,8 @@ func (r *receiver) Flush() error {
 	return r.session.Flush()
 }
 
-// FlowChanged has publishers get credit again, or no more. What they were granted is taken.
+// FlowChanged blocks or releases publishers. Blocked publishers get no more credit, and their
+// sessions' windows close. Credit is never revoked, because some libraries miscount it then.
 func (r *receiver) FlowChanged() {
 	_, blocked := r.opts.Flow.Blocked(r.vhost)
 	if r.session == nil || blocked == r.blocked {
@@ -119,6 +120,12 @@ func (r *receiver) FlowChanged() {
 	}
 	r.blocked = blocked
 	r.shared.Blocked.Store(blocked)
+	for _, s := range r.sessions {
+		if shut := blocked && s.publishes(); shut != s.shut {
+			s.shut = shut
+			r.renewWindow(s)
+		}
+	}
 	if !blocked {
 		r.out.Notify(creditNotice{})
 	}
@@ -153,8 +160,8 @@ func (r *receiver) refuse(f *fault) {
 	}
 	r.log.Info("closing a connection after a client error", "user", r.user, "error", f)
 	r.shared.Closing.Store(true)
-	if r.phase < awaitOpen {
-		r.phase = finished // there is no way to say it
+	if r.phase < awaitOpen || f.silent { // no frame can carry an error before open
+		r.phase = finished
 		return
 	}
 	if r.phase == awaitOpen {

@@ -57,10 +57,10 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 		in.Body = x.Value
 	}
 	l.unsettled.add(l.message.id, l.message.settled)
-	if wrong, step := management.Begin(in); step != nil {
+	if response, step := management.Begin(in); step != nil {
 		r.step(q, step)
 	} else {
-		r.out.Notify(responseNotice{q, wrong})
+		r.out.Notify(responseNotice{q, response})
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ type outSession struct {
 	channel uint16
 	next    uint32 // id of the next transfer
 	window  int64  // transfers that the client takes
+	shut    bool   // the client may send no transfers
 	*counts
 	current outgoing            // a message of which frames are left, if it has a link
 	waiting []held              // behind it
@@ -161,6 +162,9 @@ func (s *sender) frame(kind byte, channel uint16, x wire.Composite) {
 // flow tells a client of a session's windows, and what x says of a link.
 func (s *sender) flow(x *outSession, f *wire.Flow) {
 	f.NextIncomingID, f.IncomingWindow = wire.Some(x.told.Load()), windowFrames
+	if x.shut {
+		f.IncomingWindow = 0
+	}
 	f.NextOutgoingID, f.OutgoingWindow = x.next, windowMax
 	s.frame(wire.TypeAMQP, x.channel, f)
 }

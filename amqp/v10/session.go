@@ -25,6 +25,24 @@ type inSession struct {
 	ended    bool               // we have sent an end: all but the client's is discarded
 	incoming uint32             // id of the next transfer
 	renewed  uint32             // and what it was when the client was given a window
+	shut     bool               // that window is 0, because publishers are blocked
+}
+
+// publishes reports whether the session has a link that publishes messages. Other sessions keep
+// their window during an alarm, so that they can commit and use /management to drain queues.
+func (s *inSession) publishes() bool {
+	for _, l := range s.links {
+		if l.publisher && !l.at.management && !l.at.coordinator {
+			return true
+		}
+	}
+	return false
+}
+
+// renewWindow gives the client a window that starts at its next transfer.
+func (r *receiver) renewWindow(s *inSession) {
+	s.renewed = s.incoming
+	r.out.Notify(incomingNotice{s.channel, s.incoming, s.shut})
 }
 
 // sessionFrame takes a frame of an open connection.

@@ -22,7 +22,7 @@ type surface struct {
 }
 
 var surfaces = []surface{
-	{"socket", playSocket, 28},
+	{"socket", playSocket, 24},
 	{"frames", playFrames, 3},
 	{"queues", playQueues, 20},
 	{"streams", playStreams, 10},

@@ -92,4 +92,5 @@ func playManagement(d *dialogue) {
 		}
 		requests[i]()
 	}
+	m.ask("PUT", "/auth/tokens", "/auth/tokens", []byte(m.user))
 }

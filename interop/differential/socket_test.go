@@ -73,6 +73,10 @@ var endings = []func(*dialogue){
 		d.note("close", auth, c.Close())
 	},
 	close10,
+	func(d *dialogue) {
+		_, err := amqp10.Dial(d.ctx, "amqp://"+d.address, &amqp10.ConnOptions{HostName: "vhost:missing", SASLType: amqp10.SASLTypeAnonymous()})
+		d.note("open", "missing vhost ends the stream", errors.Is(err, io.EOF))
+	},
 }
 
 func playSocket(d *dialogue) { endings[d.seed%uint64(len(endings))](d) }

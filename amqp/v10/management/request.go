@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -31,7 +32,7 @@ type Step struct {
 	Then    func(*session.Event) (Response, *Step)
 }
 
-// Begin answers the first step of a request, or the response to one that is wrong.
+// Begin answers the first step of a request, or the response to one that needs none.
 func Begin(r *Request) (Response, *Step) {
 	path, query, _ := strings.Cut(r.Path, "?")
 	parts := strings.Split(strings.TrimPrefix(path, "/"), "/")
@@ -72,6 +73,16 @@ var routes = []struct {
 	{"POST", "bindings", 1, "", bind},
 	{"GET", "bindings", 1, "", getBindings},
 	{"DELETE", "bindings", 2, "", unbind},
+	{"PUT", "auth", 2, "tokens", setToken},
+}
+
+// setToken accepts a new secret, as connection.update-secret does. A login never expires and
+// permissions are checked when they change, so the secret is not needed.
+func setToken(r *Request, _, _ string) (Response, *Step) {
+	if _, ok := r.Body.(amqp10.Binary); !ok {
+		return wrong("the body of PUT /auth/tokens must be the token, as a binary value")
+	}
+	return done(nil), nil
 }
 
 // one is a request of one command. done makes the response of its reply. statuses replace the usual
