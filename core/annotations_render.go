@@ -158,8 +158,8 @@ func past(wait int64) any {
 const deathsShown = 64
 
 // deaths merges the deaths into what the publisher sent as x-death: a message that a client publishes again with its
-// headers goes on counting. Whatever is no table with a queue and a reason is left out, and so are the oldest of more
-// than deathsShown.
+// headers goes on counting. Whatever is no table with a queue, a reason and a count is left out, and so are the oldest
+// of more than deathsShown.
 func (x *Extra) deaths(former any, published *Death, p *message.Properties) []any {
 	list, _ := former.([]any)
 	var out []any
@@ -193,7 +193,9 @@ func (x *Extra) deaths(former any, published *Death, p *message.Properties) []an
 }
 
 func isDeath(t message.Table) bool {
-	return text(t, "queue") != "" && text(t, "reason") != ""
+	count, _ := t.Get("count")
+	_, counted := message.Integer(count)
+	return counted && text(t, "queue") != "" && text(t, "reason") != ""
 }
 
 func text(t message.Table, key string) string {

@@ -110,7 +110,8 @@ func TestE1_RepublishedDeadLetterGoesOnCounting(t *testing.T) {
 }
 
 func TestB18_MalformedDeathsOfAPublisherAreReplaced(t *testing.T) {
-	for _, bad := range []any{"text", int32(1), []any{"text", int32(7)}, []any{message.Table{{Key: "count", Value: int32(3)}}}, message.Table{}} {
+	uncounted := []any{message.Table{{Key: "queue", Value: "other"}, {Key: "reason", Value: "expired"}}}
+	for _, bad := range []any{uncounted, "text", int32(1), []any{"text", int32(7)}, []any{message.Table{{Key: "count", Value: int32(3)}}}, message.Table{}} {
 		d := mortal(t)
 		record := coretest.Record("amq.topic", "k", table("x-death", bad), "body")
 		e := dieOnce(t, d, record)
