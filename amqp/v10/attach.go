@@ -31,6 +31,7 @@ type inLink struct {
 	count     uint64         // of a consumer: deliveries that it has seen
 	hurried   uint64         // of a consumer: the credit that the machine was told of at once
 	asks      message.Table  // of a consumer: its properties and stream filters, as arguments
+	starting  bool           // of a consumer: its attach is not answered yet, and its credit waits
 	published uint64         // of a browser: receiver.published when it asked last
 }
 
@@ -217,10 +218,26 @@ func (r *receiver) start(l *inLink) {
 	if l.kept != nil {
 		r.restore(l, ref)
 	}
+	l.starting = l.kept == nil
 	r.session.Do(&entry.Credit{Ref: ref})
 	r.session.Do(&entry.Consume{Ref: ref, Queue: l.at.queue, Tag: consumerTag, NoAck: l.presettled && !l.acknowledges, Arguments: l.arguments()})
 	if grant := r.session.Grant(); l.kept == nil && grant.KeepInFlight && grant.State != core.StateNew { // only its unsettled map could tell what it has
 		r.session.Do(&entry.Recover{Ref: ref, NoWait: true})
+	}
+}
+
+// started passes on the credit that arrived before a consumer's attach was answered. Deliveries
+// therefore follow the answer by a commit, as with RabbitMQ. If both arrive together, Proton calls
+// the application's handler before the call that creates the receiver has returned.
+func (r *receiver) started(attached *link) {
+	l := r.attached.find(attached)
+	if l == nil || !l.starting {
+		return
+	}
+	l.starting = false
+	if credit := l.credit.Load(); credit != l.hurried {
+		l.hurried = credit
+		r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: credit})
 	}
 }
 

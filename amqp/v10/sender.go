@@ -244,6 +244,8 @@ func (s *sender) attached(l *outLink, e *session.Event) {
 	s.frame(wire.TypeAMQP, l.session.channel, l.answer)
 	if l.answer, s.turnedAway = nil, 0; l.publisher {
 		s.grant(l, true)
+	} else if e.Command == entry.KindConsume {
+		s.call(func(r *receiver) { r.started(l.link) })
 	}
 }
 

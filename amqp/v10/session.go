@@ -242,6 +242,9 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 
 // grant tells the machine of a consumer's credit. What tops it up by less than a quarter may wait for company, as settlements do.
 func (r *receiver) grant(l *inLink, before uint64, x *wire.Flow) {
+	if l.starting && !x.Echo {
+		return
+	}
 	cmd := &entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: l.credit.Load(), Echo: x.Echo}
 	if !x.Echo && l.kept == nil && cmd.Count > before && 4*(cmd.Count-l.hurried) < uint64(x.LinkCredit.Or(0)) {
 		r.session.DoLater(cmd)
