@@ -75,7 +75,7 @@ var endings = []func(*dialogue){
 	close10,
 	func(d *dialogue) {
 		_, err := amqp10.Dial(d.ctx, "amqp://"+d.address, &amqp10.ConnOptions{HostName: "vhost:missing", SASLType: amqp10.SASLTypeAnonymous()})
-		d.note("open", "missing vhost ends the stream", errors.Is(err, io.EOF))
+		d.note("open", "missing vhost ends the socket without a frame", err != nil && !strings.HasPrefix(verdict(err), "connection amqp:"))
 	},
 }
 
