@@ -50,6 +50,15 @@ func (c Client) Basics(t *testing.T, url string, missing ...string) {
 	c.Prints(t, url, "basics", without(transcript, missing)...)
 }
 
+// Older runs the tutorials, Basics and Failover with a release of the library that is about two
+// years old: applications often pin one, and it may meet faults that the newest release hides.
+func (c Client) Older(t *testing.T, missing ...string) {
+	t.Helper()
+	t.Run("tutorials", func(t *testing.T) { c.Tutorials(t, Broker(t)) })
+	t.Run("basics", func(t *testing.T) { c.Basics(t, Broker(t), missing...) })
+	t.Run("failover", func(t *testing.T) { c.Failover(t) })
+}
+
 // Prints runs a program of the family's own, which must print the lines and end.
 func (c Client) Prints(t *testing.T, url, program string, lines ...string) {
 	t.Helper()

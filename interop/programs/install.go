@@ -2,6 +2,7 @@ package programs
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -98,6 +99,24 @@ func Pika(t testing.TB) Client {
 	return Python(t, "pika-"+version, "pika=="+version)
 }
 
+// GoModule returns a temporary copy of a module: path@version, or the path of one in go.mod.
+func GoModule(t testing.TB, module string) string {
+	t.Helper()
+	var found struct{ Dir string }
+	out, err := exec.Command("go", "mod", "download", "-json", module).Output()
+	if err == nil {
+		err = json.Unmarshal(out, &found)
+	}
+	if err != nil {
+		t.Fatalf("go mod download %s: %v\n%s", module, err, out)
+	}
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(found.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // Maven answers a Java class path of the jar files that a pom.xml pins, kept under a hash of it.
 func Maven(t testing.TB, pom string) string {
 	t.Helper()
@@ -117,7 +136,13 @@ func Maven(t testing.TB, pom string) string {
 // a class with its name, each word with a capital.
 func Java(t testing.TB) Client {
 	t.Helper()
-	path := Maven(t, "programs/pom.xml")
+	return JavaWith(t, "programs/pom.xml")
+}
+
+// JavaWith is like Java, with the libraries of another pom.xml.
+func JavaWith(t testing.TB, pom string) Client {
+	t.Helper()
+	path := Maven(t, pom)
 	sources, err := filepath.Glob("programs/*.java")
 	if err != nil {
 		t.Fatal(err)

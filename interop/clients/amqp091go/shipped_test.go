@@ -20,6 +20,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
+const module = "github.com/rabbitmq/amqp091-go"
+
 // shippedFiles are the files of the module that carry the build tag "integration".
 var shippedFiles = []string{"connection_test.go", "integration_test.go", "recovery_test.go"}
 
@@ -33,12 +35,8 @@ type verdict struct{ action, output string }
 func TestShippedIntegrationTestsPassButForThoseThatAreListed(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	dir := copyModule(t, node)
-	names := testNames(t, dir)
-	binary := filepath.Join(dir, "shipped.test")
-	if out, err := command(dir, "go", "test", "-tags", "integration", "-c", "-o", binary, ".").CombinedOutput(); err != nil {
-		t.Fatalf("building the module's tests: %v\n%s", err, out)
-	}
-	verdicts := runShipped(t, binary, node, chunks(names))
+	names := testNames(t, dir, 90, shippedFiles...)
+	verdicts := runShipped(t, buildShipped(t, dir), node, chunks(names))
 	passed := 0
 	for _, name := range names {
 		v, reason := verdicts[name], needs[name]
@@ -74,18 +72,7 @@ func TestReadmeNamesEveryListedTest(t *testing.T) {
 // copyModule copies the client's module and patches the port of the HTTP API.
 func copyModule(t *testing.T, node *harness.Node) string {
 	t.Helper()
-	module := "github.com/rabbitmq/amqp091-go"
-	if out, err := command(".", "go", "mod", "download", module).CombinedOutput(); err != nil {
-		t.Fatalf("go mod download %s: %v\n%s", module, err, out)
-	}
-	from, err := command(".", "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	to := t.TempDir()
-	if err := os.CopyFS(to, os.DirFS(strings.TrimSpace(string(from)))); err != nil {
-		t.Fatal(err)
-	}
+	to := programs.GoModule(t, module)
 	_, port, err := net.SplitHostPort(node.Admin)
 	if err != nil {
 		t.Fatal(err)
@@ -114,10 +101,20 @@ func replace(t *testing.T, dir, file, from, to string) {
 	}
 }
 
-func testNames(t *testing.T, dir string) []string {
+// buildShipped returns the binary of the module's tests.
+func buildShipped(t *testing.T, dir string) string {
+	t.Helper()
+	binary := filepath.Join(dir, "shipped.test")
+	if out, err := command(dir, "go", "test", "-vet=off", "-tags", "integration", "-c", "-o", binary, ".").CombinedOutput(); err != nil {
+		t.Fatalf("building the module's tests: %v\n%s", err, out)
+	}
+	return binary
+}
+
+func testNames(t *testing.T, dir string, atLeast int, files ...string) []string {
 	t.Helper()
 	var names []string
-	for _, file := range shippedFiles {
+	for _, file := range files {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil {
 			t.Fatal(err)
@@ -129,7 +126,7 @@ func testNames(t *testing.T, dir string) []string {
 			names = append(names, string(m[1]))
 		}
 	}
-	if len(names) < 90 {
+	if len(names) < atLeast {
 		t.Fatalf("found only %d shipped tests", len(names))
 	}
 	return names

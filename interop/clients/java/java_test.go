@@ -62,3 +62,7 @@ func TestSessionOutlivesTwoNodesUnderTheJavaClientsAutomaticRecovery(t *testing.
 func TestSessionOutlivesTheSourceUnderTheJavaClientsAutomaticRecovery(t *testing.T) {
 	client(t).TakeOver(t)
 }
+
+func TestTheJavaClientOfTwoYearsAgo(t *testing.T) {
+	programs.JavaWith(t, "programs/older.xml").Older(t)
+}

@@ -10,38 +10,38 @@ import (
 )
 
 // celery runs the programs whose files have that prefix.
-func celery(t *testing.T) programs.Client {
-	t.Helper()
-	plain := client(t)
+func celery(plain programs.Client) programs.Client {
 	return func(program string, args ...string) *exec.Cmd { return plain("celery-"+program, args...) }
 }
 
-func TestNodeKilledUnderCelery(t *testing.T) { celery(t).Failover(t) }
+func TestNodeKilledUnderCelery(t *testing.T) { celery(client(t)).Failover(t) }
 
 // TestWhatCeleryDoesWithoutRemoteControl: results over the rpc backend, failures, retries, chains and groups, states on the
 // way, countdowns, rejected tasks as dead letters and requeued ones as redelivered, priorities. With quorum queues Celery
 // lays no global prefetch on, and delays tasks through 28 queues whose messages expire into each other.
 func TestWhatCeleryDoesWithoutRemoteControl(t *testing.T) {
 	for _, kind := range []string{"classic", "quorum"} {
-		t.Run(kind, func(t *testing.T) {
-			env := []string{"AMQP_URL=" + programs.Broker(t), "CELERY_QUEUES=" + kind}
-			celery(t).Start(t, env, "basics", "worker", "one@test", "--without-gossip", "--without-mingle", "--without-heartbeat").Says("ready")
-			tasks := celery(t).Start(t, env, "basics", "tasks")
-			tasks.Says(
-				"result: 5",
-				"failed: ValueError no",
-				"retried: 2",
-				"chain: 6",
-				"group: 45",
-				"progress: PROGRESS PROGRESS PROGRESS SUCCESS",
-				"countdown: kept",
-				"dead: reject rejected from basics."+kind,
-				"requeued: again",
-				"priorities: 9 5 1",
-			)
-			tasks.Ends()
-		})
+		t.Run(kind, func(t *testing.T) { runsTasks(t, celery(client(t)), kind) })
 	}
+}
+
+func runsTasks(t *testing.T, c programs.Client, kind string) {
+	env := []string{"AMQP_URL=" + programs.Broker(t), "CELERY_QUEUES=" + kind}
+	c.Start(t, env, "basics", "worker", "one@test", "--without-gossip", "--without-mingle", "--without-heartbeat").Says("ready")
+	tasks := c.Start(t, env, "basics", "tasks")
+	tasks.Says(
+		"result: 5",
+		"failed: ValueError no",
+		"retried: 2",
+		"chain: 6",
+		"group: 45",
+		"progress: PROGRESS PROGRESS PROGRESS SUCCESS",
+		"countdown: kept",
+		"dead: reject rejected from basics."+kind,
+		"requeued: again",
+		"priorities: 9 5 1",
+	)
+	tasks.Ends()
 }
 
 // TestWhatCeleryDoesWithRemoteControl: two workers that find each other (mingle, gossip) and send events are asked, told and
@@ -50,11 +50,11 @@ func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
 	env := []string{"AMQP_URL=" + programs.Broker(t), "CELERY_CONTROL=yes"}
 	var workers []*programs.Program
 	for _, host := range []string{"one@test", "two@test"} {
-		worker := celery(t).Start(t, env, "basics", "worker", host, "--task-events")
+		worker := celery(client(t)).Start(t, env, "basics", "worker", host, "--task-events")
 		worker.Says("ready")
 		workers = append(workers, worker)
 	}
-	control := celery(t).Start(t, env, "basics", "control")
+	control := celery(client(t)).Start(t, env, "basics", "control")
 	control.Says(
 		"ping: one@test two@test",
 		"registered: add everywhere fail flaky reject slow steps when",
@@ -67,7 +67,7 @@ func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
 		"command line: 2 nodes online. and 2 nodes online.",
 	)
 	control.Ends()
-	celery(t).Start(t, env, "basics", "shutdown").Ends()
+	celery(client(t)).Start(t, env, "basics", "shutdown").Ends()
 	for _, worker := range workers {
 		worker.Says("everywhere")
 		worker.Ends()
@@ -78,4 +78,14 @@ func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
 func TestCeleryRunsATaskBehindTenWithACountdown(t *testing.T) {
 	older := programs.Python(t, "celery-5.5.3-5.5.4", "celery==5.5.3", "kombu==5.5.4")
 	older.Start(t, []string{"AMQP_URL=" + programs.Broker(t)}, "celery-countdown").Says("ran at once")
+}
+
+func TestKombuAndCeleryOfTwoYearsAgo(t *testing.T) {
+	older := programs.Python(t, "celery-5.4.0-5.4.2", "celery==5.4.0", "kombu==5.4.2")
+	t.Run("basics", func(t *testing.T) { older.Basics(t, programs.Broker(t), "x") })
+	t.Run("failover", func(t *testing.T) { older.Failover(t) })
+	t.Run("tasks", func(t *testing.T) { runsTasks(t, celery(older), "classic") }) // quorum queues need 5.5
+	t.Run("countdown", func(t *testing.T) {
+		celery(older).Start(t, []string{"AMQP_URL=" + programs.Broker(t)}, "countdown").Says("ran at once")
+	})
 }

@@ -5,7 +5,7 @@
 // Guarantees: pika is the pinned release from the Python package index, in a virtual environment
 // that the test creates. The programs know only the broker's addresses.
 //
-// Not guaranteed: other versions of pika or of Python.
+// Not guaranteed: versions of pika that no test pins; other versions of Python.
 //
 // Concurrency: each test runs its own processes.
 //

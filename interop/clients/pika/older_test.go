@@ -1,0 +1,13 @@
+//go:build interop
+
+package pika
+
+import (
+	"testing"
+
+	"github.com/understudy-mq/understudy/interop/programs"
+)
+
+func TestPikaOfTwoYearsAgo(t *testing.T) {
+	programs.Python(t, "pika-1.3.2", "pika==1.3.2").Older(t, "d")
+}
