@@ -29,6 +29,7 @@ func (e usageError) Unwrap() error { return e.error }
 
 func main() {
 	syscall.Umask(0o077) // data directories hold messages and password hashes
+	standIn()
 	err := root().Execute()
 	if err == nil {
 		return
@@ -65,7 +66,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand())
 	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand(), benchCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
-	cmd.AddCommand(versionCommand(), preStopCommand())
+	cmd.AddCommand(versionCommand(), preStopCommand(), ctlCommand())
 	acceptCommonForms(cmd)
 	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/understudy-mq/understudy/cmd/internal/ctl"
 	"github.com/understudy-mq/understudy/cmd/internal/manual"
 )
 
@@ -67,6 +68,11 @@ func TestTheManualInventsNoFlag(t *testing.T) {
 		}
 	}
 	walk(root())
+	for _, g := range ctl.Groups() {
+		for _, m := range regexp.MustCompile(`--([a-z-]+)`).FindAllStringSubmatch(strings.Join(g.Usages, " ")+ctl.CommonUsage, -1) {
+			known[m[1]], known["no-"+m[1]] = true, true
+		}
+	}
 	for page, text := range manual.Pages(t) {
 		for _, m := range flagInText.FindAllStringSubmatch(text, -1) {
 			if !known[m[1]] && !slices.Contains(foreign, m[1]) {

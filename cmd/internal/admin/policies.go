@@ -140,7 +140,9 @@ func (h *Handler) setVhostLimits(w http.ResponseWriter, r *http.Request, values 
 			fail(w, http.StatusBadRequest, "bad_request", "Validation failed\n\nunrecognised limit '"+name+"'\n")
 			return
 		}
-		all[name] = value
+		if all[name] = value; value < 0 {
+			all[name] = api.Unlimited
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if err := h.o.Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, name, all[name]); err != nil {

@@ -35,3 +35,7 @@ type NewLimits struct {
 type NewLimit struct {
 	Value *int64 `json:"value"`
 }
+
+// Unlimited is the stored form of a negative value in NewLimits. It is never reached, and is
+// listed as -1: tools compare the listed limits with those that they have set.
+const Unlimited = 1 << 62

@@ -145,6 +145,11 @@ func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
 		if v.MaxConnections >= 0 {
 			row.Value[limitConnections] = v.MaxConnections
 		}
+		for name, value := range row.Value {
+			if value == api.Unlimited {
+				row.Value[name] = -1
+			}
+		}
 		return row
 	})
 }
@@ -163,6 +168,9 @@ func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, va
 		cmd.Connections = value
 	default:
 		return fmt.Errorf("unknown limit '%s': use %s or %s", limit, limitQueues, limitConnections)
+	}
+	if value == api.Unlimited {
+		value = -1
 	}
 	what := audit.Event{Event: "vhost_limit", By: by, Vhost: vhost, Text: fmt.Sprintf("%s: %d", limit, value)}
 	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {

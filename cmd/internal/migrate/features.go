@@ -9,19 +9,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// knownPlugins are those whose work this broker does, and those that only serve the others.
-var knownPlugins = []string{
-	"rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_web_dispatch", "rabbitmq_prometheus", "rabbitmq_amqp1_0",
-	"rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_random_exchange", "rabbitmq_delayed_message_exchange",
-	"rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_federation_common",
-	"rabbitmq_exchange_federation", "rabbitmq_queue_federation",
-}
-
 // otherPlugins names each enabled plugin that this broker lacks and that is not known to be in the way.
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
 		inTheWay := slices.ContainsFunc(plugins, func(p plugin) bool { return p.name == name })
-		if !inTheWay && !slices.Contains(knownPlugins, name) {
+		if !inTheWay && !slices.Contains(api.BuiltInPlugins, name) {
 			list = append(list, Finding{"plugin " + name + " is enabled", "there is no such plugin: check that nothing depends on it"})
 		}
 	}

@@ -11,6 +11,7 @@ var pastVFS = map[string]string{
 	"amqp/v091/wire/internal/gen": "a generator: what it writes is committed",
 	"cmd/golden":                  "tests",
 	"cmd/internal/certs":          "certstest: tests",
+	"cmd/internal/ctl":            "an export, for whoever runs the command",
 	"cmd/internal/drill":          "a copy, which the next start throws away",
 	"cmd/internal/manual":         "tests",
 	"cmd/internal/datadir":        "the lock file and the socket, which have no content",

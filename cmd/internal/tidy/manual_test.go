@@ -46,7 +46,7 @@ func TestASearchOfTheManualFindsTheAnswer(t *testing.T) {
 		{"point-in-time", "backup", "--follow"},
 		{"troubleshooting", "troubleshooting", "understudy problems"},
 		{"exactly once", "guarantees", "deduplication id"},
-		{"rabbitmqctl", "rabbitmq", "not supported"},
+		{"rabbitmqctl", "rabbitmq", "understudy ctl"},
 	} {
 		if !answers(pages["docs/"+c.page+".md"], c.term, c.answer) {
 			t.Errorf("docs/%s.md has no section about %q that says %q", c.page, c.term, c.answer)

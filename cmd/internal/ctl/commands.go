@@ -1,0 +1,157 @@
+package ctl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// command is a row of the table of commands.
+type command struct {
+	// usage is the name, the arguments and the flags. The parser follows it: see syntax.
+	usage string
+	// banner is printed first, unless the output is quiet or for a machine. announce chooses among
+	// several. Both are templates for expand.
+	banner   string
+	announce func(*call) string
+	needs    need
+	timeout  time.Duration // without --timeout; 0 is defaultTimeout
+	// noUser and noVhost are the exit codes for a user (the first argument) and a vhost that do not
+	// exist. With 0 the name is not checked.
+	noUser, noVhost int
+	run             func(*call) error
+}
+
+// succeed as noUser or noVhost makes the command do nothing, without an error.
+const succeed = -1
+
+// need is the state of the node that a command requires.
+type need int
+
+const (
+	needsReady   need = iota // the node has the cluster's current state
+	needsProcess             // the node answers
+	needsNothing
+)
+
+func (m *command) name() string { return strings.Fields(m.usage)[0] }
+
+// Group is a subject with the usage lines of its commands.
+type Group struct {
+	Subject string
+	Usages  []string
+}
+
+type group struct {
+	subject  string
+	commands []command
+}
+
+func groups() []group {
+	return []group{
+		{"Users", userCommands}, {"Permissions", permissionCommands}, {"Virtual hosts", vhostCommands},
+		{"Policies and parameters", policyCommands}, {"Limits", limitCommands}, {"Listings", listingCommands},
+		{"Queues and connections", objectCommands}, {"Definitions", definitionCommands}, {"Node and cluster", nodeCommands},
+		{"Health checks", checkCommands}, {"Plugins", pluginCommands},
+		{"Help", []command{{usage: "help [COMMAND]", needs: needsNothing, run: helpCommand}}},
+	}
+}
+
+// Groups lists the commands, for help and for the manual.
+func Groups() (all []Group) {
+	for _, g := range groups() {
+		var usages []string
+		for _, m := range g.commands {
+			usages = append(usages, m.usage)
+		}
+		all = append(all, Group{g.subject, usages})
+	}
+	return all
+}
+
+// lookup returns the command of a name, or nil.
+func lookup(name string) *command {
+	for _, g := range groups() {
+		if i := slices.IndexFunc(g.commands, func(m command) bool { return m.name() == name }); i >= 0 {
+			return &g.commands[i]
+		}
+	}
+	return nil
+}
+
+// Refusal is a list of RabbitMQ's commands that cannot exist here, with their alternative.
+type Refusal struct{ Commands, Alternative string }
+
+// Refusals are the commands that end with exit code 64 and their alternative.
+var Refusals = []Refusal{
+	{"eval eval_file exec remote_shell", "there is no Erlang runtime: use the HTTP API, or a setting of `understudy serve`"},
+	{"join_cluster", "start the new node with `understudy serve --join`"},
+	{"forget_cluster_node", "use `understudy members remove`"},
+	{"force_boot", "use `understudy recover` on the stopped node"},
+	{"reset force_reset", "stop the node, run `understudy members remove` if it is in a cluster, and delete its data directory"},
+	{"stop stop_app shutdown suspend_listeners", "send SIGTERM, as `systemctl stop understudy` does; the node then drains"},
+	{"start_app resume_listeners", "a node serves clients whenever it runs: start it with `understudy serve`, and wait with `await_startup`"},
+	{"restart_vhost reconcile_vhosts sync_queue cancel_sync_queue", "vhosts and queues recover automatically; `understudy problems` shows any that do not"},
+	{"change_cluster_node_type rename_cluster_node update_cluster_nodes", "all nodes have a disk, and are named by `--node-id`"},
+	{"set_vm_memory_high_watermark", "restart the node with `--memory-high`"},
+	{"set_disk_free_limit", "restart the node with `--disk-free-min`"},
+	{"set_log_level", "restart the node with `--log-level`"},
+	{"rotate_logs log_location log_tail log_tail_stream", "the log goes to standard error: use `journalctl -u understudy` or the container's log"},
+	{"environment os_env command_line_arguments", "use `understudy serve --print-config`"},
+	{"report list_unresponsive_queues maybe_stuck", "use `understudy status` and `understudy problems`"},
+	{"memory_breakdown observer runtime_thread_stats force_gc erlang_version erlang_cookie_hash erlang_cookie_sources", "there is no Erlang runtime: use `/metrics` and `/debug/pprof/`"},
+	{"encode decode encrypt_conf_value decrypt_conf_value", "keep secrets in files, as with `--default-pass-file`"},
+	{"set directories", "plugins are built in and always enabled: use `list` or `enable`"},
+}
+
+// unknown returns the error for a name that is not a command.
+func (c *call) unknown(name string) error {
+	for _, r := range Refusals {
+		if slices.Contains(words(r.Commands), name) {
+			return fail(exitUsage, "Understudy does not support '%s': %s", name, r.Alternative)
+		}
+	}
+	return fail(exitUsage, "Command '%s' not found. For the list, run: %s help", name, c.Name)
+}
+
+const commonHelp = `Flags of every command, in any position:
+  -p, --vhost VHOST      the virtual host (default: /)
+  -q, --quiet            print no banner; -s, --silent also omits table headers
+  --no-table-headers     omit table headers
+  --formatter FORMAT     table, pretty_table, json or csv
+  -t, --timeout SECONDS  give up after this time, with exit code 75
+  -n, --node NODE        fail unless this is the node: rabbit, rabbit@HOST or understudy@ID
+  --data DIR             the node's data directory
+
+The node's user and root need no password: the command uses the socket in the data directory. That
+is --data, UNDERSTUDY_DATA, the one in the file UNDERSTUDY_CONFIG, ./understudy-data or the one in
+` + packagedConfig + `. To use the admin port instead, set UNDERSTUDY_ADMIN_URL, and
+UNDERSTUDY_USER to an administrator's USER:PASSWORD.`
+
+func helpCommand(c *call) error {
+	if len(c.args) == 0 {
+		return c.help(nil)
+	}
+	if m := lookup(c.args[0]); m != nil {
+		return c.help(m)
+	}
+	return c.unknown(c.args[0])
+}
+
+// help prints the usage of a command, or with nil of all.
+func (c *call) help(m *command) error {
+	if m != nil && m.name() != "help" {
+		c.println(fmt.Sprintf("Usage: %s %s\n", c.Name, m.usage))
+		if l, ok := listings[m.name()]; ok {
+			c.println("Columns: " + strings.Join(l.columns(), " ") + "\n")
+		}
+	} else {
+		c.println(fmt.Sprintf("Usage: %s COMMAND [ARGUMENT...]\n\nUnderstudy's version of RabbitMQ's command-line tools.\n", c.Name))
+		for _, g := range Groups() {
+			c.println(g.Subject + ":\n  " + strings.Join(g.Usages, "\n  ") + "\n")
+		}
+	}
+	c.println(commonHelp)
+	return nil
+}

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/ctl"
+)
+
+func ctlCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl, rabbitmq-diagnostics or rabbitmq-plugins; a link with one of these names does the same",
+		DisableFlagParsing: true,
+		Run:                func(_ *cobra.Command, args []string) { os.Exit(runCtl("understudy ctl", args)) },
+	}
+	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
+		ctl.Run(context.Background(), ctl.Process{Name: "understudy ctl", Stdout: cmd.OutOrStdout(), Stderr: cmd.ErrOrStderr()}, []string{"help"})
+	})
+	return cmd
+}
+
+// standIn runs the program as one of RabbitMQ's tools, if it was called by such a name.
+func standIn() {
+	if name := filepath.Base(os.Args[0]); slices.Contains(ctl.Tools, name) {
+		os.Exit(runCtl(name, os.Args[1:]))
+	}
+}
+
+func runCtl(name string, args []string) int {
+	return ctl.Run(context.Background(), ctl.Process{Name: name, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}, args)
+}

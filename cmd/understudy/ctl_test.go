@@ -1,0 +1,109 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/ctl"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+)
+
+func succeeds(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// ctlWith runs a command in this process, and returns standard output and error with the exit code.
+func ctlWith(t *testing.T, env map[string]string, args ...string) (string, int) {
+	var out strings.Builder
+	p := ctl.Process{Name: "rabbitmqctl", Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] }}
+	code := ctl.Run(t.Context(), p, args)
+	return out.String(), code
+}
+
+func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
+	t.Parallel()
+	s := serveNode(t)
+	host, _ := os.Hostname()
+	settings := filepath.Join(t.TempDir(), "understudy.yaml")
+	succeeds(t, os.WriteFile(settings, []byte("data: "+s.data), 0o600))
+	local := map[string]string{"UNDERSTUDY_CONFIG": settings}
+	remote := func(user string) map[string]string {
+		return map[string]string{"UNDERSTUDY_ADMIN_URL": s.admin, "UNDERSTUDY_USER": user}
+	}
+	for _, c := range []struct {
+		env  map[string]string
+		args string
+		code int
+		says string
+	}{
+		{local, "-n rabbit add_user " + api.LocalCaller + " pw", 0, "Done"},
+		{local, "-n rabbit@" + host + " set_user_tags " + api.LocalCaller + " administrator", 0, ""},
+		{local, "add_vhost v", 0, ""},
+		{local, "list_permissions -p v --formatter json", 0, "[]"}, // the user of that name gets nothing
+		{remote("guest:guest"), "purge_queue -p v q", 69, "access"},
+		{remote(api.LocalCaller + ":pw"), "purge_queue -p v q", 69, "access"},
+		{remote(api.LocalCaller + ":"), "list_users", 69, "UNDERSTUDY_USER"},
+		{remote("guest:guest"), "list_vhosts -s", 0, "/\nv\n"},
+		{local, "-n understudy@2 delete_vhost v", 69, "this is node 'understudy@1'"},
+		{local, "-n rabbit@elsewhere delete_vhost v", 69, "this is node 'understudy@1'"},
+		{local, "--data " + t.TempDir() + " ping", 69, "no node is running"},
+		{local, "eval 1.", 64, "use the HTTP API"},
+		{local, "disable rabbitmq_shovel", 70, "cannot be disabled"},
+		{nil, "enable --offline --data " + t.TempDir() + " rabbitmq_shovel", 0, "unchanged"},
+		{local, `set_parameter shovel s {"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}`, 0, ""},
+	} {
+		if out, code := ctlWith(t, c.env, strings.Fields(c.args)...); code != c.code || !strings.Contains(out, c.says) {
+			t.Errorf("%s: exit %d, %q; want %d, %q", c.args, code, out, c.code, c.says)
+		}
+	}
+	awaitOutput(t, local, "a\nb\n", "list_queues", "-s", "name") // the shovel runs without being a user's
+
+	out, _, _ := run(t, "audit", "--admin-url", s.admin, "--json")
+	if !strings.Contains(out, `"by":"`+api.LocalCaller+`"`) {
+		t.Errorf("the audit log does not name the local caller: %s", out)
+	}
+
+	other := program(t, "ctl", "--data", s.data, "delete_vhost", "v")
+	if os.Getuid() == 0 { // only the socket's own mode stands in the way
+		for _, dir := range []string{s.data, filepath.Dir(s.data), filepath.Dir(filepath.Dir(s.data))} {
+			succeeds(t, os.Chmod(dir, 0o755))
+		}
+		other.Path, other.SysProcAttr = "/proc/self/exe", &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+	} else { // the owner gets the rights that others have
+		info, err := os.Stat(filepath.Join(s.data, datadir.SocketFile))
+		succeeds(t, err)
+		succeeds(t, os.Chmod(filepath.Join(s.data, datadir.SocketFile), info.Mode()&0o007<<6))
+	}
+	if out, _ := other.CombinedOutput(); other.ProcessState.ExitCode() != 69 || !strings.Contains(string(out), "permission denied") {
+		t.Errorf("another user: %v, %s", other.ProcessState, out)
+	}
+}
+
+func awaitOutput(t *testing.T, env map[string]string, want string, args ...string) {
+	t.Helper()
+	nodetest.Eventually(t, strings.Join(args, " ")+" prints "+want, func() bool {
+		out, _ := ctlWith(t, env, args...)
+		return out == want
+	})
+}
+
+func TestTheManualHasEveryCommandOfCtl(t *testing.T) {
+	var commands, refused [][]string
+	for _, g := range ctl.Groups() {
+		commands = append(commands, []string{g.Subject, "`" + strings.Join(g.Usages, "`, `") + "`"})
+	}
+	for _, r := range ctl.Refusals {
+		refused = append(refused, []string{"`" + strings.ReplaceAll(r.Commands, " ", "`, `") + "`", r.Alternative})
+	}
+	manual.Check(t, manual.Reference, "commands of ctl",
+		manual.Table([]string{"Subject", "Commands"}, commands)+"\n"+manual.Table([]string{"Refused", "Alternative"}, refused))
+}
