@@ -93,6 +93,7 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 	if h == nil {
 		return
 	}
+	m.provideExchange(h.session.vhost, x.Source)
 	b, args, code, text := m.prepareBinding(h, x, kind == entry.KindQueueBind)
 	if code == CodeOK {
 		code, text = m.bind(h.session.vhost, b, args)
@@ -123,12 +124,16 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 	v.addBinding(b)
 	v.configureBinding(b)
 	m.touch(b)
+	m.reportBinding(v, b)
 	return CodeOK, ""
 }
 
 func (v *vhost) addBinding(b *binding) {
 	if b.source.Type == route.Headers {
 		v.byHeaders++
+	}
+	if b.Source == ExchangeTrace {
+		v.taps++
 	}
 	b.at, b.atFrom = len(v.bindings), len(b.source.from)
 	v.bindings = append(v.bindings, b)
@@ -177,6 +182,9 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	if b.source.Type == route.Headers {
 		v.byHeaders--
 	}
+	if b.Source == ExchangeTrace {
+		v.taps--
+	}
 	delete(v.binding, b.identity)
 	if x := take(&v.bindings, b.at); x != nil {
 		x.at = b.at
@@ -189,6 +197,7 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	}
 	b.gone = true
 	m.touch(b)
+	m.reportBinding(v, b)
 	if b.source.AutoDelete && len(b.source.from) == 0 {
 		m.doomed = append(m.doomed, b.source)
 	}

@@ -57,6 +57,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 		}
 	}
 	c.gone = true
+	m.reportConsumer(c)
 	m.touch(c)
 	m.touch(q)
 }

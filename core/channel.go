@@ -131,6 +131,7 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen) {
 	}
 	h.Dead, h.Parked = false, false
 	s.counters().ChannelsOpened++
+	m.reportChannelOpened(h)
 	m.touch(h)
 	m.reply(h, entry.KindChannelOpen, false)
 }
@@ -208,6 +209,7 @@ func (m *Machine) forget(h *channel) {
 // release rolls back a channel's transaction, removes its consumers and requeues its deliveries.
 func (m *Machine) release(h *channel, how ending) {
 	outcome := m.outcome(how)
+	m.reportChannelClosed(h)
 	m.rollback(h)
 	h.Tx = false
 	consumers := slices.Clone(h.consumers)

@@ -183,6 +183,7 @@ func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Co
 	row.Number = v.Consumers
 	c := &consumer{consumerRow: row}
 	m.linkConsumer(c, q, h)
+	m.reportConsumer(c)
 	if q.set.singleActive && q.Active == 0 {
 		q.Active = c.Number
 	}

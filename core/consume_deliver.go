@@ -145,6 +145,9 @@ func (m *Machine) describe(e *Effect, q *queue, r *ready.Ref) {
 	if m.follows() {
 		m.delivers(e, q, r.Number)
 	}
+	if q.vhost.taps > 0 {
+		m.tapDelivery(e, q)
+	}
 }
 
 func (m *Machine) applyGet(x *entry.Get) {

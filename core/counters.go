@@ -81,7 +81,9 @@ func (b *Buried) Add(x Buried) {
 // counters are the session's vhost's for the session's node.
 func (s *session) counters() *Counters {
 	if s.counted == nil || s.counted.Node != s.Node {
-		s.counted = s.vhost.countersOf(s.Node)
+		if s.counted = s.vhost.countersOf(s.Node); s.reports() {
+			s.counted = &Counters{Node: s.Node}
+		}
 	}
 	return s.counted
 }

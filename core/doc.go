@@ -55,4 +55,5 @@
 //	trace        message tracing
 //	tx           transactions
 //	vhost        vhosts and their parameters
+//	watch        reports for the event exchange and the firehose
 package core

@@ -59,7 +59,7 @@ const (
 	// EffectPublished: a publish whose message is traced has been answered. It comes behind its confirm, where there is one: Extra.Step.
 	EffectPublished
 	// EffectReading: the reader Name of stream Tag (Kept.Stream) begins with the message at offset Number, or the first behind it that came
-	// at Request (Unix ms) or later, and may have Count unsettled. Record is the consumer's arguments, Incarnation the stamp. Count is 0
+	// at Request (Unix ms) or later, and may have Count unsettled. Record is the consumer's arguments, Incarnation the stamp, Text the stream's name. Count is 0
 	// where it is over.
 	EffectReading
 	// EffectBrowsed: message Number is ready in lane Count of the queue that a Browse names. If it is
@@ -119,6 +119,13 @@ type Effects struct {
 	// Steps are those of traced messages that Node is to tell of, and StepsOver how many there were beyond stepsMax.
 	Steps     []*Step
 	StepsOver uint64
+
+	// Watcher says which Events and Taps are wanted; nil means none. Rebound is set if the bindings
+	// of an event exchange or a log exchange have changed.
+	Watcher Watcher
+	Events  []Event
+	Taps    []Tap
+	Rebound bool
 }
 
 // Code classes a refusal. Each protocol has one table from Code to its own reply code or condition.

@@ -45,11 +45,12 @@ type Reading struct {
 	NoAck     bool
 	Arguments []byte // the consumer's, an encoded table
 	Stamp     int64  // Unix ms at which the consumer started
+	Queue     string // the stream's name
 }
 
 // Reading returns the view of an EffectReading.
 func (e *Effect) Reading() Reading {
 	return Reading{Channel: e.Channel, Consumer: e.Name, Ended: e.Count == 0, Stream: e.Tag,
 		Offset: e.Number, NotBefore: int64(e.Request), Credit: int(e.Count), NoAck: e.NoAck,
-		Arguments: e.Record, Stamp: int64(e.Incarnation)}
+		Arguments: e.Record, Stamp: int64(e.Incarnation), Queue: e.Text}
 }

@@ -160,6 +160,7 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 	}
 	x.Name = cleanName(x.Name)
 	v := h.session.vhost
+	m.provideExchange(v, x.Name)
 	var code Code
 	var text string
 	var policies chosen
@@ -190,6 +191,7 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 		at, _ := v.searchExchange(x.Name)
 		m.steps += stepsObject + (len(v.exchanges)-at)/pointersMoved
 		m.touch(v.addExchange(row, policies))
+		m.reportExchange(v, v.exchange[x.Name])
 	}
 	m.reply(h, entry.KindExchangeDeclare, x.NoWait)
 }
@@ -297,6 +299,7 @@ func (m *Machine) removeExchange(v *vhost, x *exchange) {
 	}
 	v.lastExchange = nil
 	m.touch(x)
+	m.reportExchange(v, x)
 }
 
 // unlistExchanges takes the doomed exchanges out of their vhost's list, in one pass if there are several.

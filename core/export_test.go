@@ -71,3 +71,26 @@ var InFlightMax, SessionConsumersMax, TransactedMax = ourBounds.inFlight, ourBou
 
 // StepsMax is 50 ms of apply, at the 10 ns per step that BenchmarkStep checks.
 const StepsMax = 5_000_000
+
+// Census counts the objects that have events, by the first word of their routing keys.
+func Census(m *Machine) map[string]int {
+	n := map[string]int{}
+	for _, v := range m.vhosts {
+		n["queue"] += len(v.queues) - v.replies
+		n["exchange"] += len(v.exchanges)
+		n["binding"] += len(v.bindings)
+		for _, c := range v.consumer {
+			if !isReplies(c.queue.Name) {
+				n["consumer"]++
+			}
+		}
+	}
+	m.sessions.each(func(s *session) {
+		for _, h := range s.channels {
+			if !h.Dead && s.hasChannelEvents() {
+				n["channel"]++
+			}
+		}
+	})
+	return n
+}

@@ -90,6 +90,7 @@ type current struct {
 	resumed    *backlogged // the command's row, if it has waited in a backlog
 	unfinished bool        // resumed needs another slice
 	cause      Trouble     // why deliveries are requeued without a settlement, for traces
+	actor      string      // the user of the command, for events; "" for the broker
 	multiple   bool        // the settlement covers all tags up to its last one
 	notBefore  int64       // stamp before which requeued messages stay delayed; 0 for none
 }
@@ -282,7 +283,9 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 		return rest, nil
 	}
 	m.steps += stepsDecode + stepsByte*min(len(b)-len(rest), argumentsMax)
+	m.noteActor(cmd)
 	m.apply(cmd)
+	m.actor = ""
 	return rest, nil
 }
 

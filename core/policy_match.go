@@ -279,6 +279,7 @@ func (m *Machine) rollOut(v *vhost) bool {
 		}
 		if changed {
 			timeout = min(timeout, m.reconfigure(q))
+			m.reportQueuePolicy(q)
 		}
 	}
 	if v.NextQueue != allQueues {

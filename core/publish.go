@@ -21,6 +21,9 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		parts = m.takeParts(h)
 	}
 	v := h.session.vhost
+	if v.taps > 0 {
+		m.tapPublish(h, x, Content{Loc: loc, Parts: parts})
+	}
 	meta := m.messageMetaOf()
 	var held []string
 	var wait int64
@@ -142,7 +145,7 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 		h.publishes = true
 		return true
 	}
-	if code, text := m.route(h.session.vhost); code != CodeOK {
+	if code, text := m.route(h.session.vhost, h.session.reports()); code != CodeOK {
 		m.refuse(h, entry.KindPublish, code, text)
 		return false
 	}
@@ -153,9 +156,11 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 	return true
 }
 
-// route sets m.routes to the queues of the current record, or returns a refusal.
-func (m *Machine) route(v *vhost) (Code, string) {
-	if code, text := v.checkPublish(m.record.Exchange); code != CodeOK {
+// route sets m.routes to the queues of the current record, or returns a refusal. If own is set, the
+// publisher is the broker, which may use internal exchanges.
+func (m *Machine) route(v *vhost, own bool) (Code, string) {
+	code, text := v.checkPublish(m.record.Exchange)
+	if code != CodeOK && (code != CodeAccessRefused || !own || !m.header.guarded()) {
 		return code, text
 	}
 	v.router.Seed(v.Messages)

@@ -236,7 +236,7 @@ func (m *Machine) Vhosts() []VhostInfo {
 }
 
 func (v *vhost) info() VhostInfo {
-	return VhostInfo{Name: v.Name, ID: v.ID, Queues: len(v.queues) - v.replies, Exchanges: len(v.exchanges) + 1, Consumers: len(v.consumer), Sessions: v.sessions.len(), Named: len(v.byKey),
+	return VhostInfo{Name: v.Name, ID: v.ID, Queues: len(v.queues) - v.replies, Exchanges: len(v.exchanges) + 1, Consumers: len(v.consumer), Sessions: v.sessions.len() - v.reporting, Named: len(v.byKey),
 		Detached: v.detached, Ready: v.ready, Unacknowledged: v.unacked, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections}
 }
 

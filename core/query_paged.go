@@ -133,7 +133,7 @@ func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 	}
 	var list []SessionInfo
 	for _, s := range next(at, m.sessions.list, limit) {
-		if s.vhost == v && !s.gone {
+		if s.vhost == v && !s.gone && !s.reports() {
 			list = append(list, s.info())
 		}
 	}
@@ -174,7 +174,7 @@ func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 // channelsOf answers the channels of those sessions that are, and none of others.
 func channelsOf(are func(*session) bool) func(*session) []*channel {
 	return func(s *session) []*channel {
-		if s.gone || !are(s) {
+		if s.gone || s.reports() || !are(s) {
 			return nil
 		}
 		return s.channels

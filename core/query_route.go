@@ -19,7 +19,7 @@ func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 	if err := message.ParseRecord(record, &m.record); err != nil {
 		return nil, err
 	}
-	if code, text := m.route(v); code != CodeOK {
+	if code, text := m.route(v, false); code != CodeOK {
 		return nil, errors.New(text)
 	}
 	names := make([]string, len(m.routes))

@@ -259,6 +259,7 @@ func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *
 	if q.stream != nil {
 		m.beginStream(q)
 	}
+	m.reportQueue(q)
 	return q
 }
 
@@ -393,6 +394,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	}
 	q.gone = true
 	m.touch(q)
+	m.reportQueue(q)
 }
 
 func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {

@@ -55,7 +55,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.Attach) (Code, s
 		return CodeResourceLocked, contendedText
 	case s != nil && x.Process != "" && slices.Contains(s.Former, processDigest(x.Process)):
 		return CodeConnectionForced, "session taken over by a newer incarnation of the client"
-	case s != nil:
+	case s != nil, x.Connection == ReportsConnection && x.User == "" && m.header.guarded():
 		return CodeOK, ""
 	case x.Key != "" && x.Expect == entry.ExpectResume:
 		return CodeNotFound, "session not found: it has expired or never existed"
@@ -106,6 +106,9 @@ func (m *Machine) addSession(s *session) {
 	m.sessions.add(s)
 	m.session[s.ID] = s
 	s.countClient(1)
+	if s.reports() {
+		v.reporting++
+	}
 	if s.named() {
 		v.byKey[sessionKey{s.User, s.Key}] = s
 		v.namedOf[s.User]++
@@ -209,6 +212,9 @@ func (m *Machine) end(s *session, how ending) {
 	v := s.vhost
 	s.setClient(client{})
 	delete(m.session, s.ID)
+	if s.reports() {
+		v.reporting--
+	}
 	if s.named() {
 		if key := (sessionKey{s.User, s.Key}); v.byKey[key] == s { // else a new session has replaced s
 			delete(v.byKey, key)

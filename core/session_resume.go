@@ -65,6 +65,7 @@ func (h *channel) empty() bool {
 
 // park has a channel wait for its client.
 func (m *Machine) park(h *channel) {
+	m.reportChannelClosed(h)
 	m.rollback(h)
 	m.dropParts(h)
 	for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {

@@ -76,6 +76,7 @@ func newStorm(t *testing.T, seed uint64) *storm {
 		x.plain = core.Untraced(make)(1)
 		x.alike(nil) // the entry that raised the level
 	}
+	watchEvents(x, x.d)
 	x.calm = calm{t: x, d: x.d, taken: map[published]int64{}, records: map[message.Loc]taken{}, entered: map[published]message.Loc{}, seen: &inquests{}}
 	return x
 }
@@ -169,6 +170,9 @@ func (x *storm) control(cmds ...entry.Command) { x.entry(0, cmds...) }
 // entry applies commands of a node as one entry, 0 for control commands, and what is due then.
 func (x *storm) entry(node uint64, cmds ...entry.Command) {
 	for _, c := range cmds {
+		if a, ok := c.(*entry.Attach); ok {
+			a.Connection = "client -> node" // has channel events
+		}
 		x.log = append(x.log, fmt.Sprintf("%d: node %d %T %+v", x.d.Stamp, node, c, c))
 	}
 	x.calm.before(node, cmds)

@@ -154,7 +154,7 @@ func (m *Machine) beginReading(c *consumer) {
 	}
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
 		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), cmp.Or(c.Limit, unsettledMax)
-		e.Record, e.Incarnation, e.NoAck = c.Arguments, uint64(m.header.Stamp), c.NoAck
+		e.Record, e.Incarnation, e.NoAck, e.Text = c.Arguments, uint64(m.header.Stamp), c.NoAck, c.queue.Name
 	}
 }
 

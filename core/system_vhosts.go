@@ -131,6 +131,7 @@ type RegisteredVhost struct {
 	Tags                   []string
 	Buried                 bool // a tombstone: it was deleted
 	Protected              bool // from deletion
+	Tracing                bool // its firehose is on
 }
 
 // VhostsVersion changes whenever RegisteredVhosts does. It is 0 before the first vhost.
@@ -157,7 +158,7 @@ func (m *Machine) RegisteredVhost(name string) (RegisteredVhost, bool) {
 
 func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
 	return RegisteredVhost{Protected: m.Parameter(r.ID, ParameterProtected) != "", ID: r.ID, Name: r.Name, Group: r.Group, Description: r.Description,
-		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0}
+		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0, Tracing: m.Parameter(r.ID, ParameterTracing) != ""}
 }
 
 // HeldVhost is a vhost as its data group has it.

@@ -44,6 +44,7 @@ func (m *Machine) stopChannel(h *channel) {
 	if h.Dead {
 		return
 	}
+	m.reportChannelClosed(h)
 	m.steps += len(h.consumers) * stepsVisit
 	for _, c := range h.consumers {
 		if c.queue.stream != nil && !c.Claim {

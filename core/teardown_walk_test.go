@@ -18,6 +18,7 @@ func TestTasksMeetEverythingElse(t *testing.T) {
 	slicedStorms.Run(func(seed uint64, operations int) {
 		x := &storm{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 2)), walks: slicedStorms}
 		x.d = coretest.NewOf(x, core.NewSliced(pick(x, 100, 250, 600), 10))
+		watchEvents(x, x.d)
 		x.calm.off = true
 		x.d.Audit = func(m *core.Machine) error {
 			for _, kind := range core.Tasks(m) {

@@ -76,6 +76,8 @@ type vhost struct {
 	byKey                    map[sessionKey]*session // the named ones
 	namedOf                  map[string]uint32       // named sessions per user
 	clients                  map[string]clientUse    // by client id
+	taps                     int                     // bindings of the firehose's exchange
+	reporting                int                     // sessions on which nodes publish their reports
 	noLocal                  int                     // queues that skip their own client's messages
 }
 
@@ -115,7 +117,7 @@ var predeclared = [...]exchangeRow{
 	{Name: "amq.topic", Type: route.Topic},
 	{Name: "amq.headers", Type: route.Headers},
 	{Name: "amq.match", Type: route.Headers},
-	{Name: "amq.rabbitmq.trace", Type: route.Topic, Internal: true},
+	{Name: ExchangeTrace, Type: route.Topic, Internal: true},
 	// The broker's own, by which it tells clients of its nodes; the last two under the names that Qpid's clients know.
 	{Name: "amq.session", Type: route.Topic},
 	{Name: "amq.failover", Type: route.Fanout},
@@ -138,7 +140,9 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate) {
 	m.touch(v)
 	for _, row := range predeclared {
 		row.Vhost, row.Durable = v.Vhost, true
-		m.touch(v.addExchange(row, chosen{}))
+		x := v.addExchange(row, chosen{})
+		m.touch(x)
+		m.reportExchange(v, x)
 	}
 }
 
@@ -196,7 +200,7 @@ func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 	if v == nil || v.Deleted {
 		return
 	}
-	v.Deleted = true
+	v.Deleted, m.fx.Rebound = true, true
 	m.touch(v)
 	m.drainLater(v)
 	delete(m.vhost, v.Name)
@@ -239,7 +243,7 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 
 // checkConnectionLimit refuses one more session than the vhost may have; "" is good.
 func (v *vhost) checkConnectionLimit(user string) string {
-	if v.MaxConnections == none || int64(v.sessions.len()) < v.MaxConnections {
+	if v.MaxConnections == none || int64(v.sessions.len()-v.reporting) < v.MaxConnections {
 		return ""
 	}
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s': connection limit (%d) is reached", v.Name, user, v.MaxConnections)

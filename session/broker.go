@@ -131,27 +131,30 @@ type Options struct {
 	// are nil if tracing is off, and safe from any goroutine.
 	Trace     func(vhost string, group uint64, r *message.Record) []byte
 	Published func(client string, e *Event)
+	// Reports may be nil.
+	Reports Reports
 	// Logger receives reports of limits that refuse no client; may be nil.
 	Logger *slog.Logger
 }
 
 // Broker connects a node's endpoints to the state machines of its data groups.
 type Broker struct {
-	log    *slog.Logger
-	node   uint64
-	home   func(string) (Home, bool)
-	groups map[uint64]*group
-	access *auth.Registry
-	topics func(vhost, exchange string) bool
-	denied func(user, vhost, text string)
-	usage  *usage
-	flow   Flow
-	admit  func(context.Context) error
-	level  func(group uint64) (uint64, string)
-	policy func(vhost, user, connectionName string) core.SessionPolicy
-	bounds struct{ expiry, sessions uint32 }
-	trace  func(string, uint64, *message.Record) []byte
-	Stats  Stats
+	log     *slog.Logger
+	node    uint64
+	home    func(string) (Home, bool)
+	groups  map[uint64]*group
+	access  *auth.Registry
+	topics  func(vhost, exchange string) bool
+	denied  func(user, vhost, text string)
+	usage   *usage
+	flow    Flow
+	admit   func(context.Context) error
+	level   func(group uint64) (uint64, string)
+	policy  func(vhost, user, connectionName string) core.SessionPolicy
+	bounds  struct{ expiry, sessions uint32 }
+	trace   func(string, uint64, *message.Record) []byte
+	reports Reports
+	Stats   Stats
 }
 
 // Stats are counters since the node's start. The state machines have their own (core.Counters).
@@ -186,7 +189,7 @@ type attempt struct {
 // New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere), groups: map[uint64]*group{}}
-	b.level, b.trace, b.log = o.Level, o.Trace, o.Logger
+	b.level, b.trace, b.log, b.reports = o.Level, o.Trace, o.Logger, o.Reports
 	b.admit, b.policy, b.bounds.expiry, b.bounds.sessions = o.Admit, o.Policy, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
@@ -229,7 +232,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	if err := b.awaitLevel(ctx, home.Group, a.Level); err != nil {
 		return nil, err
 	}
-	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level}
+	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level, reports: b.reports}
 	if !a.Own {
 		if err := b.enter(s, a.Part != nil); err != nil {
 			return nil, err

@@ -57,6 +57,7 @@ type Session struct {
 	access     *auth.Access // nil allows everything
 	reading    reading
 	share      share
+	reports    Reports // may be nil
 	denied     func(user, vhost, text string)
 	lastTold   string                                       // last denial reported; suppresses repeats
 	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
@@ -194,7 +195,7 @@ func (s *Session) tell(text string) {
 
 // refuse encodes a refusal in a command's place.
 func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text string) {
-	if code != core.CodePreconditionFailed {
+	if code != core.CodePreconditionFailed && code != core.CodeNotFound {
 		s.tell(text)
 	}
 	s.buf = entry.Append(s.buf, &entry.Refuse{Ref: s.ref(channel), Command: kind, Code: uint8(code), Text: text})
@@ -316,7 +317,7 @@ func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 // Read returns a reader of the stream that a core.EffectReading names.
 func (s *Session) Read(e *Event) Reader {
 	r := e.Reading()
-	return filter(s.group.read(r.Stream, r.Offset, r.NotBefore), r.Arguments)
+	return tapped{filter(s.group.read(r.Stream, r.Offset, r.NotBefore), r.Arguments), s, r.Channel, r.Queue}
 }
 
 // Grant returns the session's effective settings and state. An anonymous session's is zero.

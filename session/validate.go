@@ -229,7 +229,7 @@ func (s *Session) validate(cmd entry.Addressed) *Error {
 			return checkLength(o.kind+" name", len(o.name), nameBytesMax)
 		}
 	}
-	return nil
+	return s.checkReportExchange(cmd)
 }
 
 // stored reports whether the object that cmd would create exists already.

@@ -2,7 +2,6 @@ package endpoint
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"time"
@@ -16,15 +15,11 @@ var errLogin = errors.New("malformed login")
 
 // certificate returns the client's verified certificate, or nil.
 func (c *Conn) certificate() *x509.Certificate {
-	secured, ok := c.nc.(interface{ ConnectionState() tls.ConnectionState })
-	if !ok {
+	state := c.tlsState()
+	if state == nil || len(state.VerifiedChains) == 0 {
 		return nil
 	}
-	chains := secured.ConnectionState().VerifiedChains
-	if len(chains) == 0 {
-		return nil
-	}
-	return chains[0][0]
+	return state.VerifiedChains[0][0]
 }
 
 // Certified reports whether the client can log in with a verified certificate.
@@ -42,6 +37,7 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 		name, err = c.opts.Authenticate(with.User, with.Password, c.nc.RemoteAddr())
 	}
 	c.due = c.due.Add(time.Since(begun))
+	c.reportLogin(with, name, err)
 	if err != nil && !errors.As(err, new(*session.Error)) {
 		delay := time.NewTimer(c.opts.LoginDelay)
 		defer delay.Stop()
@@ -79,12 +75,13 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer c.reportConnection(Watcher.Opened)
 	defer c.opened()
 	c.unwatch = c.opts.Flow.Watch(c.flowChanged)
 	c.attached = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.session, c.info = s, about
-	c.info.User, c.info.Vhost = a.User, a.Vhost
+	c.info.User, c.info.Vhost, c.info.Mechanism = a.User, a.Vhost, c.mechanism
 	return s, nil
 }

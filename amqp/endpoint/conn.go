@@ -81,20 +81,21 @@ func (c *Status) Owes(octets uint64) { c.owed = octets }
 
 // Conn drives one connection: the only part with a socket, a clock or goroutines.
 type Conn struct {
-	opts     *Options
-	protocol Protocol
-	nc       net.Conn
-	name     string
-	log      *slog.Logger
-	since    time.Time
-	due      time.Time     // until then the client must be attached; the reader's
-	attached bool          // the reader's
-	in       socket        // the reader's
-	clock    pace          // the writer's
-	written  chan struct{} // closed when nothing is written any more
-	out      *Outbox
-	readers  *Readers
-	status   Status
+	opts      *Options
+	protocol  Protocol
+	nc        net.Conn
+	name      string
+	log       *slog.Logger
+	since     time.Time
+	due       time.Time     // until then the client must be attached; the reader's
+	attached  bool          // the reader's
+	mechanism string        // of the login; the reader's
+	in        socket        // the reader's
+	clock     pace          // the writer's
+	written   chan struct{} // closed when nothing is written any more
+	out       *Outbox
+	readers   *Readers
+	status    Status
 
 	opened   func()
 	expiring sync.Once
@@ -172,6 +173,7 @@ func (c *Conn) leave(err error) {
 	for _, f := range c.takeCalls() {
 		c.contained(f)
 	}
+	c.contained(func() { c.reportConnection(Watcher.Closed) })
 	c.log.Debug("connection closed", "error", err)
 }
 

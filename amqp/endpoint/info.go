@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"crypto/tls"
 	"errors"
 	"os"
 	"time"
@@ -22,6 +23,9 @@ type Info struct {
 	Heartbeat      time.Duration
 	Since          time.Time
 	Received, Sent uint64 // octets
+
+	Mechanism string               // of SASL
+	TLS       *tls.ConnectionState // only for a Watcher; nil without TLS
 }
 
 // Name is the connection's display name.

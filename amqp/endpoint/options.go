@@ -113,6 +113,8 @@ type Options struct {
 	ClusterName func() string
 	// Announce sends a message of the broker's own to a queue, soon; may be nil. It must not block.
 	Announce func(vhost, queue string, properties, body []byte)
+	// Watcher may be nil.
+	Watcher Watcher
 	// Delivered hears of traced messages once they are written; nil where nothing is traced. It must not block.
 	Delivered func(Delivery)
 	// Context answers the traceparent of a delivery, for messages that have none of their publisher's; nil where they get none.

@@ -36,6 +36,7 @@ var ErrResponse = errors.New("malformed SASL response")
 type Credentials struct {
 	User, Password string
 	External       bool // what the connection itself says, instead
+	Mechanism      string
 }
 
 // Parse reads the initial response of a mechanism; certified is as for Mechanisms. The response of EXTERNAL is of no
@@ -44,10 +45,10 @@ func Parse(mechanism string, response []byte, certified bool) (Credentials, erro
 	switch mechanism {
 	case External:
 		if certified {
-			return Credentials{External: true}, nil
+			return Credentials{External: true, Mechanism: External}, nil
 		}
 	case Anonymous:
-		return Credentials{User: "guest", Password: "guest"}, nil
+		return Credentials{User: "guest", Password: "guest", Mechanism: Anonymous}, nil
 	case Plain:
 		return plain(response)
 	case AMQPlain:
@@ -62,7 +63,7 @@ func plain(b []byte) (Credentials, error) {
 	if len(parts) != 3 {
 		return Credentials{}, fmt.Errorf("%w: PLAIN has %d parts, expected 3", ErrResponse, len(parts))
 	}
-	c := Credentials{User: string(parts[1]), Password: string(parts[2])}
+	c := Credentials{User: string(parts[1]), Password: string(parts[2]), Mechanism: Plain}
 	if z := string(parts[0]); z != "" && z != c.User {
 		return Credentials{}, fmt.Errorf("%w: PLAIN has an authorization identity that differs from the user", ErrResponse)
 	}
@@ -75,7 +76,7 @@ func amqplain(b []byte) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, fmt.Errorf("%w: AMQPLAIN: %w", ErrResponse, err)
 	}
-	var c Credentials
+	c := Credentials{Mechanism: AMQPlain}
 	var user, password bool
 	for _, f := range table {
 		s, isText := f.Value.(string)

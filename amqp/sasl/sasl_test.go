@@ -18,7 +18,7 @@ func TestResponsesAreRead(t *testing.T) {
 		{"AMQPLAIN", table(message.Field{Key: "LOGIN", Value: "guest"}, message.Field{Key: "PASSWORD", Value: "secret"}), "guest", "secret"},
 	} {
 		got, err := Parse(c.mechanism, []byte(c.response), false)
-		if err != nil || got != (Credentials{User: c.user, Password: c.password}) {
+		if err != nil || got != (Credentials{User: c.user, Password: c.password, Mechanism: c.mechanism}) {
 			t.Errorf("%s %q: %+v, %v", c.mechanism, c.response, got, err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestMalformedResponsesAreRefused(t *testing.T) {
 
 func TestExternalIsForClientsWithACertificate(t *testing.T) {
 	for _, response := range []string{"", "guest", "\x00*\x00*"} {
-		if got, err := Parse("EXTERNAL", []byte(response), true); err != nil || got != (Credentials{External: true}) {
+		if got, err := Parse("EXTERNAL", []byte(response), true); err != nil || got != (Credentials{External: true, Mechanism: External}) {
 			t.Errorf("response %q: %+v, %v", response, got, err)
 		}
 	}
@@ -82,6 +82,7 @@ func FuzzParse(f *testing.F) {
 			encoded[Plain] = "\x00" + c.User + "\x00" + c.Password
 		}
 		for mechanism, response := range encoded {
+			c.Mechanism = mechanism
 			if again, err := Parse(mechanism, []byte(response), true); err != nil || again != c {
 				t.Errorf("%+v comes back from %s as %+v, %v", c, mechanism, again, err)
 			}

@@ -41,6 +41,10 @@ type Driver struct {
 	// Audit, if it is set, judges every machine after every entry.
 	Audit func(*core.Machine) error
 
+	// Watch, if it is set, is called before every entry with the effects that Machine will fill, and
+	// its result after the entry.
+	Watch func(*core.Effects) (applied func())
+
 	// Interrupt, if it is set, is called before every entry of a script.
 	Interrupt func()
 
@@ -103,6 +107,9 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 	d.Index++
 	d.Data, d.entries[d.Index] = data, data
 	fx := core.Effects{}
+	if d.Watch != nil {
+		defer d.Watch(&fx)()
+	}
 	steps, replicaSteps := d.Machine.Work().Steps, d.replica.Work().Steps
 	if err := d.Machine.Apply(d.Index, data, &fx); err != nil {
 		d.t.Fatal(err)

@@ -18,6 +18,8 @@ type GroupOptions struct {
 	// OnEffects receives the collected effects in the apply goroutine. fx and its Records are valid
 	// only during the call. May be nil.
 	OnEffects func(group uint64, fx *core.Effects)
+	// Watcher is core.Effects.Watcher. May be nil.
+	Watcher core.Watcher
 	// OnKept receives an entry's changes to streams, before readers can see them. It is
 	// called in the apply goroutine and may call View. May be nil.
 	OnKept func(group, index uint64, kept []core.Kept)
@@ -78,7 +80,7 @@ type Group struct {
 // its format is of a newer version, or if a row is unreadable; that error names the group and the
 // row's key.
 func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
-	g := &Group{id: id, db: d, o: o, fx: core.Effects{Node: o.Node}}
+	g := &Group{id: id, db: d, o: o, fx: core.Effects{Node: o.Node, Watcher: o.Watcher}}
 	d.mu.Lock()
 	taken := d.groups[id] != nil
 	if !taken {
@@ -215,7 +217,7 @@ func (g *Group) emit() {
 	if err := g.kept.set.Flush(); err != nil {
 		g.db.fail(err)
 	}
-	if len(g.fx.List)+len(g.fx.Steps) > 0 || g.fx.Unread {
+	if len(g.fx.List)+len(g.fx.Steps)+len(g.fx.Events)+len(g.fx.Taps) > 0 || g.fx.Unread || g.fx.Rebound {
 		if g.o.OnEffects != nil {
 			g.o.OnEffects(g.id, &g.fx)
 		}
@@ -225,7 +227,7 @@ func (g *Group) emit() {
 
 // resetEffects clears the effects, which releases the entries that they point into.
 func (g *Group) resetEffects() {
-	g.fx.Linked, g.fx.Unread = false, false
+	g.fx.Linked, g.fx.Unread, g.fx.Rebound, g.fx.Events, g.fx.Taps = false, false, false, nil, nil
 	clear(g.fx.Steps)
 	g.fx.Steps, g.fx.StepsOver = g.fx.Steps[:0], 0
 	if cap(g.fx.List) > effectsKept {

@@ -92,6 +92,11 @@ var (
 		Effect: "Log retention ended for the one that was unreachable longest. It may need a new initial snapshot.",
 		Remedy: "Run fewer standbys and backups, and keep their names when they restart.",
 	}
+	Reports = &Limit{
+		Name: "pending events, log lines or firehose messages of a node", Value: "64 MiB",
+		Effect: "Messages for the exchange were dropped; understudy_reports_total counts them. Clients' own messages are not affected.",
+		Remedy: "Remove the cause that is named: consume the bound queues, or turn the firehose off under heavy load.",
+	}
 	Logins = &Limit{
 		Name: "browser logins", Value: "1,000",
 		Effect: "The least recently used login was ended.",

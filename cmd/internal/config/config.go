@@ -112,6 +112,10 @@ type Config struct {
 
 	LogLevel  string `yaml:"log-level" as:"choice"`
 	LogFormat string `yaml:"log-format" as:"choice"`
+
+	LogExchange        bool   `yaml:"log-exchange"`
+	LogExchangeLevel   string `yaml:"log-exchange-level" as:"choice"`
+	EventExchangeVhost string `yaml:"event-exchange-vhost"` // "" for no event exchange
 }
 
 // Default returns the settings of a single node that needs no setup.
@@ -144,6 +148,9 @@ func Default() Config {
 
 		LogLevel:  "info",
 		LogFormat: "text",
+
+		LogExchangeLevel:   "info",
+		EventExchangeVhost: "/",
 	}
 }
 
@@ -217,6 +224,9 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.BoolVar(&c.TraceInject, "trace-inject", c.TraceInject, "add a traceparent to traced messages that have none, so that consumers continue the trace")
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "log level: debug, info, warn or error")
 	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "format of the log on standard error: text or json")
+	f.BoolVar(&c.LogExchange, "log-exchange", c.LogExchange, "also publish the log to amq.rabbitmq.log in vhost /, with the level as routing key; set it on every node")
+	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
+	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost, "vhost of amq.rabbitmq.event, whose readers see the events of all vhosts; empty for no event exchange; the same on every node")
 }
 
 // Files returns the settings that name files to read.

@@ -51,8 +51,13 @@ var equivalents = []equivalent{
 	{"max_message_size", "max-message-bytes", nil},
 	{"cluster_formation.*", "`cluster` for the first members, `join` for later ones", nil},
 	{"cluster_name", "PUT /api/cluster-name", nil},
-	{"log.console.level", "log-level", nil},
-	{"log.file.level", "log-level", nil},
+	{"event_exchange.vhost", "event-exchange-vhost", nil},
+	{"event_exchange.protocol", "nothing to set: events have the headers of AMQP 0-9-1", nil},
+	{"log.exchange", "log-exchange", nil},
+	{"log.exchange.level", "log-exchange-level", logLevel},
+	{"log.exchange.formatter", "`log-format`: text or json", nil},
+	{"log.console.level", "log-level", logLevel},
+	{"log.file.level", "log-level", logLevel},
 	{"log.console.formatter", "`log-format`: text or json", nil},
 	{"log.*", "nothing to set: the log goes to standard error", nil},
 	{"consumer_timeout", "a policy with consumer-timeout", nil},
@@ -67,6 +72,19 @@ func address(text string) string {
 		return text
 	}
 	return ":" + text
+}
+
+// logLevel returns our closest level to one of RabbitMQ's.
+func logLevel(theirs string) string {
+	switch theirs {
+	case "notice":
+		return "info"
+	case "warning":
+		return "warn"
+	case "critical", "alert", "emergency", "none":
+		return "error"
+	}
+	return theirs
 }
 
 // theirLine is a setting of rabbitmq.conf.

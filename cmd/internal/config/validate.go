@@ -78,6 +78,9 @@ func (c Config) checkNode(f *Faults) {
 	if err := level.UnmarshalText([]byte(c.LogLevel)); err != nil {
 		f.add("log-level", "%q is not a log level: expected debug, info, warn or error", c.LogLevel)
 	}
+	if err := level.UnmarshalText([]byte(c.LogExchangeLevel)); err != nil {
+		f.add("log-exchange-level", "%q is not a log level: expected debug, info, warn or error", c.LogExchangeLevel)
+	}
 	if c.Product() == "" {
 		f.add("product-name", "%q is not a product name: expected rabbitmq or understudy", c.ProductName)
 	}

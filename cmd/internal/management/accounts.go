@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/events"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -30,6 +31,7 @@ type AccountsOptions struct {
 	ReadOnly func() error // as in Options
 	Changed  func()       // called when the registry, or where vhosts are, has changed
 	Audit    func(audit.Event)
+	Events   *events.Hub // may be nil
 	// Loopback are the users that log in from the node's own machine only.
 	Loopback []string
 }
@@ -155,6 +157,7 @@ func (a *Accounts) change(ctx context.Context, what audit.Event, command func(re
 		return api.ErrNoUser
 	}
 	a.o.Audit(what)
+	a.o.Events.Changed(what.By, command(0))
 	return nil
 }
 

@@ -24,7 +24,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 			State: x.State, PeerHost: peerHost, PeerPort: peerPort, Host: host, Port: port, Channels: x.Channels, ChannelMax: x.ChannelMax,
 			FrameMax: x.FrameMax, TimeoutSeconds: int64(x.Heartbeat.Seconds()), ConnectedAt: x.Since.UnixMilli(),
 			ReceivedBytes: x.Received, SentBytes: x.Sent, UserWhoPerformedAction: x.User,
-			SSL: c.secured(port), ClientProperties: jsontable.Decode(x.Properties),
+			SSL: c.secured(port), AuthMechanism: x.Mechanism, ClientProperties: jsontable.Decode(x.Properties),
 		}
 	}
 	return rows

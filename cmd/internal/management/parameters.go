@@ -94,6 +94,7 @@ func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry
 	}
 	if err == nil {
 		a.o.Audit(what)
+		a.o.Events.Changed(what.By, &cmd)
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/events"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
@@ -25,6 +26,7 @@ const (
 type alarms struct {
 	groups *groups.Set
 	flow   *session.Flow
+	events *events.Hub // may be nil
 	log    *slog.Logger
 	gauges alarm.Gauges
 	limits alarm.Limits
@@ -56,6 +58,7 @@ func (a *alarms) evaluate() {
 	own := a.limits.Evaluate(before, r)
 	if own != before {
 		a.now.Store(uint32(own))
+		a.events.Alarms(before.Names(), own.Names())
 		a.log.Warn("this node's alarms have changed", "alarms", own.Names(), "before", before.Names(), "memory_used", r.MemoryUsed,
 			"memory_limit", a.limits.MemoryBytes(r), "disk_free", r.DiskFree, "disk_free_limit", a.limits.DiskBytes(r))
 	}

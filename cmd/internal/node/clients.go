@@ -50,6 +50,7 @@ func (n *Node) openClients() error {
 			Announce:        n.announcer.sayToQueue,
 			Occupied:        holders.occupied,
 			Look:            n.look(),
+			Watcher:         n.reports,
 			Delivered:       delivered,
 			Context:         injected,
 			TraceID:         tracing.ID,

@@ -19,6 +19,9 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 	if len(fx.Steps) > 0 {
 		n.stepsOver(group, fx)
 	}
+	if fx.Rebound || len(fx.Events)+len(fx.Taps) > 0 {
+		n.reports.applied(group, fx)
+	}
 	if group == groups.System {
 		n.accounts.Applied(n.cfg.NodeID, fx)
 		return

@@ -21,6 +21,7 @@ func (n *Node) openAccounts() {
 		ReadOnly: func() error { return n.site.ReadOnly() },
 		Changed:  func() { n.broker.Reauthorize() },
 		Audit:    func(e audit.Event) { n.audit.Keep(e) },
+		Events:   n.reports.Hub,
 	})
 	n.logins = login.New(login.Options{
 		Accounts: n.accounts, CertificateName: n.cfg.TLSLoginFrom, DefaultUser: n.cfg.DefaultUser, Standby: n.groups.IsStandby,

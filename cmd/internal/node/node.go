@@ -64,7 +64,7 @@ type Options struct {
 	Wall func() time.Time
 	// DrillChild are the arguments with which this program runs the copy of a drill, if it can.
 	DrillChild []string
-	// NoBridges keeps shovels and federation links from running, as in that copy.
+	// NoBridges keeps shovels and federation links from running, and reports from being published, as in that copy.
 	NoBridges bool
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
@@ -86,6 +86,7 @@ type Node struct {
 	limits  *limits.Tally
 	metrics *telemetry.Metrics
 	tracer  *tracing.Tracer
+	reports reports
 	traces  atomic.Pointer[tracePolicies] // nil if no policy configures tracing
 
 	dir    *datadir.Dir
@@ -157,12 +158,14 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 
 func newNode(o Options, dir *datadir.Dir) *Node {
 	reached := new(limits.Tally)
-	o.Logger = panics.Recording(reached.Recording(o.Logger))
 	n := &Node{
-		limits: reached, o: o, cfg: o.Config, log: o.Logger, dir: dir, metrics: telemetry.NewMetrics(o.Logger),
+		limits: reached, o: o, cfg: o.Config, dir: dir,
 		met: make(chan struct{}), ready: make(chan struct{}),
 		shares: descriptors.Of(listener.FilesMax()),
 	}
+	n.log = panics.Recording(reached.Recording(n.newReports(o.Logger)))
+	n.o.Logger, n.metrics = n.log, telemetry.NewMetrics(n.log)
+	n.metrics.WatchReports(n.reports.Counts)
 	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
 	return n
 }
@@ -277,6 +280,7 @@ func (n *Node) openStore() error {
 	n.store = db
 	err = n.groups.Open(db, store.GroupOptions{ // the gate does not exist yet
 		OnEffects: n.dispatch,
+		Watcher:   n.reports,
 		OnKept:    func(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) },
 		Pinned:    func(group uint64, visit func(message.Loc, uint32)) { n.gate.Contents(group, visit) },
 	})
@@ -303,10 +307,11 @@ func (n *Node) openStore() error {
 		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
-		IsTopic: n.isTopic, Logger: n.log,
+		IsTopic: n.isTopic, Logger: n.log, Reports: n.reports,
 		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
 	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker
+	n.reports.readBindings()
 	n.openSite()
 	return nil
 }

@@ -14,6 +14,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.log.Info("stopping", "clients", n.clients.Open())
 	n.raft.HandOver(ctx)
 	n.closeClients(ctx)
+	n.reports.flush(ctx)
 	done := make(chan error, 1)
 	go func() {
 		err := n.raft.Stop(ctx)

@@ -22,7 +22,7 @@ type tasks struct {
 func (n *Node) newTasks() {
 	set, log := n.groups, n.log
 	n.tasks = tasks{
-		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, limits: n.cfg.Alarms()},
+		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, limits: n.cfg.Alarms(), events: n.reports.Hub},
 		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
 		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
 		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
@@ -43,7 +43,7 @@ func (n *Node) runTasks(ctx context.Context) {
 	for _, run := range []func(context.Context){
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
-		n.rejoin.Run, n.drills.Run,
+		n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}

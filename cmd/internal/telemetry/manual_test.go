@@ -41,6 +41,7 @@ func allMetrics(t *testing.T) *Metrics {
 	if err := m.WatchFailover(func() *Failover { return &Failover{WitnessAge: new(0.0)} }); err != nil {
 		t.Fatal(err)
 	}
+	m.WatchReports(func(string) (_, _ uint64) { return })
 	m.WatchSpans(func() (x Spans) { return })
 	m.Step("publish", 0, [16]byte{})
 	scrape(t, m, emptySources)

@@ -1,0 +1,55 @@
+package endpoint
+
+import (
+	"crypto/tls"
+	"errors"
+
+	"github.com/understudy-mq/understudy/amqp/sasl"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// Watcher is told of logins and connections. Its methods must not block.
+type Watcher interface {
+	// LoggedIn reports the result of a login. c.User is the name that the client gave.
+	LoggedIn(c Info, refusal error)
+	// Opened reports a connection that has entered its vhost, and Closed reports its end.
+	Opened(c Info)
+	Closed(c Info)
+}
+
+// tlsState returns nil for a connection without TLS.
+func (c *Conn) tlsState() *tls.ConnectionState {
+	secured, ok := c.nc.(interface{ ConnectionState() tls.ConnectionState })
+	if !ok {
+		return nil
+	}
+	state := secured.ConnectionState()
+	return &state
+}
+
+// watched returns the connection as a Watcher sees it.
+func (c *Conn) watched() Info {
+	x := c.Info()
+	x.TLS = c.tlsState()
+	return x
+}
+
+// reportLogin reports a login, unless the node was unable to check it.
+func (c *Conn) reportLogin(with sasl.Credentials, name string, err error) {
+	if c.mechanism = with.Mechanism; c.opts.Watcher == nil || errors.As(err, new(*session.Error)) {
+		return
+	}
+	x := c.watched()
+	x.Mechanism = with.Mechanism
+	if x.User = name; err != nil {
+		x.User = with.User
+	}
+	c.opts.Watcher.LoggedIn(x, err)
+}
+
+// reportConnection calls one of the Watcher's methods, if the connection has entered its vhost.
+func (c *Conn) reportConnection(report func(Watcher, Info)) {
+	if c.opts.Watcher != nil && c.attached {
+		report(c.opts.Watcher, c.watched())
+	}
+}

@@ -1,0 +1,168 @@
+package events
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// LogVhost has the log exchange.
+const LogVhost = "/"
+
+// Options configure a Hub. The functions are called from any goroutine, but not before Run.
+type Options struct {
+	Node       string // the node's name
+	EventVhost string // has the event exchange; "" for none
+	Attach     func(context.Context, session.Attach, session.Endpoint) (*session.Session, error)
+	// Content reads a part of a group's log.
+	Content func(group uint64, loc message.Loc, size uint32) ([]byte, error)
+	// Silent reports whether nothing is to be published in a vhost: it was deleted, or the cluster is
+	// a standby or fenced.
+	Silent func(vhost string) bool
+	// Alarm reports whether publishers are blocked.
+	Alarm func() bool
+}
+
+// feed is one of the three exchanges.
+type feed struct {
+	exchange  string
+	published atomic.Uint64
+	dropped   atomic.Uint64
+	listeners atomic.Int32    // the size of boundIn
+	boundIn   map[uint64]bool // groups in which the exchange has bindings; guarded by Hub.mu
+	bytes     int             // of reports that are pending or unconfirmed; guarded by Hub.mu
+	cause     string          // of the last drop that is not logged yet; guarded by Hub.mu
+}
+
+// Hub collects and publishes the reports of a node.
+type Hub struct {
+	o                   Options
+	events, log, traces feed
+	wake                chan struct{} // an outbox needs its goroutine
+
+	mu     sync.Mutex
+	boxes  map[address]*outbox
+	unsent []*outbox // without a goroutine yet
+}
+
+// New returns a Hub, which publishes once Run is called.
+func New(o Options) *Hub {
+	h := &Hub{o: o, wake: make(chan struct{}, 1), boxes: map[address]*outbox{}}
+	h.events.exchange, h.log.exchange, h.traces.exchange = core.ExchangeEvent, core.ExchangeLog, core.ExchangeTrace
+	h.events.boundIn, h.log.boundIn = map[uint64]bool{}, map[uint64]bool{}
+	return h
+}
+
+func (h *Hub) feeds() []*feed { return []*feed{&h.events, &h.log, &h.traces} }
+
+// WantsEvents reports whether anything is bound to the event exchange. h may be nil.
+func (h *Hub) WantsEvents() bool { return h != nil && h.events.listeners.Load() > 0 }
+
+// ReadBindings notes whether a group's event exchange and log exchange have bindings.
+func (h *Hub) ReadBindings(m *core.Machine) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for f, vhost := range map[*feed]string{&h.events: h.o.EventVhost, &h.log: LogVhost} {
+		if delete(f.boundIn, m.Group()); m.HasBindings(vhost, f.exchange) {
+			f.boundIn[m.Group()] = true
+		}
+		f.listeners.Store(int32(len(f.boundIn)))
+	}
+}
+
+// Counts returns how many reports to an exchange were published and dropped.
+func (h *Hub) Counts(exchange string) (published, dropped uint64) {
+	for _, f := range h.feeds() {
+		if f.exchange == exchange {
+			return f.published.Load(), f.dropped.Load()
+		}
+	}
+	return 0, 0
+}
+
+// drop counts lost reports. It does not log, because the logger may be the caller.
+func (h *Hub) drop(to address, n int, cause string) {
+	if n == 0 {
+		return
+	}
+	to.feed.dropped.Add(uint64(n))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if to.feed.cause == "" {
+		to.feed.cause = fmt.Sprintf("exchange '%s' in vhost '%s' (%s)", to.feed.exchange, to.vhost, cause)
+		signal(h.wake)
+	}
+}
+
+// Run publishes reports until ctx is done. It reports drops to log, once a second at most.
+func (h *Hub) Run(ctx context.Context, log *slog.Logger) {
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	var due <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-due:
+			due = nil
+			h.logDrops(log)
+		case <-h.wake:
+			if due == nil {
+				due = time.After(time.Second)
+			}
+		}
+		h.mu.Lock()
+		for _, b := range h.unsent {
+			senders.Go(func() { panics.Restart(ctx, log, panics.Task, b.run) })
+		}
+		h.unsent = nil
+		h.mu.Unlock()
+	}
+}
+
+func (h *Hub) logDrops(log *slog.Logger) {
+	for _, f := range h.feeds() {
+		h.mu.Lock()
+		cause := f.cause
+		f.cause = ""
+		h.mu.Unlock()
+		if cause != "" {
+			limits.Reports.Report(log, cause)
+		}
+	}
+}
+
+// Flush waits until the pending reports are published, or ctx is done.
+func (h *Hub) Flush(ctx context.Context) {
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for h.pendingBytes() > 0 {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (h *Hub) pendingBytes() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.events.bytes + h.log.bytes + h.traces.bytes
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,176 @@
+package events
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+const (
+	channel       = 1
+	fragmentBytes = 512 << 10
+	// attachTimeout is how long reports wait for their vhost to become available.
+	attachTimeout = 30 * time.Second
+	attachPause   = 100 * time.Millisecond
+)
+
+// publisher publishes to one address, and attaches a session when it needs one.
+type publisher struct {
+	hub     *Hub
+	to      address
+	session *session.Session // nil if none is attached
+	results *results         // of session
+}
+
+// publish publishes a batch, waits for its confirms, and counts the outcome.
+func (p *publisher) publish(ctx context.Context, batch []report) {
+	if err := p.attach(ctx); err != nil {
+		p.drop(len(batch), err.Error())
+		return
+	}
+	sent := 0
+	for _, r := range batch {
+		switch err := p.encode(r); {
+		case err == nil:
+			sent++
+		case !errors.Is(err, errSkip):
+			p.drop(1, err.Error())
+		}
+	}
+	_ = p.session.Flush() // after an error the session is closed, which await reports
+	confirmed, cause := p.results.await(ctx, sent)
+	p.to.feed.published.Add(uint64(confirmed))
+	p.drop(sent-confirmed, cause)
+}
+
+// unwanted reports whether nobody is to get the reports any more.
+func (p *publisher) unwanted() bool {
+	f := p.to.feed
+	return f.boundIn != nil && f.listeners.Load() == 0 || p.hub.o.Silent(p.to.vhost)
+}
+
+func (p *publisher) drop(n int, cause string) {
+	if n > 0 && !p.unwanted() {
+		p.hub.drop(p.to, n, cause)
+	}
+}
+
+// attach provides a working session. A standby refuses it.
+func (p *publisher) attach(ctx context.Context) error {
+	if p.session != nil && !p.results.Ending() {
+		return nil
+	}
+	p.close()
+	stopped := ctx.Err
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	defer cancel()
+	for {
+		r := &results{changed: make(chan struct{}, 1), stopped: stopped}
+		s, err := p.hub.o.Attach(ctx, session.Attach{Vhost: p.to.vhost, Connection: core.ReportsConnection, Own: true}, r)
+		if err == nil {
+			p.session, p.results = s, r
+			s.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: channel}})
+			s.Do(&entry.ConfirmSelect{Ref: entry.Ref{Channel: channel}, NoWait: true})
+			return nil
+		}
+		if p.unwanted() {
+			return err
+		}
+		select {
+		case <-time.After(attachPause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+func (p *publisher) close() {
+	if p.session != nil {
+		p.session.End()
+		p.session = nil
+	}
+}
+
+// encode adds a report to the session's commands, unless clients could not receive it.
+func (p *publisher) encode(r report) error {
+	m, err := r.build()
+	if err != nil {
+		return err
+	}
+	m.Form, m.Exchange, m.BodySize = message.FormAMQP091, []byte(p.to.feed.exchange), uint64(len(m.Body))
+	if session.ValidateMessage(&m) != nil || message.CheckProperties(m.Properties) != nil {
+		return errors.New("the headers are too large or too deeply nested")
+	}
+	fragmented := len(m.Body) > fragmentBytes
+	for ; len(m.Body) > fragmentBytes; m.Body = m.Body[fragmentBytes:] {
+		p.session.Fragment(channel, m.Body[:fragmentBytes])
+	}
+	p.session.Publish(channel, false, fragmented, &m)
+	return nil
+}
+
+// results is the endpoint of a publisher's session.
+type results struct {
+	changed chan struct{}
+	stopped func() error // of the node
+
+	mu                sync.Mutex
+	confirmed, nacked int
+	cause             string // of the last nack, or of the failure
+	failed            bool
+}
+
+// Events implements session.Endpoint.
+func (r *results) Events(events []session.Event) {
+	defer signal(r.changed)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range events {
+		switch e := &events[i]; e.Kind {
+		case core.EffectConfirmed:
+			r.confirmed += int(e.Count)
+		case core.EffectNacked:
+			r.nacked, r.cause = r.nacked+int(e.Count), "queue '"+e.Name+"' is full"
+		case core.EffectRefused:
+			r.failed, r.cause = true, e.Text
+		}
+	}
+}
+
+// Closed implements session.Endpoint.
+func (r *results) Closed(err *session.Error) {
+	r.Events([]session.Event{{Kind: core.EffectRefused, Text: err.Text}})
+}
+
+// Ending implements session.Endpoint.
+func (r *results) Ending() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failed || r.stopped() != nil
+}
+
+// await waits for the answers to n publishes, and returns how many were confirmed and why the others
+// were not.
+func (r *results) await(ctx context.Context, n int) (confirmed int, cause string) {
+	for {
+		r.mu.Lock()
+		done := r.failed || r.confirmed+r.nacked >= n || ctx.Err() != nil
+		if confirmed, cause = r.confirmed, r.cause; done {
+			r.confirmed, r.nacked = 0, 0
+		}
+		r.mu.Unlock()
+		if done {
+			return confirmed, cause
+		}
+		select {
+		case <-r.changed:
+		case <-ctx.Done():
+		}
+	}
+}

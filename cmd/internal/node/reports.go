@@ -1,0 +1,143 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/events"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
+)
+
+const (
+	// bindingsInterval is the time after which bindings that came with a snapshot or from a primary
+	// are noticed. Others are noticed when they are applied.
+	bindingsInterval = 500 * time.Millisecond
+	// flushTimeout is how long a stopping node waits for its last reports.
+	flushTimeout = time.Second
+)
+
+// reports connects the node to its event exchange, log exchange and firehose.
+type reports struct {
+	*events.Hub
+	n *Node
+}
+
+// newReports creates the hub. It returns the logger that the node is to use.
+func (n *Node) newReports(log *slog.Logger) *slog.Logger {
+	n.reports = reports{n: n, Hub: events.New(events.Options{
+		Node: api.NodeName(n.cfg.NodeID), EventVhost: n.cfg.EventExchangeVhost,
+		Attach: func(ctx context.Context, a session.Attach, e session.Endpoint) (*session.Session, error) {
+			if n.o.NoBridges {
+				return nil, errors.New("the copy of a drill publishes no reports")
+			}
+			return n.broker.Attach(ctx, a, e)
+		},
+		Content: func(group uint64, loc message.Loc, size uint32) ([]byte, error) {
+			return n.groups.Content(group, loc, size)
+		},
+		Silent: func(vhost string) bool {
+			_, known := n.accounts.Vhost(vhost)
+			return n.o.NoBridges || !known && n.formed.Load() || n.groups.IsStandby() || n.groups.Fenced()
+		},
+		Alarm: func() bool { return n.broker.Flow().All() != "" },
+	})}
+	if !n.cfg.LogExchange {
+		return log
+	}
+	both, err := n.reports.Logging(log, n.cfg.LogExchangeLevel, n.cfg.LogFormat)
+	if err != nil { // the settings were validated
+		log.Error("cannot log to the log exchange", "error", err)
+		return log
+	}
+	return both
+}
+
+// Traces implements core.Watcher.
+func (r reports) Traces(vhost string) bool {
+	v, _ := r.n.accounts.Vhost(vhost)
+	return v.Tracing
+}
+
+// Missing implements session.Reports.
+func (r reports) Missing(vhost, exchange string) string {
+	cfg := &r.n.cfg
+	switch home, _ := r.n.vhostHome(vhost); {
+	case exchange == core.ExchangeEvent && vhost != cfg.EventExchangeVhost:
+		return "it is only in the vhost that --event-exchange-vhost names"
+	case exchange == core.ExchangeLog && (!cfg.LogExchange || vhost != events.LogVhost):
+		return "it is only in vhost '/', and needs --log-exchange"
+	case r.n.groups.Level(home.Group) < entry.LevelGuards:
+		return "finalize the upgrade first (see understudy upgrade status)"
+	}
+	return ""
+}
+
+// StreamRead implements session.Reports.
+func (r reports) StreamRead(group uint64, tap core.Tap, messages []message.Numbered) {
+	if !r.Traces(tap.Vhost) {
+		return
+	}
+	bound := false
+	r.n.groups.View(group, func(m *core.Machine) { bound = m.HasBindings(tap.Vhost, core.ExchangeTrace) })
+	for i := 0; bound && i < len(messages); i++ {
+		tap.Record, tap.Size = messages[i].Record, uint32(len(messages[i].Record))
+		r.Tapped(group, tap)
+	}
+}
+
+// applied passes on the reports of an apply round. It leaves out those of entries that the log had
+// when this process started, because the previous process may have published them.
+func (r reports) applied(group uint64, fx *core.Effects) {
+	replica, ok := r.n.groups.Local(group)
+	if !ok {
+		return
+	}
+	if fx.Rebound {
+		replica.State.View(r.ReadBindings)
+	}
+	registered := r.n.groups.Registered(group) // then even an entry that replaced an uncommitted one is new
+	for _, e := range fx.Events {
+		if registered || replica.IsNew(e.Index) {
+			r.Applied(e)
+		}
+	}
+	for _, t := range fx.Taps {
+		if registered || replica.IsNew(t.Index) {
+			r.Tapped(group, t)
+		}
+	}
+}
+
+func (r reports) readBindings() {
+	for _, id := range r.n.groups.Data() {
+		r.n.groups.TryView(id, r.ReadBindings)
+	}
+}
+
+// watchBindings calls readBindings until ctx is done.
+func (r reports) watchBindings(ctx context.Context) {
+	tick := time.NewTicker(bindingsInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			r.readBindings()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r reports) run(ctx context.Context) { r.Run(ctx, r.n.log) }
+
+func (r reports) flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	r.Flush(ctx)
+}

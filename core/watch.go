@@ -1,0 +1,101 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/route"
+)
+
+// The state machine reports events and the firehose's messages to its node, which publishes them on
+// a session of its own. The reports are not replicated state, and take no steps.
+
+// The exchanges to which the broker publishes its reports.
+const (
+	ExchangeEvent = "amq.rabbitmq.event"
+	ExchangeLog   = "amq.rabbitmq.log"
+	ExchangeTrace = "amq.rabbitmq.trace"
+)
+
+// ReportsConnection is the connection name of a session without a user on which a node publishes its
+// reports. Such a session may publish to internal exchanges, and is in no listing, limit or count.
+const ReportsConnection = "broker reports"
+
+// ParameterTracing is set for a vhost whose firehose is on.
+const ParameterTracing = "tracing"
+
+// Watcher says which reports a node wants. Apply calls it, so it must not block. Its answers
+// change nothing but Effects.Events and Effects.Taps.
+type Watcher interface {
+	// WantsEvents reports whether anything is bound to the cluster's event exchange.
+	WantsEvents() bool
+	// Traces reports whether a vhost's firehose is on.
+	Traces(vhost string) bool
+}
+
+// Tap is a publish or a delivery for the firehose. The node of the client's session reports it.
+type Tap struct {
+	Index                   uint64 // of the entry
+	Vhost, User, Connection string
+	Channel                 uint16
+	Queue                   string   // of a delivery; "" for a publish
+	Routed                  []string // the queues of a publish
+	Redelivered             bool
+	Content
+}
+
+func (s *session) reports() bool { return s.Connection == ReportsConnection && s.User == "" }
+
+// provideExchange creates the event exchange or the log exchange when a command first names it, so
+// that a vhost that uses neither has the same state and listings as before they existed. The node
+// refuses such a command in a vhost to which it does not publish.
+func (m *Machine) provideExchange(v *vhost, name string) {
+	if name != ExchangeEvent && name != ExchangeLog || v.exchange[name] != nil || !m.header.guarded() {
+		return
+	}
+	policies, code, _ := m.chooseForNew(v, exchangeSubject(name), v.passedExchange(name))
+	if code != CodeOK {
+		return
+	}
+	row := exchangeRow{Vhost: v.Vhost, Name: name, Type: route.Topic, Durable: true, Internal: true}
+	v.recordChosen(&row.chosenRow, policies)
+	m.steps += stepsObject + len(v.exchanges)/pointersMoved
+	m.touch(v.addExchange(row, policies))
+}
+
+// noteRebound tells every node that the listeners of events or of the log have changed.
+func (m *Machine) noteRebound(source string) {
+	m.fx.Rebound = m.fx.Rebound || source == ExchangeEvent || source == ExchangeLog
+}
+
+// newTap appends a tap for a channel's message, and returns it. It returns nil if the firehose is
+// off, or if another node has the session.
+func (m *Machine) newTap(h *channel) *Tap {
+	s, fx := h.session, m.fx
+	if fx.Watcher == nil || fx.Node != 0 && fx.Node != s.Node || s.reports() || !fx.Watcher.Traces(s.vhost.Name) {
+		return nil
+	}
+	fx.Taps = append(fx.Taps, Tap{Index: m.index, Vhost: s.vhost.Name, User: s.User, Connection: s.Connection, Channel: h.Number})
+	return &fx.Taps[len(fx.Taps)-1]
+}
+
+// tapPublish reports the current publish, after routing. As in RabbitMQ, that includes one which a
+// queue rejects or a transaction rolls back.
+func (m *Machine) tapPublish(h *channel, x *entry.Publish, c Content) {
+	t := m.newTap(h)
+	if t == nil {
+		return
+	}
+	c.Size, c.Record, c.Parts = uint32(len(x.Record)), x.Record, slices.Clone(c.Parts)
+	t.Content = c
+	for _, id := range m.routes {
+		t.Routed = append(t.Routed, h.session.vhost.queue[id].Name)
+	}
+}
+
+// tapDelivery reports the delivery that e describes.
+func (m *Machine) tapDelivery(e *Effect, q *queue) {
+	if t := m.newTap(m.session[e.Session].channel(e.Channel)); t != nil {
+		t.Queue, t.Redelivered, t.Content = q.Name, e.Redelivered, e.Content
+	}
+}

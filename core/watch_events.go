@@ -1,0 +1,161 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Event is a change for the event exchange, with RabbitMQ's routing key and header names.
+type Event struct {
+	Index   uint64 // of the entry
+	Stamp   int64  // Unix ms
+	Key     string
+	Headers message.Table
+}
+
+// InternalUser is RabbitMQ's name for the author of a change that no user has asked for.
+const InternalUser = "rmq-internal"
+
+// ProcessID returns the identifier that events give a connection, or with a number above 0 one of
+// its channels. RabbitMQ has the id of an Erlang process there.
+func ProcessID(connection string, channel uint16) string {
+	if channel == 0 {
+		return "<" + connection + ">"
+	}
+	return fmt.Sprintf("<%s (%d)>", connection, channel)
+}
+
+// noteActor records the user of a command that may cause events.
+func (m *Machine) noteActor(cmd entry.Command) {
+	x, ok := cmd.(interface{ Sender() *entry.Ref })
+	if !ok || cmd.Kind() == entry.KindEnd || cmd.Kind() == entry.KindDetach {
+		return
+	}
+	if s := m.session[x.Sender().Session]; s != nil {
+		m.actor = s.User
+	}
+}
+
+// watched reports whether this node is to report the events of the current command. That is the
+// node that proposed the command, or the leader if that node is down. Every replica comes to the
+// same answer, so each event is reported once.
+func (m *Machine) watched() bool {
+	fx := m.fx
+	if fx.Watcher == nil || !fx.Rebound && !fx.Watcher.WantsEvents() {
+		return false
+	}
+	reporter := m.batch.Node
+	if n := m.node(reporter); n == nil || !n.Up {
+		reporter = m.header.Leader
+	}
+	return fx.Node == 0 || fx.Node == reporter
+}
+
+// report appends an event. fields are names and values in turn.
+func (m *Machine) report(key, user string, fields ...any) {
+	headers := message.Table{{Key: "user_who_performed_action", Value: cmp.Or(user, InternalUser)}}
+	for i := 0; i < len(fields); i += 2 {
+		headers = append(headers, message.Field{Key: fields[i].(string), Value: fields[i+1]})
+	}
+	m.fx.Events = append(m.fx.Events, Event{Index: m.index, Stamp: m.header.Stamp, Key: key, Headers: headers})
+}
+
+// module returns RabbitMQ's internal name of the queue's type.
+func (q *queue) module() string { return "rabbit_" + q.subject().of.String() + "_queue" }
+
+func (m *Machine) reportQueue(q *queue) {
+	if !m.watched() || isReplies(q.Name) {
+		return
+	}
+	if q.gone {
+		m.report("queue.deleted", m.actor, "vhost", q.vhost.Name, "name", q.Name, "type", q.module())
+		return
+	}
+	owner := ""
+	if s := m.session[q.Owner]; s != nil {
+		owner = ProcessID(s.Connection, 0)
+	}
+	m.report("queue.created", m.actor, "vhost", q.vhost.Name, "name", q.Name, "type", q.module(), "durable", q.Durable,
+		"auto_delete", q.AutoDelete, "exclusive", q.Owner != 0, "owner_pid", owner, "arguments", tableOf(q.Arguments))
+}
+
+func (m *Machine) reportQueuePolicy(q *queue) {
+	if !m.watched() {
+		return
+	}
+	p := cmp.Or(q.policy, q.operator)
+	if p == nil {
+		m.report("queue.policy.cleared", "", "vhost", q.vhost.Name, "name", q.Name, "type", q.module())
+		return
+	}
+	if next := q.vhost.change.next; next != nil && next == q.operator {
+		p = next
+	}
+	m.report("queue.policy.updated", "", "vhost", q.vhost.Name, "name", q.Name, "type", q.module(),
+		"pattern", p.Pattern, "apply-to", p.ApplyTo, "priority", p.Priority, "definition", tableOf(p.Definition))
+}
+
+func (m *Machine) reportExchange(v *vhost, x *exchange) {
+	switch {
+	case !m.watched():
+	case x.gone:
+		m.report("exchange.deleted", m.actor, "vhost", v.Name, "name", x.Name)
+	default:
+		m.report("exchange.created", m.actor, "vhost", v.Name, "name", x.Name, "type", x.typeName(), "durable", x.Durable,
+			"auto_delete", x.AutoDelete, "internal", x.Internal, "policy", x.policy.nameOf(), "arguments", tableOf(x.Arguments))
+	}
+}
+
+func (m *Machine) reportBinding(v *vhost, b *binding) {
+	if m.noteRebound(b.Source); !m.watched() {
+		return
+	}
+	key, kind := "binding.created", "exchange"
+	if b.gone {
+		key = "binding.deleted"
+	}
+	if b.ToQueue {
+		kind = "queue"
+	}
+	m.report(key, m.actor, "vhost", v.Name, "source_name", b.Source, "source_kind", "exchange",
+		"destination_name", b.Destination, "destination_kind", kind, "routing_key", b.Key, "arguments", tableOf(b.Arguments))
+}
+
+func (m *Machine) reportConsumer(c *consumer) {
+	if !m.watched() || isReplies(c.queue.Name) {
+		return
+	}
+	fields := []any{"vhost", c.queue.vhost.Name, "queue", c.queue.Name, "consumer_tag", c.Tag,
+		"channel", ProcessID(c.channel.session.Connection, c.Channel)}
+	if c.gone {
+		m.report("consumer.deleted", m.actor, fields...)
+		return
+	}
+	m.report("consumer.created", m.actor, append(fields, "exclusive", c.Exclusive, "ack_required", !c.NoAck,
+		"prefetch_count", int64(c.Limit), "arguments", tableOf(c.Arguments))...)
+}
+
+// hasChannelEvents reports whether the session is a connection of AMQP 0-9-1. As in RabbitMQ, the
+// HTTP API and AMQP 1.0 have no channel events.
+func (s *session) hasChannelEvents() bool {
+	return s.client == client{} && strings.Contains(s.Connection, " -> ")
+}
+
+func (m *Machine) reportChannelOpened(h *channel) {
+	if s := h.session; m.watched() && s.hasChannelEvents() {
+		m.report("channel.created", s.User, "vhost", s.vhost.Name, "user", s.User, "number", int64(h.Number),
+			"name", fmt.Sprintf("%s (%d)", s.Connection, h.Number),
+			"pid", ProcessID(s.Connection, h.Number), "connection", ProcessID(s.Connection, 0))
+	}
+}
+
+// reportChannelClosed is called before a channel fails, is parked or ends. Only the first counts.
+func (m *Machine) reportChannelClosed(h *channel) {
+	if s := h.session; !h.Dead && m.watched() && s.hasChannelEvents() {
+		m.report("channel.closed", s.User, "pid", ProcessID(s.Connection, h.Number), "consumer_count", int64(len(h.consumers)))
+	}
+}
