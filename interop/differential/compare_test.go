@@ -14,6 +14,7 @@ import (
 // compare returns the first undeclared difference, "" for none, with the lines before it. It
 // counts the topics that it compared and the declared differences that it met.
 func compare(ours, theirs []line, r *reach) string {
+	ours, theirs = byField(ours, theirs)
 	for i := range max(len(ours), len(theirs)) {
 		a, b := lineAt(ours, i), lineAt(theirs, i)
 		r.count(b.topic)
@@ -104,7 +105,7 @@ func (s surface) recording(t *testing.T) (dialogues [][]line) {
 
 func TestDialoguesMatchTheRecordedAnswersOfRabbitMQ(t *testing.T) {
 	node := startNode(t)
-	for _, s := range surfaces {
+	for _, s := range everySurface {
 		t.Run(s.name, func(t *testing.T) {
 			theirs := s.recording(t)
 			eachSeed(1, s.recorded, func(seed uint64) {
@@ -117,7 +118,7 @@ func TestDialoguesMatchTheRecordedAnswersOfRabbitMQ(t *testing.T) {
 }
 
 func TestAnyChangedOrMissingAnswerIsADifference(t *testing.T) {
-	for _, s := range surfaces {
+	for _, s := range everySurface {
 		theirs := s.recording(t)[0]
 		for i := range theirs {
 			changed := slices.Clone(theirs)

@@ -3,7 +3,9 @@ package differential
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -14,7 +16,9 @@ type declaration struct {
 	diverges               bool   // the rest of the dialogue cannot be compared
 }
 
-var declarations = []declaration{
+var declarations = slices.Concat(amqpDeclarations, httpDeclarations)
+
+var amqpDeclarations = []declaration{
 	{"Error texts", `^login wrong password`, `^connection.close 403 .* 10 11$`, `^connection.close 403 .* 0 0$`, false},
 	{"Errors", `^basic.publish user-id`, `^406 .* user_id`, `^403 .* write access`, false},
 	{"Errors", `^(attach \w+|transfer) \w+ (/queues/|/exchanges/|/exchanges/amq.default/k)( |$)`, ` amqp:`, ` amqp:`, false},
@@ -39,8 +43,18 @@ var declarations = []declaration{
 	{"AMQP 1.0 header", `^1.0 to 0-9-1 DeliveryMode`, `^uint8 1$`, `^uint8 0$`, false},
 }
 
+var compiled sync.Map // of patterns
+
+func matches(pattern, text string) bool {
+	re, ok := compiled.Load(pattern)
+	if !ok {
+		re = regexp.MustCompile(pattern)
+		compiled.Store(pattern, re)
+	}
+	return re.(*regexp.Regexp).MatchString(text)
+}
+
 func declaredFor(ours, theirs line) *declaration {
-	matches := func(pattern, text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
 	for i, x := range declarations {
 		if ours.question() == theirs.question() && matches(x.question, ours.question()) && matches(x.ours, ours.answer) && matches(x.theirs, theirs.answer) {
 			return &declarations[i]

@@ -20,7 +20,7 @@ func startRabbitMQ(t *testing.T) (admin, amqp string) {
 	if amqp = os.Getenv("INTEROP_AMQP_URL"); amqp != "" {
 		return os.Getenv("INTEROP_ADMIN_URL"), amqp
 	}
-	return harness.StartRabbitMQ(t)
+	return harness.StartRabbitMQ(t, bridgePlugins...)
 }
 
 func TestDialoguesMatchRabbitMQ(t *testing.T) {
@@ -30,7 +30,8 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 		t.Fatal(err)
 	}
 	node, rabbit := startNode(t), prepare(t, target{u.Host, admin})
-	for _, s := range surfaces {
+	played := 0
+	for _, s := range everySurface {
 		t.Run(s.name, func(t *testing.T) {
 			if *record {
 				s.record(t, rabbit)
@@ -48,7 +49,11 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 				}
 			})
 			t.Logf("%d seeds reached: %s", *runs, &reached)
+			played++
 		})
+	}
+	if played == len(everySurface) && *runs >= seedsForAll {
+		checkEveryRouteWasAsked(t)
 	}
 }
 

@@ -19,8 +19,6 @@ type State interface {
 	VhostNames() []string
 	HasVhost(name string) bool
 	Queue(vhost, name string, spans api.Ranges) (api.Queue, bool)
-	// HeadTimestamp returns the timestamp property of a queue's first ready message, nil for none.
-	HeadTimestamp(vhost, queue string) *int64
 	// PickQueues answers the first queues of those that p keeps, in its order, and counts those that it keeps and all; QueuesAt makes rows of
 	// those that are still there, one after the other as they are asked for, each with its ref's place.
 	PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int)

@@ -19,6 +19,8 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	state, listeners := h.state(r), h.o.Cluster.Listeners()
 	o := api.Overview{
 		ManagementVersion: api.CompatibleVersion,
+		DefaultQueueType:  "classic",
+		OperatorPolicies:  true,
 		RatesMode:         "basic",
 		ExchangeTypes:     api.ExchangeTypes,
 		ProductName:       "Understudy",
@@ -63,7 +65,8 @@ func (h *Handler) node(w http.ResponseWriter, r *http.Request) {
 
 // memoryParts are those that RabbitMQ's virtual machine tells apart. A node here is one process without such parts.
 var memoryParts = []string{
-	"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "quorum_queue_procs", "stream_queue_procs",
+	"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "quorum_queue_procs", "quorum_queue_dlx_procs",
+	"stream_queue_procs",
 	"stream_queue_replica_reader_procs", "stream_queue_coordinator_procs", "plugins", "metadata_store", "other_proc", "metrics", "mgmt_db", "mnesia",
 	"quorum_ets", "metadata_store_ets", "other_ets", "binary", "msg_index", "code", "atom", "allocated_unused", "reserved_unallocated",
 }
@@ -93,7 +96,7 @@ func (h *Handler) rebalance(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (h *Handler) whoami(w http.ResponseWriter, r *http.Request) {
-	answer(w, http.StatusOK, r.Context().Value(callerKey{}))
+	answerRow(w, r, api.Account{Whoami: caller(r), Internal: true})
 }
 
 func (h *Handler) cluster(w http.ResponseWriter, r *http.Request) {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -36,6 +37,9 @@ func (h *Handler) healthRoutes() router {
 		{"GET", checks + "metadata-store/initialized", h.ready},
 		{"GET", checks + "metadata-store/initialized/with-data", h.ready},
 		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.ready},
+		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", h.ready},
+		{"GET", checks + "quorum-queues-without-elected-leaders/vhost/{vhost}", h.checkLeaders},
+		{"GET", checks + "quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}", h.checkLeaders},
 		{"GET", checks + "ready-to-serve-clients", h.active},
 		{"GET", checks + "is-in-service", h.active},
 		{"GET", checks + "node-is-quorum-critical", h.mayStop},
@@ -127,21 +131,32 @@ func (h *Handler) checkPort(w http.ResponseWriter, r *http.Request) {
 // protocolNames are other names of protocols of ours.
 var protocolNames = map[string]string{"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp10": "amqp", "amqp1.0": "amqp", "amqps": "amqp/ssl"}
 
+// checkProtocol passes if this node listens for each of the protocols, which commas separate.
 func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
-	asked := r.PathValue("protocol")
-	name, ok := protocolNames[asked]
-	if !ok {
-		name = asked
-	}
-	protocols := []string{}
+	var protocols, found, missing []string
 	for _, l := range h.o.Cluster.Listeners() {
 		protocols = append(protocols, l.Protocol)
 	}
-	if slices.Contains(protocols, name) {
-		passed(w, api.Health{Protocol: name})
+	for asked := range strings.SplitSeq(r.PathValue("protocol"), ",") {
+		if name := cmp.Or(protocolNames[strings.ToLower(asked)], strings.ToLower(asked)); slices.Contains(protocols, name) {
+			found = append(found, name)
+		} else {
+			missing = append(missing, asked)
+		}
+	}
+	if missing != nil {
+		failed(w, api.Health{Reason: "No active listener", Missing: strings.Join(missing, ","), Protocols: protocols})
 		return
 	}
-	failed(w, api.Health{Reason: "No active listener", Missing: asked, Protocols: protocols})
+	passed(w, api.Health{Protocol: strings.Join(found, ","), Protocols: found})
+}
+
+// checkLeaders is ready for an existing vhost: a node is ready only while every Raft group has a
+// leader.
+func (h *Handler) checkLeaders(w http.ResponseWriter, r *http.Request) {
+	if _, ok := h.inVhost(w, r); ok {
+		h.ready(w, r)
+	}
 }
 
 // checkCertificates fails if one of the node's certificates expires within the time that the path names.

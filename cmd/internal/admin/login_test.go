@@ -41,7 +41,7 @@ func TestALoginIsACookieOfTheClusterThatOnlyTheServerReads(t *testing.T) {
 	f := &fake{}
 	w := f.call("POST", "/api/login", `{"username":"monitoring","password":"p"}`, browser(""))
 	cookie := w.Header().Get("Set-Cookie")
-	if w.Code != 200 || !strings.Contains(w.Body.String(), `{"name":"monitoring","tags":["monitoring"]}`) ||
+	if w.Code != 200 || !strings.Contains(w.Body.String(), `{"name":"monitoring","tags":["monitoring"]`) ||
 		cookie != "understudy-c=secret-of-monitoring; Max-Age=28800; HttpOnly; SameSite=Strict" {
 		t.Fatalf("%d %s, cookie %q", w.Code, w.Body, cookie)
 	}

@@ -82,6 +82,10 @@ var told = map[string]string{
 	"/api/health/checks/metadata-store/initialized/with-data":             "the same",
 	"/api/health/checks/node-is-mirror-sync-critical":                     "200 while the other nodes are a quorum without this one",
 	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "as `/health/ready`",
+
+	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":    "the same",
+	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "the same, if the vhost exists",
+	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "the same",
 }
 
 // caller is who a route lets in, by what it says to a user without a tag.

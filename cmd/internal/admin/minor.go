@@ -110,10 +110,17 @@ func (h *Handler) loginAttempts(w http.ResponseWriter, r *http.Request) {
 
 // featureFlags are those of RabbitMQ's that say something of this broker.
 var featureFlags = []api.FeatureFlag{
+	flag("detailed_queues_endpoint", "/api/queues/detailed"),
 	flag("drop_unroutable_metric", "Counts dropped unroutable messages"),
 	flag("empty_basic_get_metric", "Counts basic.get calls on empty queues"),
 	flag("implicit_default_bindings", "Every queue is bound to the default exchange without a binding of its own"),
+	flag("khepri_db", "Definitions are replicated by Raft"),
+	flag("message_containers", "Messages are converted between protocols only when needed"),
 	flag("quorum_queue", "Quorum queues"),
+	flag("rabbit_exchange_type_local_random", "The exchange type x-local-random"),
+	flag("rabbitmq_4.0.0", "The behaviour of RabbitMQ 4.0"),
+	flag("rabbitmq_4.1.0", "The behaviour of RabbitMQ 4.1"),
+	flag("rabbitmq_4.2.0", "The behaviour of RabbitMQ 4.2"),
 	flag("stream_filtering", "Stream filtering by value"),
 	flag("stream_queue", "Streams"),
 	flag("user_limits", "Per-user connection and channel limits"),

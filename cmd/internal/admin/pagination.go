@@ -171,6 +171,9 @@ func containing(part string) func(string) bool {
 func sorted[K, T any](keys []K, rows rowsOf[K, T], q url.Values) []K {
 	by := q.Get("sort")
 	if by == "" {
+		if orderOf(q) < 0 {
+			slices.Reverse(keys)
+		}
 		return keys
 	}
 	type place struct {
@@ -287,7 +290,7 @@ func cut(rows int, q url.Values) (p api.Page, from int, err error) {
 			return p, 0, fmt.Errorf("page_size %q must be an integer from 1 to %d", s, pageSizeMax)
 		}
 	}
-	count := max(1, (rows+size-1)/size)
+	count := (rows + size - 1) / size
 	if page > rows/size+1 { // behind a last page that is full there is an empty one, as RabbitMQ has it
 		return p, 0, fmt.Errorf("page %d of %d: page_size %d, %d rows", page, count, size, rows)
 	}

@@ -61,7 +61,7 @@ func TestPages(t *testing.T) {
 		{"page=1&page_size=1&sort=messages&sort_reverse=true", 250, 1, 250, 1, "q0", "q0"},
 		{"page=2&page_size=3&sort=name", 250, 3, 84, 3, "q100", "q102"},
 		{"page=1&page_size=2&sort=name&sort_reverse=true", 250, 2, 125, 2, "q99", "q98"},
-		{"page=1&name=nothing", 0, 0, 1, 100, "", ""},
+		{"page=1&name=nothing", 0, 0, 0, 100, "", ""},
 	} {
 		p, names := pageOf(t, c.query)
 		if p.FilteredCount != c.filtered || p.ItemCount != c.items || p.PageCount != c.pages || p.PageSize != c.size || p.TotalCount != 250 || len(names) != c.items {
@@ -94,7 +94,7 @@ func TestRowsAreSortedByWhatAPathNamesInThem(t *testing.T) {
 	name := "p"
 	rows := []api.Queue{
 		{QueueBasics: api.QueueBasics{Name: "a", Arguments: map[string]any{"x-max-length": 9}}, Consumers: 2, MessageStats: map[string]any{"publish": uint64(10), "ack_details": api.Rate{Rate: 0.5}}},
-		{QueueBasics: api.QueueBasics{Name: "b", Arguments: map[string]any{"x-max-length": 80}}, Consumers: 10, Policy: &name, MessageStats: map[string]any{"publish": uint64(9), "ack_details": api.Rate{Rate: 2}}},
+		{QueueBasics: api.QueueBasics{Name: "b", Arguments: map[string]any{"x-max-length": 80}, Policy: &name}, Consumers: 10, MessageStats: map[string]any{"publish": uint64(9), "ack_details": api.Rate{Rate: 2}}},
 		{QueueBasics: api.QueueBasics{Name: "c", Arguments: map[string]any{}}, Consumers: 1, MessageStats: map[string]any{}},
 	}
 	for query, want := range map[string]string{
@@ -165,7 +165,7 @@ func TestAFilterThatGivesUpOnANameIsRefused(t *testing.T) {
 
 func TestQueuesWithoutStatistics(t *testing.T) {
 	f := &fake{queues: queues(1)}
-	const basics = `{"name":"q0","vhost":"/","type":"classic","durable":false,"auto_delete":false,"exclusive":false,"arguments":null,"state":"running","node":""`
+	const basics = `{"name":"q0","vhost":"/","type":"classic","durable":false,"auto_delete":false,"exclusive":false,"arguments":null,"state":"running","node":"","internal":false,"policy":null,"operator_policy":null,"effective_policy_definition":null`
 	for query, want := range map[string]string{
 		"disable_stats=true":                          "[" + basics + "}]",
 		"disable_stats=true&enable_queue_totals=true": "[" + basics + `,"messages":1,"messages_ready":0,"messages_unacknowledged":0}]`,

@@ -96,13 +96,6 @@ func (s scoped) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
 	return s.all.Queue(vhost, name, spans)
 }
 
-func (s scoped) HeadTimestamp(vhost, queue string) *int64 {
-	if !s.may(vhost) {
-		return nil
-	}
-	return s.all.HeadTimestamp(vhost, queue)
-}
-
 // PickQueues, Traffic, Totals and ObjectTotals are of vhosts that have been looked up here already, QueuesAt is of what PickQueues has answered.
 func (s scoped) PickQueues(p api.QueuePick) ([]api.QueueRef, int, int) { return s.all.PickQueues(p) }
 

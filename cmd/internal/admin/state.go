@@ -55,6 +55,9 @@ func one[T any](h *Handler, w http.ResponseWriter, r *http.Request, rows func(st
 
 // queues lists queues; with disable_stats=true without what takes time to gather in RabbitMQ, and what tools then do not read.
 func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
+	if r.PathValue("vhost") == "detailed" && !h.state(r).HasVhost("detailed") {
+		r.SetPathValue("vhost", "") // RabbitMQ's listing of all queues with all fields
+	}
 	vhost, ok := h.inVhost(w, r)
 	if !ok {
 		return
@@ -98,7 +101,7 @@ func pickQueues(state State, p api.QueuePick, q url.Values, rows rowsOf[api.Queu
 		if slices.Contains(api.QueueOrders, p.By) {
 			return state.PickQueues(p)
 		}
-		p.By, p.Max = "", math.MaxInt
+		p.By, p.Reverse, p.Max = "", false, math.MaxInt
 		refs, kept, all := state.PickQueues(p)
 		return sorted(refs, rows, q), kept, all
 	}
@@ -137,9 +140,6 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 	}
 	if len(row.ConsumerDetails) == 1 && row.ConsumerDetails[0].Exclusive {
 		row.ExclusiveConsumerTag = &row.ConsumerDetails[0].ConsumerTag
-	}
-	if q.MessagesReady > 0 {
-		row.HeadMessageTimestamp = h.o.State.HeadTimestamp(vhost, q.Name)
 	}
 	answerRow(w, r, row)
 }

@@ -2,11 +2,13 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 )
 
 // Accounts are the users of the cluster and what they may do. Changes are in force on this node when they answer, and on
@@ -106,12 +108,47 @@ func (h *Handler) user(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) putUser(w http.ResponseWriter, r *http.Request) {
-	var u api.NewUser
+	var u struct {
+		api.NewUser
+		userExtras
+	}
 	if !decode(w, r, &u) {
 		return
 	}
 	_, there := h.findUser(r.PathValue("user"))
-	changed(w, r, !there, h.o.Accounts.PutUser(r.Context(), caller(r).Name, r.PathValue("user"), u))
+	err := h.o.Accounts.PutUser(r.Context(), caller(r).Name, r.PathValue("user"), u.NewUser)
+	if err == nil {
+		err = h.putUserExtras(r, u.userExtras, !there)
+	}
+	changed(w, r, !there, err)
+}
+
+// userExtras are the keys of a user's body that RabbitMQ applies in further steps. Earlier versions
+// ignored these keys, so a value of another form is still accepted and has no effect.
+type userExtras struct {
+	Limits      json.RawMessage `json:"limits"`
+	Permissions json.RawMessage `json:"permissions"` // by vhost; only for a new user
+}
+
+func (h *Handler) putUserExtras(r *http.Request, x userExtras, isNew bool) (err error) {
+	by, name := caller(r).Name, r.PathValue("user")
+	var limits map[string]int
+	if jsontext.Unmarshal(x.Limits, &limits) == nil {
+		for _, limit := range []string{api.LimitChannels, api.LimitConnections} {
+			if value, ok := limits[limit]; ok && err == nil {
+				err = h.o.Accounts.SetUserLimit(r.Context(), by, name, limit, value)
+			}
+		}
+	}
+	var permissions map[string]api.Permission
+	if isNew && jsontext.Unmarshal(x.Permissions, &permissions) == nil {
+		for vhost, p := range permissions {
+			if p.User, p.Vhost = name, vhost; err == nil {
+				err = h.o.Accounts.SetPermission(r.Context(), by, p)
+			}
+		}
+	}
+	return err
 }
 
 func (h *Handler) deleteUser(w http.ResponseWriter, r *http.Request) {
@@ -199,11 +236,16 @@ func (h *Handler) topicPermissions(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) putTopicPermission(w http.ResponseWriter, r *http.Request) {
-	var p api.TopicPermission
-	if !h.known(w, r) || !decode(w, r, &p) {
+	var body api.NewTopicPermission
+	if !h.known(w, r) || !decode(w, r, &body) {
 		return
 	}
-	p.User, p.Vhost = r.PathValue("user"), r.PathValue("vhost")
+	body.User, body.Vhost = r.PathValue("user"), r.PathValue("vhost")
+	p, err := body.Checked()
+	if err != nil {
+		done(w, err)
+		return
+	}
 	there := slices.ContainsFunc(h.o.Accounts.TopicPermissions(), func(q api.TopicPermission) bool {
 		return of(r, q.User, q.Vhost) && q.Exchange == p.Exchange
 	})

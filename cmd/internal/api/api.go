@@ -46,6 +46,8 @@ type Overview struct {
 	ClusterTags       map[string]any `json:"cluster_tags"`
 	DisableStats      bool           `json:"disable_stats"`
 	EnableQueueTotals bool           `json:"enable_queue_totals"`
+	DefaultQueueType  string         `json:"default_queue_type"`            // in vhosts that name none
+	OperatorPolicies  bool           `json:"is_op_policy_updating_enabled"` // always true
 	Node              string         `json:"node"`
 	ObjectTotals      ObjectTotals   `json:"object_totals"`
 	QueueTotals       map[string]any `json:"queue_totals"`
@@ -189,7 +191,17 @@ type QueueBasics struct {
 	Exclusive  bool           `json:"exclusive"`
 	Arguments  map[string]any `json:"arguments"`
 	State      string         `json:"state"`
-	Node       string         `json:"node"` // where its group's leader is
+	Node       string         `json:"node"`     // where its group's leader is
+	Internal   bool           `json:"internal"` // always false
+	// Policy and OperatorPolicy are the names of the policies that apply, null for none.
+	Policy         *string `json:"policy"`
+	OperatorPolicy *string `json:"operator_policy"`
+	// EffectivePolicyDefinition is the two merged.
+	EffectivePolicyDefinition map[string]any `json:"effective_policy_definition"`
+	Leader                    string         `json:"leader,omitempty"`         // of a quorum queue or a stream: the node
+	Members                   []string       `json:"members,omitempty"`        // of these: nodes
+	Online                    []string       `json:"online,omitempty"`         // the members that are running
+	DeliveryLimit             any            `json:"delivery_limit,omitempty"` // of a quorum queue: a number, or "unlimited"
 }
 
 // QueueWithTotals is one with enable_queue_totals=true too.
@@ -217,19 +229,12 @@ type Queue struct {
 	// is its older name.
 	ConsumerCapacity    float64 `json:"consumer_capacity"`
 	ConsumerUtilisation float64 `json:"consumer_utilisation"`
+	// HeadMessageTimestamp is the timestamp property of the first ready message, null for none.
+	HeadMessageTimestamp *int64 `json:"head_message_timestamp"`
 	// IdleSince is absent while messages pass, and if none has passed since the node's start.
 	IdleSince string `json:"idle_since,omitempty"`
-	// Policy and OperatorPolicy are the names of those that count for it, null for none.
-	Policy         *string `json:"policy"`
-	OperatorPolicy *string `json:"operator_policy"`
-	// EffectivePolicyDefinition is what these two say together.
-	EffectivePolicyDefinition map[string]any `json:"effective_policy_definition"`
 	// SingleActiveConsumerTag is of a queue that serves one consumer alone, null for none.
 	SingleActiveConsumerTag *string        `json:"single_active_consumer_tag"`
-	Leader                  string         `json:"leader,omitempty"`         // of a quorum queue or a stream: the node
-	Members                 []string       `json:"members,omitempty"`        // of these: nodes
-	Online                  []string       `json:"online,omitempty"`         // of them those that are up
-	DeliveryLimit           any            `json:"delivery_limit,omitempty"` // of a quorum queue: a number, or "unlimited"
 	MessageStats            map[string]any `json:"message_stats"`
 	*Stream
 }
@@ -266,11 +271,9 @@ type QueueResidence struct {
 // QueueDetails is /api/queues/VHOST/NAME.
 type QueueDetails struct {
 	Queue
-	ConsumerDetails []Consumer `json:"consumer_details"`
-	May             []string   `json:"may"` // what the caller may do with it: configure, write, read
-	// HeadMessageTimestamp is the timestamp property of the first ready message, null for none.
-	HeadMessageTimestamp *int64  `json:"head_message_timestamp"`
-	ExclusiveConsumerTag *string `json:"exclusive_consumer_tag"` // null for none
+	ConsumerDetails      []Consumer `json:"consumer_details"`
+	May                  []string   `json:"may"`                    // what the caller may do with it: configure, write, read
+	ExclusiveConsumerTag *string    `json:"exclusive_consumer_tag"` // null for none
 }
 
 // Exchange is one row of /api/exchanges.
@@ -376,6 +379,12 @@ type Connection struct {
 type Whoami struct {
 	Name string   `json:"name"`
 	Tags []string `json:"tags"`
+}
+
+// Account is Whoami with the kind of the user.
+type Account struct {
+	Whoami
+	Internal bool `json:"is_internal_user"` // always true: the cluster stores its users
 }
 
 // Cluster is /api/cluster.

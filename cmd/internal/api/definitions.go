@@ -9,7 +9,8 @@ type Definitions struct {
 	RabbitMQVersion  string            `json:"rabbitmq_version,omitempty"`
 	ProductName      string            `json:"product_name,omitempty"`
 	ProductVersion   string            `json:"product_version,omitempty"`
-	FeatureLevel     uint64            `json:"understudy_feature_level,omitempty"` // that the exporting program reads; absent before level 3
+	Format           string            `json:"rabbitmq_definition_format,omitempty"` // cluster or single_virtual_host
+	FeatureLevel     uint64            `json:"understudy_feature_level,omitempty"`   // that the exporting program reads; absent before level 3
 	Users            []DefinedUser     `json:"users,omitzero"`
 	Vhosts           []DefinedVhost    `json:"vhosts,omitzero"`
 	Permissions      []Permission      `json:"permissions,omitzero"`

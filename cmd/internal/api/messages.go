@@ -10,8 +10,11 @@ import (
 // Bool is a truth value that tools send as JSON's or as text.
 type Bool bool
 
-// UnmarshalJSON reads true, false, "true" and "false".
+// UnmarshalJSON reads true, false, "true" and "false". null leaves the value as it is.
 func (b *Bool) UnmarshalJSON(text []byte) error {
+	if string(text) == "null" {
+		return nil
+	}
 	switch string(bytes.Trim(text, `"`)) {
 	case "true":
 		*b = true

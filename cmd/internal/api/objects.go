@@ -10,7 +10,8 @@ type NewQueue struct {
 	Arguments  map[string]json.RawMessage `json:"arguments"`
 }
 
-// NewExchange is the body of PUT /api/exchanges/VHOST/NAME; without "durable" the exchange is durable.
+// NewExchange is the body of PUT /api/exchanges/VHOST/NAME; without "durable" the exchange is
+// durable, and without "type" direct.
 type NewExchange struct {
 	Type       string                     `json:"type"`
 	Durable    *Bool                      `json:"durable"`

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 )
 
@@ -66,13 +67,31 @@ type Permission struct {
 	Read      string `json:"read"`
 }
 
-// TopicPermission is one row of /api/topic-permissions, and the body of PUT /api/topic-permissions/VHOST/USER.
+// TopicPermission is one row of /api/topic-permissions.
 type TopicPermission struct {
 	User     string `json:"user"`
 	Vhost    string `json:"vhost"`
 	Exchange string `json:"exchange"`
 	Write    string `json:"write"`
 	Read     string `json:"read"`
+}
+
+// NewTopicPermission is the body of PUT /api/topic-permissions/VHOST/USER.
+type NewTopicPermission struct {
+	User     string  `json:"user"`
+	Vhost    string  `json:"vhost"`
+	Exchange *string `json:"exchange"` // "" is the default exchange
+	Write    string  `json:"write"`
+	Read     string  `json:"read"`
+}
+
+// Checked returns the permission, or an error if it names no exchange and so would restrict
+// nothing.
+func (p NewTopicPermission) Checked() (TopicPermission, error) {
+	if p.Exchange == nil {
+		return TopicPermission{}, errors.New(`a topic permission needs an "exchange"`)
+	}
+	return TopicPermission{User: p.User, Vhost: p.Vhost, Exchange: *p.Exchange, Write: p.Write, Read: p.Read}, nil
 }
 
 // UserLimits is one row of /api/user-limits.

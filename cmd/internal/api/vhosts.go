@@ -6,12 +6,16 @@ type Vhost struct {
 	ID    string `json:"id"`    // another one for a vhost that was deleted and made anew
 	Group uint64 `json:"group"` // that holds it
 	VhostMetadata
-	Metadata               VhostMetadata     `json:"metadata"`
-	ClusterState           map[string]string `json:"cluster_state"` // by node: running or stopped
-	Tracing                bool              `json:"tracing"`       // always false
-	Messages               uint64            `json:"messages"`
-	MessagesReady          uint64            `json:"messages_ready"`
-	MessagesUnacknowledged uint64            `json:"messages_unacknowledged"`
+	Metadata                      VhostMetadata     `json:"metadata"`
+	ClusterState                  map[string]string `json:"cluster_state"` // by node: running or stopped
+	Tracing                       bool              `json:"tracing"`       // always false
+	Messages                      uint64            `json:"messages"`
+	MessagesReady                 uint64            `json:"messages_ready"`
+	MessagesUnacknowledged        uint64            `json:"messages_unacknowledged"`
+	MessagesDetails               Rate              `json:"messages_details"`
+	MessagesReadyDetails          Rate              `json:"messages_ready_details"`
+	MessagesUnacknowledgedDetails Rate              `json:"messages_unacknowledged_details"`
+	MessageStats                  map[string]any    `json:"message_stats"`
 }
 
 // VhostMetadata is what people say of a vhost.

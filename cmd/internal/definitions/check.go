@@ -23,11 +23,11 @@ type State struct {
 	Users []string
 	// Vhost answers what a vhost has; false for one that there is not.
 	Vhost func(name string) (Vhost, bool)
-	// CheckUser, CheckVhost and CheckName apply the API's rules. CheckName is for the exchanges
-	// of topic permissions; what names the field in its error.
-	CheckUser  func(name string, u api.NewUser) error
-	CheckVhost func(name string, v api.NewVhost) error
-	CheckName  func(what, name string) error
+	// CheckUser, CheckVhost and CheckExchange apply the API's rules. CheckExchange is for the
+	// exchanges of topic permissions.
+	CheckUser     func(name string, u api.NewUser) error
+	CheckVhost    func(name string, v api.NewVhost) error
+	CheckExchange func(name string) error
 	// CheckGlobal checks the name and the size of a parameter.
 	CheckGlobal func(api.GlobalParameter) error
 	// Level is the feature level that all groups have.
@@ -51,6 +51,7 @@ type Plan struct {
 	Globals          []api.GlobalParameter
 	Within           []Within // by vhost
 	LeftOut          Faults   // what is not in the plan, and why
+	Restores         bool     // the file is Understudy's own export, so the result must equal it
 }
 
 // Within is what a file asks for in one vhost.
@@ -88,7 +89,7 @@ type check struct {
 func Check(d *File, have State, skip bool) (Plan, error) {
 	c := &check{
 		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
-		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]bool{},
+		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]bool{}, plan: Plan{Restores: d.ours},
 	}
 	if skip {
 		c.partly = nil
@@ -212,7 +213,7 @@ func (c *check) permission(p api.Permission) {
 }
 
 func (c *check) topicPermission(p api.TopicPermission) {
-	if err := c.have.CheckName("exchange name", p.Exchange); err != nil {
+	if err := c.have.CheckExchange(p.Exchange); err != nil {
 		c.fault("topic_permissions: '%s': %s", p.User, oneLine(err))
 	} else if c.granted("topic_permissions", p.User, p.Vhost, p.Write, p.Read) {
 		c.plan.TopicPermissions = append(c.plan.TopicPermissions, p)
@@ -272,7 +273,7 @@ func (c *check) limits(p api.Parameter) {
 // global: those that nobody here knows are kept for who does. A cluster has an id of its own.
 func (c *check) global(p api.GlobalParameter) {
 	switch err := c.have.CheckGlobal(p); {
-	case p.Name == "internal_cluster_id":
+	case p.Name == "internal_cluster_id", err == nil && len(p.Value) == 0: // setting no value would delete it
 	case err != nil:
 		c.fault("global_parameters: '%s': %s", p.Name, oneLine(err))
 	case c.have.Level < 2 && p.Name != "cluster_name" && p.Name != "cluster_tags":

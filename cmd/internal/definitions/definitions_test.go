@@ -35,11 +35,11 @@ func planOf(t *testing.T, text, vhost string, skip bool) (Plan, Faults) {
 				Limits:    entry.VhostLimit{Vhost: "/", MaxQueues: 3, Connections: -1},
 			}, name == "/"
 		},
-		CheckUser:   func(string, api.NewUser) error { return nil },
-		CheckVhost:  func(string, api.NewVhost) error { return nil },
-		CheckName:   func(string, string) error { return nil },
-		CheckGlobal: func(api.GlobalParameter) error { return nil },
-		Level:       entry.Level,
+		CheckUser:     func(string, api.NewUser) error { return nil },
+		CheckVhost:    func(string, api.NewVhost) error { return nil },
+		CheckExchange: func(string) error { return nil },
+		CheckGlobal:   func(api.GlobalParameter) error { return nil },
+		Level:         entry.Level,
 	}, skip)
 	errors.As(err, &faults)
 	return p, faults

@@ -42,7 +42,7 @@ func lists(d *api.Definitions) map[string]func(json.RawMessage) error {
 		"users":             into(&d.Users),
 		"vhosts":            into(&d.Vhosts),
 		"permissions":       into(&d.Permissions),
-		"topic_permissions": into(&d.TopicPermissions),
+		"topic_permissions": intoTopicPermissions(&d.TopicPermissions),
 		"parameters":        into(&d.Parameters),
 		"global_parameters": into(&d.GlobalParameters),
 		"policies":          into(&d.Policies),
@@ -70,6 +70,20 @@ func intoWith[T any](to *[]T, defaults T) func(json.RawMessage) error {
 	}
 }
 
+func intoTopicPermissions(to *[]api.TopicPermission) func(json.RawMessage) error {
+	return func(text json.RawMessage) error {
+		var entry api.NewTopicPermission
+		if err := jsontext.Unmarshal(text, &entry); err != nil {
+			return jsontext.Explain(err)
+		}
+		p, err := entry.Checked()
+		if err == nil {
+			*to = append(*to, p)
+		}
+		return err
+	}
+}
+
 // File is what could be read of one or more files.
 type File struct {
 	api.Definitions
@@ -77,6 +91,7 @@ type File struct {
 	texts   map[string][]json.RawMessage // of the entries
 	faults  Faults                       // what could not be read, among others
 	partly  map[string]bool              // the lists that are not wholly here: nobody knows what else they define
+	ours    bool                         // Understudy has exported one of the files
 	scanned int                          // bytes that countLines has read: the measure of work that must stay linear
 }
 
@@ -158,6 +173,7 @@ func (f *File) read(vhost string, s Source) error {
 		}
 	}
 	f.nameOldHashes(firstUser)
+	f.ours = f.ours || ours
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}

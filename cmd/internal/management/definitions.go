@@ -25,14 +25,15 @@ const (
 func (c *Cluster) Definitions(vhost string) api.Definitions {
 	d := api.Definitions{
 		RabbitVersion: api.CompatibleVersion, RabbitMQVersion: api.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
-		FeatureLevel: entry.Level,
-		Parameters:   c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
+		FeatureLevel: entry.Level, Format: "cluster",
+		Parameters: c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
 		Bindings: []api.DefinedBinding{},
 	}
 	for _, p := range c.definedPolicies(vhost, false) {
 		d.Policies = append(d.Policies, api.DefinedPolicy{Vhost: p.Vhost, Name: p.Name, NewPolicy: newPolicy(p), Exact: definitions.ExactOfPolicy(p.Name, p.Definition)})
 	}
 	if vhost != "" {
+		d.Format = "single_virtual_host"
 		c.defineObjects(&d, vhost)
 		return d
 	}
@@ -57,8 +58,9 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 	for _, v := range c.Vhosts() {
 		tags := api.Tags(v.Tags)
 		row := api.DefinedVhost{Name: v.Name, Description: &v.Description, Tags: &tags, DefaultQueueType: &v.DefaultQueueType}
+		row.Metadata = &api.NewVhost{Description: row.Description, Tags: row.Tags, DefaultQueueType: row.DefaultQueueType} // where RabbitMQ reads them
 		if v.Protected {
-			row.Metadata = &api.NewVhost{Protected: &v.Protected} // where RabbitMQ has it
+			row.Metadata.Protected = &v.Protected
 		}
 		d.Vhosts = append(d.Vhosts, row)
 	}
@@ -191,8 +193,12 @@ func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions
 			}
 		}
 	}
+	owner := by // gets every permission in new vhosts, as in RabbitMQ
+	if p.Restores || by == LoadedBy {
+		owner = ""
+	}
 	for _, v := range p.Vhosts {
-		if _, err := c.putVhost(ctx, by, "", v.Name, v.New()); err != nil {
+		if _, err := c.putVhost(ctx, by, owner, v.Name, v.New()); err != nil {
 			return fmt.Errorf("vhost '%s': %w", v.Name, err)
 		}
 	}
@@ -268,9 +274,9 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 // DefinitionRules are the rules for definitions, whatever there is.
 func DefinitionRules() definitions.State {
 	return definitions.State{
-		CheckName:  checkName,
-		CheckUser:  checkDefinedUser,
-		CheckVhost: checkDefinedVhost,
+		CheckExchange: checkTopicExchange,
+		CheckUser:     checkDefinedUser,
+		CheckVhost:    checkDefinedVhost,
 		CheckGlobal: func(p api.GlobalParameter) error {
 			_, err := parameterText(p.Name, p.Value)
 			return err

@@ -64,10 +64,10 @@ func (c *Cluster) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) 
 func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *core.QueueInfo) api.Queue {
 	now := time.Now()
 	members, online := c.memberNames()
-	effective := c.effectivePolicies()
+	effective, headTimestamp := c.effectivePolicies(), c.headTimestamps()
 	return func(group uint64, q *core.QueueInfo) api.Queue {
 		row := c.queueRow(now, spans, group, q)
-		row.EffectivePolicyDefinition = effective(q)
+		row.EffectivePolicyDefinition, row.HeadMessageTimestamp = effective(q), headTimestamp(group, q)
 		if row.Type == "quorum" {
 			row.Leader, row.Members, row.Online = row.Node, members, online
 			if row.DeliveryLimit = q.DeliveryLimit; q.DeliveryLimit < 0 {
@@ -102,7 +102,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *cor
 	row := api.Queue{
 		QueueBasics: api.QueueBasics{
 			Name: q.Name, Vhost: q.Vhost, Type: kind, Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive,
-			Arguments: arguments, State: "running", Node: c.leaderName(group),
+			Arguments: arguments, State: "running", Node: c.leaderName(group), Policy: orNull(q.Policy), OperatorPolicy: orNull(q.OperatorPolicy),
 		},
 		QueueTotals: api.QueueTotals{
 			Messages: uint64(q.Ready + q.Unacknowledged + q.Waiting), MessagesReady: uint64(q.Ready), MessagesUnacknowledged: uint64(q.Unacknowledged),
@@ -114,7 +114,6 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *cor
 			MessageBytes: q.ReadyBytes + q.UnacknowledgedBytes, MessageBytesReady: q.ReadyBytes,
 			MessageBytesUnacknowledged: q.UnacknowledgedBytes, MessageBytesPersistent: q.ReadyBytes + q.UnacknowledgedBytes,
 		},
-		Policy: orNull(q.Policy), OperatorPolicy: orNull(q.OperatorPolicy),
 		SingleActiveConsumerTag: orNull(q.Active), MessageStats: c.rates.stats(now, spans.Rates, whose, afterTotals, passed[:]),
 	}
 	row.MessagesPersistent = row.Messages

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -63,7 +64,7 @@ func (c *Cluster) hasExchange(vhost, name string) bool {
 func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
 	cmd := &entry.ExchangeDeclare{
-		Ref: withAdminSession(), Name: name, Type: x.Type, Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
+		Ref: withAdminSession(), Name: name, Type: cmp.Or(x.Type, "direct"), Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
 		Internal: bool(x.Internal),
 	}
 	if cmd.Arguments, err = jsontable.Encode(x.Arguments); err != nil {

@@ -142,7 +142,7 @@ func queueOrder(p api.QueuePick) func(a, b pickedQueue) int {
 	}
 	switch p.By {
 	case "":
-		return byName
+		return func(a, b pickedQueue) int { return turn * byName(a, b) }
 	case "name":
 		return func(a, b pickedQueue) int { return cmp.Or(turn*strings.Compare(a.Name, b.Name), byName(a, b)) }
 	case "vhost":

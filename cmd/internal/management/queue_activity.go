@@ -18,7 +18,8 @@ func consumerCapacity(q *core.QueueInfo) float64 {
 }
 
 // idleSince returns the time of the sample since which a subject has had the given counts. It
-// returns "" if they have just changed, or if the subject has counted nothing since the node's start.
+// returns "" if they have just changed, or if the subject has counted nothing since the node's
+// start.
 func (m *meter) idleSince(now time.Time, whose subject, counts []count) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -34,25 +35,39 @@ func (m *meter) idleSince(now time.Time, whose subject, counts []count) string {
 	return time.UnixMilli(last).UTC().Format("2006-01-02T15:04:05.000-07:00")
 }
 
-// HeadTimestamp returns the timestamp property of a queue's first ready message, in Unix seconds.
-// It returns nil if there is none, or if the group is busy.
-func (c *Cluster) HeadTimestamp(vhost, queue string) *int64 {
-	home, ok := c.o.VhostHome(vhost)
-	if !ok {
-		return nil
-	}
-	var head []core.MessageInfo
-	c.groups.TryView(home.Group, func(m *core.Machine) {
-		if q, ok := m.Queue(vhost, queue); ok && q.Stream == nil {
-			head, _, _ = m.Messages(vhost, queue, 0, 1)
+// One listing reads at most headBytesMax of the log for its queues' first messages. A read counts
+// as headBytesMin at least.
+const (
+	headBytesMax = 16 << 20
+	headBytesMin = 4 << 10
+)
+
+// headTimestamps returns a function for one listing, which returns the timestamp property of a
+// queue's first ready message. That is nil if there is none, if the group is busy, and once the
+// listing has read its share.
+func (c *Cluster) headTimestamps() func(group uint64, q *core.QueueInfo) *int64 {
+	left := headBytesMax
+	return func(group uint64, q *core.QueueInfo) *int64 {
+		if q.Ready == 0 || q.Stream != nil || left <= 0 {
+			return nil
 		}
-	})
-	if len(head) == 0 {
-		return nil
+		var head []core.MessageInfo
+		c.groups.TryView(group, func(m *core.Machine) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })
+		if len(head) == 0 {
+			return nil
+		}
+		left -= max(int(head[0].Size), headBytesMin)
+		record, err := c.groups.Content(group, head[0].Loc, head[0].Size)
+		if err != nil {
+			return nil // it was consumed meanwhile
+		}
+		return timestampOf(record)
 	}
+}
+
+func timestampOf(record []byte) *int64 {
 	var r message.Record
-	record, err := c.groups.Content(home.Group, head[0].Loc, head[0].Size)
-	if err != nil || message.ParseRecord(record, &r) != nil {
+	if message.ParseRecord(record, &r) != nil {
 		return nil
 	}
 	p, err := message.ParseProperties(r.Properties)

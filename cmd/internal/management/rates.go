@@ -129,6 +129,9 @@ func (m *meter) stats(now time.Time, span api.Range, whose []subject, from int, 
 		if span.Step > 0 && len(rate.Samples) == 0 { // no step has ended yet, and tools read the first sample
 			rate.Samples = []api.Sample{{Sample: c.value, Timestamp: stamp}}
 		}
+		if len(rate.Samples) == 1 {
+			rate.Average, rate.AverageRate = new(float64(rate.Samples[0].Sample)), new(0.0)
+		}
 		if !c.gauge {
 			out[c.name] = c.value
 		}

@@ -37,6 +37,15 @@ func checkName(what, name string) error {
 	return nil
 }
 
+// checkTopicExchange checks the exchange of a topic permission. RabbitMQ's web UI offers the
+// default exchange there, so exports have it, although such a permission has no effect.
+func checkTopicExchange(name string) error {
+	if name == "" {
+		return nil
+	}
+	return checkName("exchange name", name)
+}
+
 // MayUse are the permissions that a user has for a queue.
 func (a *Accounts) MayUse(user, vhost, queue string) []string {
 	may := []string{}
@@ -226,7 +235,7 @@ func (a *Accounts) ClearPermission(ctx context.Context, by, user, vhost string) 
 
 // SetTopicPermission narrows what routing keys a user may use with an exchange.
 func (a *Accounts) SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error {
-	if err := errors.Join(checkName("exchange name", p.Exchange), a.checkPatterns(p.Write, p.Read)); err != nil {
+	if err := errors.Join(checkTopicExchange(p.Exchange), a.checkPatterns(p.Write, p.Read)); err != nil {
 		return err
 	}
 	return a.change(ctx, audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by,

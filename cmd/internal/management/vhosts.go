@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -103,9 +104,13 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held core.VhostInfo, serves b
 	if !serves || c.leaderName(v.Group) == "" {
 		state = "stopped"
 	}
+	names := []string{v.Name}
+	depths := c.rates.stats(time.Now(), api.Range{}, subjects(names), 0, totalCounts(held.Ready, held.Unacknowledged))
 	return api.Vhost{
 		Name: v.Name, ID: v.ID, Group: v.Group, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
 		Messages: held.Ready + held.Unacknowledged, MessagesReady: held.Ready, MessagesUnacknowledged: held.Unacknowledged,
+		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
+		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: c.Traffic(names, api.Ranges{}).MessageStats,
 	}
 }
 

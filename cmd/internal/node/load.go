@@ -25,8 +25,8 @@ import (
 
 // At a cluster's first start, the definitions of --load-definitions are validated before anything
 // else, and copied into the data directory until they are loaded, so that a crash does not lose
-// them. Later starts load them if they are new or have changed. Errors are then logged, and do not stop
-// the node.
+// them. Later starts load them if they are new or have changed. Errors are then logged, and do not
+// stop the node.
 
 const (
 	pendingFile    = "definitions.pending"

@@ -37,6 +37,8 @@ declare namespace api {
     cluster_tags: Record<string, any>;
     disable_stats: boolean;
     enable_queue_totals: boolean;
+    default_queue_type: string;
+    is_op_policy_updating_enabled: boolean;
     node: string;
     object_totals: ObjectTotals;
     queue_totals: Record<string, any>;
@@ -134,6 +136,14 @@ declare namespace api {
     arguments: Record<string, any>;
     state: string;
     node: string;
+    internal: boolean;
+    policy: string | null;
+    operator_policy: string | null;
+    effective_policy_definition: Record<string, any>;
+    leader?: string;
+    members?: string[];
+    online?: string[];
+    delivery_limit?: any;
   }
   interface QueueWithTotals extends QueueBasics, QueueTotals {
   }
@@ -148,15 +158,9 @@ declare namespace api {
     memory: number;
     consumer_capacity: number;
     consumer_utilisation: number;
+    head_message_timestamp: number | null;
     idle_since?: string;
-    policy: string | null;
-    operator_policy: string | null;
-    effective_policy_definition: Record<string, any>;
     single_active_consumer_tag: string | null;
-    leader?: string;
-    members?: string[];
-    online?: string[];
-    delivery_limit?: any;
     message_stats: Record<string, any>;
   }
   interface Stream {
@@ -183,7 +187,6 @@ declare namespace api {
   interface QueueDetails extends Queue {
     consumer_details: Consumer[];
     may: string[];
-    head_message_timestamp: number | null;
     exclusive_consumer_tag: string | null;
   }
   interface Exchange {
@@ -268,6 +271,9 @@ declare namespace api {
   interface Whoami {
     name: string;
     tags: string[];
+  }
+  interface Account extends Whoami {
+    is_internal_user: boolean;
   }
   interface Cluster {
     id: string;
@@ -446,6 +452,7 @@ declare namespace api {
     rabbitmq_version?: string;
     product_name?: string;
     product_version?: string;
+    rabbitmq_definition_format?: string;
     understudy_feature_level?: number;
     users: DefinedUser[];
     vhosts: DefinedVhost[];
@@ -998,6 +1005,13 @@ declare namespace api {
     write: string;
     read: string;
   }
+  interface NewTopicPermission {
+    user: string;
+    vhost: string;
+    exchange: string | null;
+    write: string;
+    read: string;
+  }
   interface UserLimits {
     user: string;
     value: Record<string, number>;
@@ -1015,6 +1029,10 @@ declare namespace api {
     messages: number;
     messages_ready: number;
     messages_unacknowledged: number;
+    messages_details: Rate;
+    messages_ready_details: Rate;
+    messages_unacknowledged_details: Rate;
+    message_stats: Record<string, any>;
   }
   interface VhostMetadata {
     description: string;

@@ -57,7 +57,7 @@ func fill(t *testing.T, admin string) {
 	put("topic-permissions/v1/app", `{"exchange":"amq.topic","write":"^a","read":".*"}`)
 }
 
-// lists are what two exports have to agree in. Of a vhost RabbitMQ 3.10 exports the name alone.
+// lists are what two exports have to agree in. The differential test compares vhosts.
 var lists = []string{"users", "permissions", "topic_permissions", "parameters", "policies", "queues", "exchanges", "bindings"}
 
 // comparable makes an export's list comparable: a sorted list of its rows as JSON.
@@ -69,6 +69,9 @@ func comparable(t *testing.T, export, list string) []string {
 	must(t, json.Unmarshal(d[list], &rows))
 	var texts []string
 	for _, row := range rows {
+		if arguments, _ := row.(map[string]any)["arguments"].(map[string]any); arguments["x-queue-type"] == "classic" {
+			delete(arguments, "x-queue-type") // RabbitMQ adds it
+		}
 		b, err := json.Marshal(row) // keys in order
 		must(t, err)
 		if !strings.Contains(string(b), `"name":"guest"`) { // each broker has made its own hash of it
