@@ -69,7 +69,8 @@ func (c *Cluster) clusterFacts() health.Cluster {
 	if err := c.o.Ready(); err != nil {
 		f.NotReady = err.Error()
 	}
-	f.Fence = c.groups.Link(groups.System).Fence // after Ready: a node without a lease becomes ready when it is fenced
+	f.Fence = c.groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
+	f.Standby = f.Standby || c.groups.IsStandby() // a starting node may have been ready as a standby
 	faults := map[uint64]*health.Exclusion{}
 	for _, x := range c.raft.Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -141,4 +143,38 @@ func TestOnePairSurvivesManyUnattendedFailoversAndRejoins(t *testing.T) {
 	slices.SortFunc(confirms, func(a, b confirm) int { return a.at.Compare(b.at) })
 	wantTurns(t, confirms, *rounds)
 	mostlyWithin(t, times, 5)
+}
+
+// neverActive asks each node of a site for /health/active without a pause, until stop is called.
+func (r *rig) neverActive(p party) (stop func()) {
+	var askers sync.WaitGroup
+	ctx, cancel := context.WithCancel(r.t.Context())
+	for _, n := range r.sites[p].Members() {
+		askers.Go(func() {
+			for ctx.Err() == nil {
+				if _, err := n.Do(ctx, "GET", "/health/active", nil); err == nil {
+					r.t.Errorf("node %d of the former primary passes /health/active", n.ID)
+					return
+				} else if errors.Is(err, syscall.ECONNREFUSED) {
+					time.Sleep(10 * time.Millisecond)
+				}
+			}
+		})
+	}
+	r.t.Cleanup(askers.Wait)
+	return func() { cancel(); askers.Wait() }
+}
+
+// A node changes its role while it rejoins, and at a start, when it replays its promotion.
+func TestAFormerPrimaryIsNeverActiveWhileItRestartsOrRejoins(t *testing.T) {
+	r := pair(t, startEtcd)
+	l := r.startLoad("/", "q", false)
+	for _, lost := range []party{first, second, first} {
+		r.sites[lost].KillAll()
+		l.awaitConfirm(first+second-lost, time.Now())
+		stop := r.neverActive(lost)
+		r.restart(lost)
+		r.awaitRejoin(lost)
+		stop()
+	}
 }

@@ -85,8 +85,8 @@ func (d *Driver) StandbyHosts() []string {
 
 // Refusal returns why this node must serve no client although it is a primary's, or nil.
 func (d *Driver) Refusal() error {
-	// After a restart, the node may have replayed its log since the last observation.
-	if s, _ := d.snapshot(); !s.Standby && (s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard) {
+	// After a restart, the node may have replayed its promotion or a guard since the last observation.
+	if s, _ := d.snapshot(); s.Standby || s.Stopped || s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard {
 		d.refresh()
 	}
 	d.mu.Lock()
