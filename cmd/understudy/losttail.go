@@ -138,8 +138,8 @@ func (t *tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) err
 	}
 	standing := map[uint64]map[uint64]place{}
 	entries := func(visit func(*log.Record) error) error {
-		return log.Dump(vfs.Default, filepath.Join(t.data, datadir.LogDir), func(r log.Record) error {
-			if after, known := beyond[r.Group]; r.Kind != log.KindEntry || !known || r.Index <= after {
+		return log.DumpAfter(vfs.Default, filepath.Join(t.data, datadir.LogDir), beyond, func(r log.Record) error {
+			if _, known := beyond[r.Group]; r.Kind != log.KindEntry || !known {
 				return nil
 			}
 			return visit(&r)

@@ -360,6 +360,30 @@ func TestDumpGoesOnAfterDamage(t *testing.T) {
 	}
 }
 
+func TestDumpAfterDoesNotReadEarlierEntries(t *testing.T) {
+	files := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
+	for _, r := range recordsOf(t, diskOf(t, files)) {
+		if r.Kind == KindEntry && r.Index == 100 {
+			files[segmentName(r.Segment)][r.Offset+recordHeaderBytes+10] ^= 1
+		}
+	}
+	for after, damaged := range map[uint64]bool{99: true, 100: false} {
+		next := after + 1
+		err := DumpAfter(diskOf(t, files), "/log", map[uint64]uint64{1: after}, func(r Record) error {
+			if r.Kind == KindEntry && !damaged {
+				if r.Index != next || len(r.Data) != 1000 {
+					t.Fatalf("entry %d with %d bytes came in place of entry %d", r.Index, len(r.Data), next)
+				}
+				next++
+			}
+			return nil
+		})
+		if errors.As(err, new(*DamageError)) != damaged || !damaged && next < 200 {
+			t.Errorf("after entry %d: %v, before entry %d", after, err, next)
+		}
+	}
+}
+
 // TestOldSegmentsAreSkimmed: of a long log only the end is read when it is opened; damage before that is found when it is
 // read, or at once where it is in what tells the records apart.
 func TestOldSegmentsAreSkimmed(t *testing.T) {

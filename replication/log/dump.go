@@ -25,6 +25,12 @@ type Record struct {
 // its records. It is for a log that no process has open. A torn tail is no error. At damage it goes on with the next
 // segment; the error then joins a DamageError for each. An error of visit ends it.
 func Dump(fs vfs.FS, dir string, visit func(Record) error) error {
+	return DumpAfter(fs, dir, nil, visit)
+}
+
+// DumpAfter is Dump without each group's entries up to an index. Their data is neither read nor
+// checked, so the end of a long log is found quickly.
+func DumpAfter(fs vfs.FS, dir string, after map[uint64]uint64, visit func(Record) error) error {
 	found, err := list(fs, dir)
 	if err != nil {
 		return err
@@ -42,6 +48,7 @@ func Dump(fs vfs.FS, dir string, visit func(Record) error) error {
 	var damage []error
 	for _, s := range current {
 		end, sealed := ends[s.header.id]
+		s.after = after
 		err := dumpSegment(s, end, sealed, visit)
 		if d := (*DamageError)(nil); err != nil && !errors.As(err, &d) {
 			return err
@@ -64,6 +71,9 @@ func dumpSegment(s *scanner, end seal, sealed bool, visit func(Record) error) er
 		}
 	}
 	return walk(s, end, sealed, func(r record) error {
+		if s.skips(&r) {
+			return nil
+		}
 		out := Record{Segment: s.header.id, Offset: r.offset - recordHeaderBytes, Kind: r.kind, Group: r.group, Index: r.index,
 			Term: r.term, Vote: r.vote, Durable: r.barrier.durable}
 		if r.kind == KindEntry {

@@ -27,7 +27,8 @@ type scanner struct {
 	limit  int64 // nothing beyond is read
 	offset int64 // of the next record
 	chain  uint32
-	skims  bool // entries' data is passed over unread
+	skims  bool              // entries' data is passed over unread
+	after  map[uint64]uint64 // so is that of entries up to these indexes, by group
 	buf    []byte
 	// barrier is the last one seen.
 	barrier record
@@ -130,9 +131,12 @@ func (s *scanner) next() (record, error) {
 	return r, nil
 }
 
+// skips reports whether a record is an entry that DumpAfter leaves out.
+func (s *scanner) skips(r *record) bool { return r.kind == KindEntry && r.index <= s.after[r.group] }
+
 // checkData reads a record's data piece by piece and checks it.
 func (s *scanner) checkData(r *record) error {
-	if s.skims && r.kind == KindEntry {
+	if s.skims && r.kind == KindEntry || s.skips(r) {
 		return s.checkShape(r)
 	}
 	size := int(r.size)
