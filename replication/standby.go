@@ -114,6 +114,7 @@ func (g *Group) takeReplay(index uint64, envelope []byte) {
 	r.next++
 	r.pending = append(r.pending, envelope)
 	r.bytes += len(envelope)
+	g.submits.landed.Add(int64(len(envelope))) // so that balance moves an idle group: confirms may wait for this one
 }
 
 // packReplays proposes each pending envelope as an entry. Those that Raft refuses stay pending.
