@@ -16,11 +16,12 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// entry is a file of an archive or a layer; a directory if it has neither path nor text.
+// entry is a file of an archive or a layer; a directory if it has no path, text or link.
 type entry struct {
 	name  string
 	path  string // file with the content, unless text is set
 	text  string
+	link  string // the target of a symbolic link
 	mode  int64
 	owner int
 }
@@ -56,6 +57,8 @@ func (r *release) tar(out io.Writer, entries []entry) error {
 			if text, err = os.ReadFile(e.path); err != nil {
 				return err
 			}
+		case e.link != "":
+			h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
 		case e.text == "":
 			h.Typeflag = tar.TypeDir
 		}

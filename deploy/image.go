@@ -29,9 +29,16 @@ func (r *release) image(b build) error {
 		{name: "etc/ssl/certs/ca-certificates.crt", text: authorities(), mode: 0o644},
 		{name: "tmp/", mode: 0o1777},
 		{name: "var/lib/understudy/", mode: 0o700, owner: imageUser},
+		// A compose file for RabbitMQ mounts its volume here, and a new volume gets this owner.
+		{name: "var/lib/rabbitmq/", mode: 0o700, owner: imageUser},
+		{name: "var/lib/rabbitmq/mnesia/", mode: 0o700, owner: imageUser},
+	}
+	programs := []entry{{name: "usr/bin/understudy", path: b.binary, mode: 0o755}}
+	for _, name := range []string{"usr/bin/rabbitmqctl", "usr/bin/rabbitmq-diagnostics", "usr/bin/rabbitmq-plugins", "usr/bin/sh", "bin/sh"} {
+		programs = append(programs, entry{name: name, link: "/usr/bin/understudy", mode: 0o777})
 	}
 	image := mutate.MediaType(empty.Image, "application/vnd.docker.distribution.manifest.v2+json")
-	for _, entries := range [][]entry{base, {{name: "usr/bin/understudy", path: b.binary, mode: 0o755}}} {
+	for _, entries := range [][]entry{base, programs} {
 		var layer bytes.Buffer
 		if err := r.tar(&layer, entries); err != nil {
 			return err
@@ -64,7 +71,7 @@ func (r *release) config(image v1.Image, b build) *v1.ConfigFile {
 	c.OS, c.Architecture, c.Created = "linux", b.arch, v1.Time{Time: r.at}
 	c.Config = v1.Config{
 		User: "10001:10001", WorkingDir: home, Entrypoint: []string{"/usr/bin/understudy"}, Cmd: []string{"serve"},
-		Env:     []string{"PATH=/usr/bin", "UNDERSTUDY_DATA=" + home + "/data"},
+		Env:     []string{"PATH=/usr/bin", "UNDERSTUDY_DATA=" + home + "/data", "UNDERSTUDY_IMAGE=1"},
 		Volumes: map[string]struct{}{home: {}}, StopSignal: "SIGTERM",
 		ExposedPorts: map[string]struct{}{"5672/tcp": {}, "15672/tcp": {}, "7400/tcp": {}, "7500/tcp": {}},
 		Healthcheck: &v1.HealthConfig{

@@ -15,7 +15,9 @@ func ctlCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl, rabbitmq-diagnostics or rabbitmq-plugins; a link with one of these names does the same",
 		DisableFlagParsing: true,
-		Run:                func(_ *cobra.Command, args []string) { os.Exit(runCtl("understudy ctl", args)) },
+		Run: func(cmd *cobra.Command, args []string) {
+			os.Exit(ctl.Run(cmd.Context(), process("understudy ctl"), args))
+		},
 	}
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
 		ctl.Run(context.Background(), ctl.Process{Name: "understudy ctl", Stdout: cmd.OutOrStdout(), Stderr: cmd.ErrOrStderr()}, []string{"help"})
@@ -23,13 +25,17 @@ func ctlCommand() *cobra.Command {
 	return cmd
 }
 
-// standIn runs the program as one of RabbitMQ's tools, if it was called by such a name.
+// standIn runs the program as one of RabbitMQ's tools or as the image's /bin/sh, if it was called
+// by such a name.
 func standIn() {
-	if name := filepath.Base(os.Args[0]); slices.Contains(ctl.Tools, name) {
-		os.Exit(runCtl(name, os.Args[1:]))
+	switch name := filepath.Base(os.Args[0]); {
+	case slices.Contains(ctl.Tools, name):
+		os.Exit(ctl.Run(context.Background(), process(name), os.Args[1:]))
+	case name == "sh":
+		os.Exit(ctl.Shell(process(name), os.Args[1:]))
 	}
 }
 
-func runCtl(name string, args []string) int {
-	return ctl.Run(context.Background(), ctl.Process{Name: name, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}, args)
+func process(name string) ctl.Process {
+	return ctl.Process{Name: name, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}
 }

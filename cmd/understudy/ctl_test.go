@@ -1,8 +1,10 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -56,6 +58,7 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 		{local, "-n understudy@2 delete_vhost v", 69, "this is node 'understudy@1'"},
 		{local, "-n rabbit@elsewhere delete_vhost v", 69, "this is node 'understudy@1'"},
 		{local, "--data " + t.TempDir() + " ping", 69, "no node is running"},
+		{local, "await_online_nodes 2 -t 1", 75, "timed out"},
 		{local, "eval 1.", 64, "use the HTTP API"},
 		{local, "disable rabbitmq_shovel", 70, "cannot be disabled"},
 		{nil, "enable --offline --data " + t.TempDir() + " rabbitmq_shovel", 0, "unchanged"},
@@ -85,6 +88,41 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 	}
 	if out, _ := other.CombinedOutput(); other.ProcessState.ExitCode() != 69 || !strings.Contains(string(out), "permission denied") {
 		t.Errorf("another user: %v, %s", other.ProcessState, out)
+	}
+}
+
+func TestTheImagesShellRunsHealthChecksAndRefusesScripts(t *testing.T) {
+	for script, want := range map[string]string{
+		`echo 'a  b'"c" -q`:                        "a  bc -q\n0",
+		"echo a && false || echo b; echo c\n":      "a\nb\nc\n0",
+		"false && echo a":                          "1",
+		"false || exit 3; echo a":                  "3",
+		"echo a > /dev/null 2>&1 &&\n echo b;exit": "b\n0",
+		"no-such-program":                          "127",
+		"echo a; echo $HOME":                       "2",
+		"echo a | cat":                             "2",
+		"echo a > file":                            "2",
+		"echo a &&":                                "2",
+		"echo 'a":                                  "2",
+	} {
+		var out strings.Builder
+		code := ctl.Shell(ctl.Process{Stdout: &out, Stderr: io.Discard}, []string{"-c", script})
+		if got := out.String() + strconv.Itoa(code); got != want {
+			t.Errorf("%q: output and exit code are %q, want %q", script, got, want)
+		}
+	}
+}
+
+func TestANewClusterHasTheDefaultVhostAndKeepsItWhenTheSettingChanges(t *testing.T) {
+	t.Parallel()
+	data := t.TempDir()
+	for _, vhost := range []string{"shop", "other"} {
+		s := serveNode(t, "--data", data, "--default-vhost", vhost)
+		if out, _ := ctlWith(t, nil, "--data", data, "-s", "list_user_permissions", "guest"); out != "shop\t.*\t.*\t.*\n" {
+			t.Errorf("started with %s, guest has the permissions %q", vhost, out)
+		}
+		s.signal(syscall.SIGKILL) // the next start replaces the socket
+		s.exit()
 	}
 }
 

@@ -29,6 +29,7 @@ func (e usageError) Unwrap() error { return e.error }
 
 func main() {
 	syscall.Umask(0o077) // data directories hold messages and password hashes
+	useRabbitMQVolume()
 	standIn()
 	err := root().Execute()
 	if err == nil {

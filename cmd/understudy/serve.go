@@ -64,7 +64,7 @@ it immediately.`,
 		if err := (pipes{}).keepAll(cfg.Files()...); err != nil {
 			return err
 		}
-		return serve(cfg.Config, cfg.Warnings(), restless)
+		return serve(cfg.Config, append(cfg.Warnings(), imageWarnings()...), restless)
 	}
 	return cmd
 }

@@ -18,6 +18,10 @@ contents:
     dst: /usr/bin/understudy
     expand: true
     file_info: {mode: 0755}
+  # These links are off the PATH, so that the package can be installed beside rabbitmq-server.
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmqctl, type: symlink}
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-diagnostics, type: symlink}
+  - {src: ../../../bin/understudy, dst: /usr/lib/understudy/bin/rabbitmq-plugins, type: symlink}
   - src: files/understudy.service
     dst: /usr/lib/systemd/system/understudy.service
     file_info: {mode: 0644}

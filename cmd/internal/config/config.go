@@ -87,6 +87,7 @@ type Config struct {
 	DefaultUser     string `yaml:"default-user"`
 	DefaultPass     string `yaml:"default-pass"` // "" is none, which only guest may have
 	DefaultPassFile string `yaml:"default-pass-file" as:"path"`
+	DefaultVhost    string `yaml:"default-vhost"`
 	Loopback        string `yaml:"loopback-users" as:"names"` // USER,... or NoLoopbackUsers
 
 	LoadDefinitions string `yaml:"load-definitions" as:"path"` // a file or directory; "" is none
@@ -134,6 +135,7 @@ func Default() Config {
 		LinkHoldDiskPercent: 80,
 
 		DefaultUser:     guest,
+		DefaultVhost:    "/",
 		Loopback:        guest,
 		MaxMessageBytes: 16 << 20,
 		MemoryHigh:      0.6,
@@ -207,6 +209,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser, "administrator created with a new cluster; any name but guest requires a password")
 	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
 	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
+	f.StringVar(&c.DefaultVhost, "default-vhost", c.DefaultVhost, "vhost created with a new cluster, in which --default-user has all permissions")
 	f.StringVar(&c.Loopback, "loopback-users", c.Loopback, "users that may connect only from the node's own host, USER,..., or none")
 	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions, "file or directory of RabbitMQ definitions (JSON), imported at the first start and at each start after a change; at the first start its users replace --default-user")
 	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "skip and log the invalid entries of --load-definitions, and import the rest")

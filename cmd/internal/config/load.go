@@ -71,6 +71,7 @@ func Load(flags *pflag.FlagSet, path string, environ []string) (Settings, error)
 	}
 	l.environment(environ)
 	flags.Visit(l.flag)
+	l.rabbitMQEnvironment(environ)
 	if l.known.VisitAll(l.apply); len(l.faults) > 0 {
 		return Settings{}, l.faults
 	}

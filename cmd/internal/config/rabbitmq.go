@@ -29,7 +29,7 @@ var equivalents = []equivalent{
 	{"prometheus.*", "nothing to set: `/metrics` has the sums, `/metrics/per-object` the rest", nil},
 	{"default_user", "default-user", nil},
 	{"default_pass", "default-pass", nil},
-	{"default_vhost", "the first vhost is /; `load-definitions` makes others", nil},
+	{"default_vhost", "default-vhost", nil},
 	{"default_user_tags.*", "the first user is an administrator", nil},
 	{"default_permissions.*", "the first user may do everything", nil},
 	{"loopback_users", "loopback-users", nil},

@@ -8,10 +8,12 @@ import (
 	"net"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 )
 
@@ -70,6 +72,9 @@ func (c Config) checkNode(f *Faults) {
 	}
 	if c.DefaultUser == "" {
 		f.add("default-user", "must not be empty")
+	}
+	if v := c.DefaultVhost; v == "" || len(v) > 255 || safetext.Escape(v) != v || strings.ContainsAny(v, "\t\r\n") {
+		f.add("default-vhost", "%q is not a vhost name: expected 1 to 255 bytes without control characters", v)
 	}
 	if c.DefaultPass != "" && c.DefaultPassFile != "" {
 		f.add("default-pass-file", "cannot be combined with --default-pass: remove one of them")

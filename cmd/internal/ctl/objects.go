@@ -38,7 +38,11 @@ var definitionCommands = []command{
 	{
 		usage: "import_definitions [FILE] [--format FORMAT] [--skip-if-unchanged]", timeout: time.Hour, run: importDefinitions,
 		announce: func(c *call) string {
-			return "Importing definitions in JSON from " + cmp.Or(when(len(c.args) > 0, `a file at "{0}"`), "standard input") + " ..."
+			if len(c.args) == 0 {
+				return "Importing definitions in JSON from standard input ..."
+			}
+			_, err := os.Stat(c.args[0])
+			return when(err == nil, `Importing definitions in JSON from a file at "{0}" ...`)
 		},
 	},
 }

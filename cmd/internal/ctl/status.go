@@ -122,6 +122,10 @@ func status(c *call) error {
 	if err = cmp.Or(err, c.get(path("vhosts")+"?columns=name", &vhosts)); err != nil {
 		return err
 	}
+	clients, err := c.connections(func(x api.Connection) bool { return x.Node == c.node })
+	if err != nil {
+		return err
+	}
 	at := slices.IndexFunc(s.nodes, func(n api.Node) bool { return n.Name == c.node })
 	if at < 0 {
 		return notReady("it is not a member of a cluster yet")
@@ -139,7 +143,7 @@ func status(c *call) error {
 		section("Memory", "Total memory used: "+size(n.MemUsed), "Memory high watermark setting: "+size(n.MemLimit)+", computed to: "+size(n.MemLimit)),
 		section("File Descriptors", fmt.Sprintf("Total: %d, limit: %d", n.FDUsed, n.FDTotal)),
 		section("Free Disk Space", "Low free disk space watermark: "+size(n.DiskFreeLimit), "Free disk space: "+size(n.DiskFree)),
-		section("Totals", fmt.Sprint("Connection count: ", n.SocketsUsed), fmt.Sprint("Queue count: ", totals.Queues), fmt.Sprint("Virtual host count: ", len(vhosts))),
+		section("Totals", fmt.Sprint("Connection count: ", len(clients)), fmt.Sprint("Queue count: ", totals.Queues), fmt.Sprint("Virtual host count: ", len(vhosts))),
 		section("Listeners", listenerLines(listeners)...),
 	}, "\n\n"), object{
 		"pid": process, "os": system, "uptime": n.Uptime / 1000, "is_under_maintenance": n.BeingDrained,
@@ -149,7 +153,7 @@ func status(c *call) error {
 		"processes": object{"used": n.ProcUsed, "limit": n.ProcTotal}, "run_queue": n.RunQueue,
 		"file_descriptors": object{"total_used": n.FDUsed, "total_limit": n.FDTotal, "sockets_used": n.SocketsUsed, "sockets_limit": n.SocketsTotal},
 		"disk_free":        n.DiskFree, "disk_free_limit": n.DiskFreeLimit, "listeners": listeners,
-		"totals": object{"virtual_host_count": len(vhosts), "connection_count": n.SocketsUsed, "queue_count": totals.Queues},
+		"totals": object{"virtual_host_count": len(vhosts), "connection_count": len(clients), "queue_count": totals.Queues},
 	})
 	return nil
 }

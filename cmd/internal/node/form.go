@@ -95,7 +95,7 @@ func (n *Node) learn() error {
 		return err
 	}
 	n.clusterID.Store(&id)
-	if !n.groups.IsStandby() && servesFirstVhost(n.groups) && hasUsers(n.groups) {
+	if !n.groups.IsStandby() && servesFirstVhost(n.groups, n.cfg.DefaultVhost) && hasUsers(n.groups) {
 		n.accounts.Refresh()
 		n.formed.Store(true)
 	}
@@ -115,8 +115,8 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 	switch {
 	case n.groups.ClusterID() == "":
 		return entry.KindClusterInit, groups.System, func() entry.Command { return &entry.ClusterInit{ID: uuid.NewString()} }
-	case !servesFirstVhost(n.groups):
-		return missingVhost(n.groups)
+	case !servesFirstVhost(n.groups, n.cfg.DefaultVhost):
+		return missingVhost(n.groups, n.cfg.DefaultVhost)
 	}
 	return entry.KindUserPut, groups.System, n.firstUser
 }
@@ -125,7 +125,7 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 func (n *Node) firstUser() entry.Command {
 	return &entry.UserPut{
 		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: api.TagAdministrator,
-		FirstIn: firstVhost,
+		FirstIn: n.cfg.DefaultVhost,
 	}
 }
 
@@ -211,18 +211,18 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 }
 
 // servesFirstVhost reports whether the first vhost exists, or existed and was deleted.
-func servesFirstVhost(set *groups.Set) bool {
-	v, there, ever := registeredFirst(set)
+func servesFirstVhost(set *groups.Set, name string) bool {
+	v, there, ever := registeredFirst(set, name)
 	late := !set.Registered(v.Group)
 	return ever && (!there || late && hasUsers(set) || holdsVhost(set, v)) // the first user is made after the vhost
 }
 
 // registeredFirst returns the first vhost as the system group has it, and whether any vhost was
 // ever registered.
-func registeredFirst(set *groups.Set) (v core.RegisteredVhost, there, ever bool) {
+func registeredFirst(set *groups.Set, name string) (v core.RegisteredVhost, there, ever bool) {
 	set.View(groups.System, func(m *core.Machine) {
 		if ever = m.VhostsVersion() > 0; ever {
-			v, there = m.RegisteredVhost(firstVhost)
+			v, there = m.RegisteredVhost(name)
 		}
 	})
 	return v, there, ever
@@ -235,8 +235,8 @@ func hasUsers(set *groups.Set) (has bool) {
 
 // missingVhost is Node.missing for the first vhost. In old data directories a data group has it
 // although the system group does not.
-func missingVhost(set *groups.Set) (kind entry.Kind, group uint64, command func() entry.Command) {
-	v, _, ever := registeredFirst(set)
+func missingVhost(set *groups.Set, name string) (kind entry.Kind, group uint64, command func() entry.Command) {
+	v, _, ever := registeredFirst(set, name)
 	if ever {
 		return entry.KindVhostCreate, v.Group, func() entry.Command { return vhosts.Create(v) }
 	}
@@ -246,7 +246,7 @@ func missingVhost(set *groups.Set) (kind entry.Kind, group uint64, command func(
 		}
 	}
 	return entry.KindVhostPut, groups.System, func() entry.Command {
-		return &entry.VhostPut{ID: uuid.NewString(), Name: firstVhost, Groups: uint64(len(set.Data())), First: true}
+		return &entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(set.Data())), First: true}
 	}
 }
 

@@ -172,7 +172,7 @@ func hashOf(sources []definitions.Source) string {
 func (l *loader) firstState() definitions.State {
 	state := management.DefinitionRules()
 	state.Users = []string{l.cfg.DefaultUser}
-	state.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == firstVhost }
+	state.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == l.cfg.DefaultVhost }
 	return state
 }
 

@@ -43,7 +43,7 @@ import (
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
-// firstVhost is created at a cluster's first start.
+// firstVhost is the only vhost of data directories from before vhosts were registered.
 const firstVhost = "/"
 
 // Options configure Start.

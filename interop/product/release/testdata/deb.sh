@@ -29,6 +29,9 @@ echo secret | install -m 640 -g understudy /dev/stdin $secret
 start
 ready
 converse admin:secret
+administer
+dpkg -L understudy | grep -v ^/usr/lib/understudy/ >/tmp/files
+unsaid rabbitmq /tmp/files # none can conflict with rabbitmq-server
 
 # The admin port is this machine's, and the password's file is as the package says.
 grep -q '^admin: 127.0.0.1:15672' /etc/understudy/understudy.yaml

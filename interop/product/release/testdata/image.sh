@@ -32,3 +32,26 @@ $as $program publish hello "Hello World!"
 [ -d /tmp/volume/data ]
 kill $node
 wait $node
+
+# A compose file for RabbitMQ's image: its variables, its volume and its health check as one string.
+rm -r /tmp/volume/data
+cp -a $root/var/lib/rabbitmq /tmp/rabbitmq
+mount --bind /tmp/rabbitmq $root/var/lib/rabbitmq
+as="env -i $variables RABBITMQ_DEFAULT_USER=app RABBITMQ_DEFAULT_PASS=secret RABBITMQ_DEFAULT_VHOST=shop /usr/sbin/chroot --userspec=$user --groups= $root"
+check='rabbitmq-diagnostics -q check_running && rabbitmq-diagnostics -q check_port_connectivity >/dev/null || exit 1'
+status=0
+$as /bin/sh -c "$check" || status=$?
+[ $status = 1 ]
+$as $program serve >/tmp/log 2>&1 &
+node=$!
+$as rabbitmqctl wait --pid $node --timeout 120
+$as /bin/sh -c "$check"
+$as $health
+$as rabbitmq-plugins enable rabbitmq_management
+$as rabbitmqctl authenticate_user app secret
+[ "$($as rabbitmqctl -s list_vhosts)" = shop ]
+[ "$($as rabbitmqctl -s list_permissions -p shop)" = "$(printf 'app\t.*\t.*\t.*')" ]
+[ -d /tmp/rabbitmq/understudy/log ]
+[ ! -e /tmp/volume/data ]
+kill $node
+wait $node

@@ -32,6 +32,16 @@ converse() {
 	[ "$(understudy get hello)" = "Hello World!" ]
 }
 
+# administer checks that rabbitmqctl finds the node, and serves only root and the node's user.
+administer() {
+	local tool=/usr/lib/understudy/bin/rabbitmqctl status=0
+	$tool list_users | grep '^admin'
+	setpriv --reuid understudy --regid understudy --init-groups $tool await_startup
+	setpriv --reuid nobody --regid understudy --clear-groups $tool list_users 2>/tmp/refused || status=$?
+	[ $status = 69 ]
+	grep -q "permission denied" /tmp/refused
+}
+
 # Of what follows "!" or stands before "&&" a shell does not take notice when it fails.
 absent() { if [ -e "$1" ]; then echo "$1 is there"; exit 1; fi; }
 unsaid() { if grep -rq "$@"; then echo "it says $1"; exit 1; fi; }

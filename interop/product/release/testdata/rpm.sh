@@ -10,6 +10,7 @@ echo secret | install -m 640 -g understudy /dev/stdin /etc/understudy/first-pass
 start
 ready
 converse admin:secret
+administer
 rpm -U --force-debian --nodeps --force "$1" 2>&1 | tee /tmp/said
 grep -q "systemctl restart understudy" /tmp/said
 unsaid "messages are still in" /tmp/said
