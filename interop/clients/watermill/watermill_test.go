@@ -14,8 +14,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// passes is the number of tests and subtests that pass with RabbitMQ 4.2.5.
-const passes = 83
+// passesMin guards against a run that skips the suite. It counts tests and subtests.
+const passesMin = 150
 
 func TestShippedTestsOfWatermillPass(t *testing.T) {
 	cmd := exec.Command("go", "test", "-vet=off", "-short", "-count=1", "-v", "-timeout=10m", "./pkg/amqp")
@@ -29,8 +29,8 @@ func TestShippedTestsOfWatermillPass(t *testing.T) {
 		}
 	}
 	passed := strings.Count(verdicts.String(), "--- PASS")
-	if err != nil || passed != passes {
-		t.Fatalf("%d tests pass, want %d: %v\n%s\nthe output ends with:\n%s", passed, passes, err, &verdicts, out[max(0, len(out)-8000):])
+	if err != nil || passed < passesMin {
+		t.Fatalf("%d tests pass, want at least %d: %v\n%s\nthe output ends with:\n%s", passed, passesMin, err, &verdicts, out[max(0, len(out)-8000):])
 	}
 	t.Logf("%d tests pass, %d skip themselves", passed, strings.Count(verdicts.String(), "--- SKIP"))
 }
