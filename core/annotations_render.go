@@ -29,9 +29,10 @@ type Extra struct {
 }
 
 // Render makes of a record what a client is to see: without its BCC header, and with what extra (nil for nothing) says:
-// the headers x-death, x-first-death-*, x-last-death-*, x-delivery-count and x-acquired-count as RabbitMQ writes them, the exchange and
-// key of a dead letter, which has lost its expiration, and consumers' remarks. The delay of a message that has waited is below 0: who publishes it
-// again with its headers does not have it wait again.
+// the headers x-death, x-first-death-*, x-last-death-*, x-delivery-count and x-acquired-count as
+// RabbitMQ writes them, the exchange and key of a dead letter, which has lost its expiration, and
+// consumers' remarks. The delay of a message that has waited is below 0: who publishes it again
+// with its headers does not have it wait again.
 func Render(r *message.Record, extra *Extra) { RenderWithin(r, extra, 0) }
 
 // RenderWithin is Render for a client that takes properties of at most so many octets, 0 for any: of what the broker adds, the oldest deaths are left out

@@ -59,8 +59,8 @@ const (
 	// EffectPublished: a publish whose message is traced has been answered. It comes behind its confirm, where there is one: Extra.Step.
 	EffectPublished
 	// EffectReading: the reader Name of stream Tag (Kept.Stream) begins with the message at offset Number, or the first behind it that came
-	// at Request (Unix ms) or later, and may have Count unsettled. Record is the consumer's arguments, Incarnation the stamp, Text the stream's name. Count is 0
-	// where it is over.
+	// at Request (Unix ms) or later, and may have Count unsettled. Record is the consumer's
+	// arguments, Incarnation the stamp, Text the stream's name. Count is 0 where it is over.
 	EffectReading
 	// EffectBrowsed: message Number is ready in lane Count of the queue that a Browse names. If it is
 	// not Active it has expired and has no content. The reply of the Browse follows the last one. The

@@ -17,8 +17,9 @@ const (
 	ExchangeTrace = "amq.rabbitmq.trace"
 )
 
-// ReportsConnection is the connection name of a session without a user on which a node publishes its
-// reports. Such a session may publish to internal exchanges, and is in no listing, limit or count.
+// ReportsConnection is the connection name of a session without a user on which a node publishes
+// its reports. Such a session may publish to internal exchanges, and is in no listing, limit or
+// count.
 const ReportsConnection = "broker reports"
 
 // ParameterTracing is set for a vhost whose firehose is on.

@@ -41,8 +41,8 @@ type Driver struct {
 	// Audit, if it is set, judges every machine after every entry.
 	Audit func(*core.Machine) error
 
-	// Watch, if it is set, is called before every entry with the effects that Machine will fill, and
-	// its result after the entry.
+	// Watch, if it is set, is called before every entry with the effects that Machine will fill,
+	// and its result after the entry.
 	Watch func(*core.Effects) (applied func())
 
 	// Interrupt, if it is set, is called before every entry of a script.

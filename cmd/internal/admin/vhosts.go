@@ -39,15 +39,15 @@ func (h *Handler) vhost(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) putVhost(w http.ResponseWriter, r *http.Request) {
-	var v api.NewVhost
+	var v struct {
+		api.NewVhost
+		Tracing *bool `json:"tracing"` // tells false from a missing field
+	}
 	if r.ContentLength != 0 && !decode(w, r, &v) {
 		return
 	}
-	if v.Tracing {
-		fail(w, http.StatusBadRequest, "bad_request", "firehose tracing is not supported: use OpenTelemetry tracing")
-		return
-	}
-	created, err := h.o.Vhosts.PutVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), v)
+	v.SetTracing(v.Tracing)
+	created, err := h.o.Vhosts.PutVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), v.NewVhost)
 	made(w, !created, err)
 }
 

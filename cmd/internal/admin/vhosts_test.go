@@ -38,7 +38,7 @@ func TestVhostVerbs(t *testing.T) {
 		{"GET", "/api/vhosts/none", "", 404},
 		{"PUT", "/api/vhosts/a%2Fb%22%C3%A4", `{"description":"d","tags":"x,y","default_queue_type":"quorum"}`, 201},
 		{"PUT", "/api/vhosts/%2F", "", 204},
-		{"PUT", "/api/vhosts/%2F", `{"tracing":true}`, 400},
+		{"PUT", "/api/vhosts/%2F", `{"tracing":7}`, 400},
 		{"DELETE", "/api/vhosts/%2F", "", 204},
 		{"DELETE", "/api/vhosts/none", "", 404},
 	} {

@@ -56,12 +56,14 @@ type DefinedVhost struct {
 	Tags             *Tags     `json:"tags,omitempty"`
 	DefaultQueueType *string   `json:"default_queue_type,omitempty"`
 	Protected        *bool     `json:"protected_from_deletion,omitempty"`
+	Tracing          *bool     `json:"tracing,omitempty"`
 	Metadata         *NewVhost `json:"metadata,omitempty"` // says the same again
 }
 
 // New is the vhost as a call of the API would put it.
 func (v *DefinedVhost) New() NewVhost {
 	n := NewVhost{Description: v.Description, Tags: v.Tags, DefaultQueueType: v.DefaultQueueType, Protected: v.Protected}
+	n.SetTracing(v.Tracing)
 	if m := v.Metadata; m != nil {
 		if n.Description == nil {
 			n.Description = m.Description

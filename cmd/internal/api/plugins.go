@@ -4,7 +4,7 @@ package api
 // that only support those. The list is sorted.
 var BuiltInPlugins = []string{
 	"rabbitmq_amqp1_0", "rabbitmq_auth_mechanism_ssl", "rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange",
-	"rabbitmq_exchange_federation", "rabbitmq_federation", "rabbitmq_federation_common", "rabbitmq_federation_management",
+	"rabbitmq_event_exchange", "rabbitmq_exchange_federation", "rabbitmq_federation", "rabbitmq_federation_common", "rabbitmq_federation_management",
 	"rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_prometheus", "rabbitmq_queue_federation", "rabbitmq_random_exchange",
 	"rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_web_dispatch",
 }

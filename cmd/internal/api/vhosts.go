@@ -8,7 +8,7 @@ type Vhost struct {
 	VhostMetadata
 	Metadata                      VhostMetadata     `json:"metadata"`
 	ClusterState                  map[string]string `json:"cluster_state"` // by node: running or stopped
-	Tracing                       bool              `json:"tracing"`       // always false
+	Tracing                       bool              `json:"tracing"`       // the firehose is on
 	Messages                      uint64            `json:"messages"`
 	MessagesReady                 uint64            `json:"messages_ready"`
 	MessagesUnacknowledged        uint64            `json:"messages_unacknowledged"`
@@ -33,5 +33,14 @@ type NewVhost struct {
 	Tags             *Tags   `json:"tags,omitempty"`
 	DefaultQueueType *string `json:"default_queue_type,omitempty"`
 	Protected        *bool   `json:"protected_from_deletion,omitempty"`
-	Tracing          bool    `json:"tracing,omitempty"` // there is none to turn on
+	Tracing          bool    `json:"tracing,omitempty"` // turns the firehose on
+	TracingOff       bool    `json:"-"`                 // the request said "tracing": false
 }
+
+// SetTracing turns the firehose on or off. nil leaves it as it is.
+func (v *NewVhost) SetTracing(on *bool) {
+	v.Tracing, v.TracingOff = on != nil && *on, on != nil && !*on
+}
+
+// ChangesTracing reports whether v changes the firehose of a vhost where it is on, or is not.
+func (v *NewVhost) ChangesTracing(on bool) bool { return on && v.TracingOff || !on && v.Tracing }

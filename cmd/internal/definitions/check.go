@@ -151,6 +151,10 @@ func (c *check) user(u api.DefinedUser) {
 }
 
 func (c *check) vhost(v api.DefinedVhost) {
+	if v.New().Tracing && c.have.Level < entry.LevelGuards {
+		c.fault("vhosts: '%s': older versions have no firehose: finalize the upgrade first (see understudy upgrade status)", v.Name)
+		v.Tracing = nil
+	}
 	if err := c.have.CheckVhost(v.Name, v.New()); err != nil {
 		c.fault("vhosts: '%s': %s", v.Name, oneLine(err))
 		if c.skip {

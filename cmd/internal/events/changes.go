@@ -151,8 +151,8 @@ func (c change) policyCleared(x *entry.PolicyDelete) {
 	c.event("operator.policy.cleared", name)
 }
 
-// parameter reports a parameter with a JSON value, or its removal. A value that no table can hold is
-// left out.
+// parameter reports a parameter with a JSON value, or its removal. A value that no table can hold
+// is left out.
 func (c change) parameter(name message.Table, value string) {
 	if value == "" {
 		c.event("parameter.cleared", name)

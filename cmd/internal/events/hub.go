@@ -25,8 +25,8 @@ type Options struct {
 	Attach     func(context.Context, session.Attach, session.Endpoint) (*session.Session, error)
 	// Content reads a part of a group's log.
 	Content func(group uint64, loc message.Loc, size uint32) ([]byte, error)
-	// Silent reports whether nothing is to be published in a vhost: it was deleted, or the cluster is
-	// a standby or fenced.
+	// Silent reports whether nothing is to be published in a vhost: it was deleted, or the cluster
+	// is a standby or fenced.
 	Silent func(vhost string) bool
 	// Alarm reports whether publishers are blocked.
 	Alarm func() bool

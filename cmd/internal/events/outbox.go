@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// pendingBytesMax limits the unpublished reports of one exchange, over all vhosts. A single larger
-	// report is accepted if it is the only one.
+	// pendingBytesMax limits the unpublished reports of one exchange, over all vhosts. A single
+	// larger report is accepted if it is the only one.
 	pendingBytesMax = 64 << 20
 	// reportOverhead is counted for each report besides its own bytes.
 	reportOverhead = 512

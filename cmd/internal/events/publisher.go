@@ -155,8 +155,8 @@ func (r *results) Ending() bool {
 	return r.failed || r.stopped() != nil
 }
 
-// await waits for the answers to n publishes, and returns how many were confirmed and why the others
-// were not.
+// await waits for the answers to n publishes, and returns how many were confirmed and why the
+// others were not.
 func (r *results) await(ctx context.Context, n int) (confirmed int, cause string) {
 	for {
 		r.mu.Lock()

@@ -62,6 +62,9 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 		if v.Protected {
 			row.Metadata.Protected = &v.Protected
 		}
+		if v.Tracing {
+			row.Tracing = &v.Tracing
+		}
 		d.Vhosts = append(d.Vhosts, row)
 	}
 	d.Permissions, d.TopicPermissions = c.accounts.Permissions(), c.accounts.TopicPermissions()

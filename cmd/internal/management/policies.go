@@ -107,6 +107,7 @@ func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Comm
 		return err
 	}
 	c.audit.Keep(what)
+	c.accounts.o.Events.Changed(what.By, cmd)
 	return nil
 }
 

@@ -104,7 +104,8 @@ func sameUser(old *api.User, u *api.DefinedUser) bool {
 // sameVhost says whether a vhost stays as it is: what is not said stays.
 func sameVhost(old *api.Vhost, v api.NewVhost) bool {
 	return (v.Description == nil || *v.Description == old.Description) && (v.DefaultQueueType == nil || *v.DefaultQueueType == old.DefaultQueueType) &&
-		(v.Tags == nil || slices.Equal(*v.Tags, api.Tags(old.Tags))) && (v.Protected == nil || *v.Protected == old.Protected)
+		(v.Tags == nil || slices.Equal(*v.Tags, api.Tags(old.Tags))) && (v.Protected == nil || *v.Protected == old.Protected) &&
+		!v.ChangesTracing(old.Tracing)
 }
 
 // byKey indexes a list. Of items with the same key the last counts.

@@ -109,8 +109,13 @@ func (a *Accounts) PutUser(ctx context.Context, by, name string, u api.NewUser) 
 	if cmd.KeepHash && !a.has(name) {
 		return errors.New("a new user needs a password or a password_hash")
 	}
-	return a.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: "tags: " + cmd.Tags},
+	created := a.o.Events.WantsEvents() && !a.has(name)
+	err = a.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: "tags: " + cmd.Tags},
 		func(request uint64) entry.Command { cmd.Request = request; return &cmd })
+	if err == nil {
+		a.o.Events.UserPut(by, &cmd, created)
+	}
+	return err
 }
 
 func (a *Accounts) has(user string) bool {

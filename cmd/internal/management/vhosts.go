@@ -107,7 +107,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held core.VhostInfo, serves b
 	names := []string{v.Name}
 	depths := c.rates.stats(time.Now(), api.Range{}, subjects(names), 0, totalCounts(held.Ready, held.Unacknowledged))
 	return api.Vhost{
-		Name: v.Name, ID: v.ID, Group: v.Group, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
+		Name: v.Name, ID: v.ID, Group: v.Group, Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
 		Messages: held.Ready + held.Unacknowledged, MessagesReady: held.Ready, MessagesUnacknowledged: held.Unacknowledged,
 		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
 		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: c.Traffic(names, api.Ranges{}).MessageStats,
@@ -130,6 +130,9 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
 		return false, err
 	}
+	if err := c.checkTracing(v.Tracing); err != nil {
+		return false, err
+	}
 	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command { cmd.Request = request; return &cmd })
 	if err != nil {
 		return false, err
@@ -144,9 +147,25 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 			return false, err
 		}
 	}
+	if err := c.setTracing(ctx, by, there, v); err != nil {
+		return false, err
+	}
+	c.reportVhost(by, owner, name, e.Count > 0)
 	return e.Count > 0, c.controlGroup(ctx, there.Group, vhosts.Create(there), func(m *core.Machine) bool {
 		return vhosts.Holds(m, there) || !c.stillRegistered(there)
 	})
+}
+
+// reportVhost reports a vhost as it is now, and the permissions that the owner of a new one has
+// got.
+func (c *Cluster) reportVhost(by, owner, name string, created bool) {
+	events := c.accounts.o.Events
+	if v, ok := c.accounts.Vhost(name); ok {
+		events.Vhost(by, v, created)
+	}
+	if created && c.accounts.MayEnter(owner, name) {
+		events.Changed(by, &entry.PermissionSet{User: owner, Vhost: name, Configure: ".*", Write: ".*", Read: ".*"})
+	}
 }
 
 // stillRegistered says whether a vhost is what it was when it was read.
@@ -198,6 +217,7 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 		return noVhost(name)
 	}
 	c.audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
+	c.accounts.o.Events.VhostDeleted(by, name)
 	return c.controlGroup(ctx, v.Group, &entry.VhostDelete{ID: v.ID}, func(m *core.Machine) bool {
 		_, there := m.HeldVhost(v.ID)
 		return !there

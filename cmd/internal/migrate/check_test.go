@@ -67,7 +67,7 @@ func TestWhatIsInTheWayIsNamed(t *testing.T) {
 }
 
 func TestEachDifferenceIsFoundWhereItMatters(t *testing.T) {
-	const queues = `{"name":"a","vhost":"/"},
+	const queues = `{"name":"a","vhost":"/","durable":false},
 		{"name":"b","vhost":"/","durable":true,"arguments":{"x-overflow":"reject-publish"}},
 		{"name":"c","vhost":"/","durable":true,"auto_delete":true},
 		{"name":"d","vhost":"/","durable":true,"arguments":{"x-queue-type":"quorum","x-max-priority":3}},
@@ -92,7 +92,7 @@ func TestBridgesTheFirehoseAndUnknownPluginsAreNamed(t *testing.T) {
 			{"component":"shovel","vhost":"/","name":"s","value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://localhost","dest-queue":"b"}},
 			{"component":"federation-upstream","vhost":"/","name":"u","value":{"uri":"amqp://far","trust-user-id":true}}]}`,
 	}))
-	want := []string{"shovel 's'", "connects to localhost", "federation-upstream 'u'", "trust-user-id", "firehose", "acme_stamp", "rabbitmq_event_exchange"}
+	want := []string{"shovel 's'", "connects to localhost", "federation-upstream 'u'", "trust-user-id", "firehose", "acme_stamp"}
 	if !slices.EqualFunc(r.Differs, want, func(f Finding, part string) bool { return strings.Contains(f.What, part) }) {
 		t.Errorf("%+v, want %q", r.Differs, want)
 	}

@@ -30,7 +30,7 @@ type vhost struct {
 func firehoses(vhosts []vhost) (list []Finding) {
 	for _, v := range vhosts {
 		if v.Tracing {
-			list = append(list, Finding{"vhost '" + v.Name + "' has the firehose on", "nothing is published to amq.rabbitmq.trace here: use OpenTelemetry tracing"})
+			list = append(list, Finding{"vhost '" + v.Name + "' has the firehose on", `RabbitMQ does not export that: turn it on here with PUT /api/vhosts/NAME {"tracing": true}`})
 		}
 	}
 	return list

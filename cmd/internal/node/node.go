@@ -64,7 +64,8 @@ type Options struct {
 	Wall func() time.Time
 	// DrillChild are the arguments with which this program runs the copy of a drill, if it can.
 	DrillChild []string
-	// NoBridges keeps shovels and federation links from running, and reports from being published, as in that copy.
+	// NoBridges keeps shovels and federation links from running, and reports from being published,
+	// as in that copy.
 	NoBridges bool
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export

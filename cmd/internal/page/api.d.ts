@@ -488,6 +488,7 @@ declare namespace api {
     tags?: Tags;
     default_queue_type?: string;
     protected_from_deletion?: boolean;
+    tracing?: boolean;
     metadata?: NewVhost;
   }
   interface Parameter {

@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// WatchReports adds the counts of messages to the event exchange, the log exchange and the firehose.
+// WatchReports adds the counts of messages to the event exchange, the log exchange and the
+// firehose.
 func (m *Metrics) WatchReports(counts func(exchange string) (published, dropped uint64)) {
 	for _, exchange := range []string{core.ExchangeEvent, core.ExchangeLog, core.ExchangeTrace} {
 		for i, result := range []string{"published", "dropped"} {
