@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -126,8 +127,9 @@ func playRoutes(d *dialogue) {
 		}
 	}
 	v.listQueues()
-	v.names["properties"] = v.propertiesKey()
-	v.ask("GET "+toQueue+"/{properties}", nil)
+	for _, v.names["properties"] = range v.propertiesKeys() {
+		v.ask("GET "+toQueue+"/{properties}", nil)
+	}
 	for range 16 {
 		if v.user = "guest"; d.chance(15) {
 			v.user = other
@@ -153,17 +155,18 @@ func (v *visit) taggedUser(tag string) string {
 	return name
 }
 
-// propertiesKey returns the properties key of the visit's routing key: as listings have it, or
-// unescaped, as Ansible sends it.
-func (v *visit) propertiesKey() string {
-	switch key := v.names["key"]; {
-	case key == "":
-		return "~"
-	case v.chance(50):
-		return key
-	default:
-		return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E")
+// propertiesKeys returns the properties key of the visit's routing key in both spellings, in a
+// random order: as listings have it, and unescaped, as Ansible sends it.
+func (v *visit) propertiesKeys() []string {
+	key := v.names["key"]
+	if key == "" {
+		return []string{"~"}
 	}
+	keys := []string{key, strings.ReplaceAll(url.QueryEscape(key), "~", "%7E")}
+	if v.chance(50) {
+		slices.Reverse(keys)
+	}
+	return keys
 }
 
 // listQueues lists the vhost's queues with random query parameters.
