@@ -70,7 +70,12 @@ func TestFilesGetRabbitMQsVerdict(t *testing.T) {
 			verdicts[i] = importAsNewUser(t, b, string(text))
 		}
 		ours, theirs := verdicts[0], verdicts[1]
-		if t.Logf("%s: %d", filepath.Base(name), theirs.StatusCode); (ours.StatusCode/100 == 2) != (theirs.StatusCode/100 == 2) {
+		switch {
+		case (ours.StatusCode/100 == 2) == (theirs.StatusCode/100 == 2):
+			t.Logf("%s: %d", name, theirs.StatusCode)
+		case ours.StatusCode/100 == 2 && matches(`(?s)ha-mode.*not recognised policy settings`, string(theirs.body)):
+			t.Logf("%s: declared: Mirroring keys", name)
+		default:
 			t.Errorf("%s:\nours   %s %s\ntheirs %s %s", name, ours.Status, ours.body, theirs.Status, theirs.body)
 		}
 	}

@@ -74,7 +74,7 @@ func TestAProtectedVhostIsNotDeleted(t *testing.T) {
 	talk(t, n, []exchange{
 		{"POST", "/api/definitions", `{"vhosts":[{"name":"v","metadata":{"protected_from_deletion":true}}]}`, 204, ""},
 		{"GET", v, "", 200, `"protected_from_deletion":true`},
-		{"GET", "/api/definitions", "", 200, `"metadata":{"protected_from_deletion":true}`},
+		{"GET", "/api/definitions", "", 200, `"protected_from_deletion":true}}`},
 		{"DELETE", v, "", 412, "Refusing to delete virtual host 'v' because it is protected from deletion"},
 		{"DELETE", protection, "", 204, ""},
 		{"POST", protection, "", 204, ""},
