@@ -93,7 +93,7 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 		return refuse(windowViolation, "a transfer exceeds the session's window of %d", windowFrames)
 	}
 	s.incoming++
-	// A transfer that crossed the closing of the window makes it negative, which some clients read as huge.
+	// A late transfer makes a closed window negative, which some clients read as huge.
 	if s.incoming-s.renewed >= windowFrames/2 || s.shut {
 		r.renewWindow(s)
 	}

@@ -111,7 +111,7 @@ func buildShipped(t *testing.T, dir string) string {
 	return binary
 }
 
-func testNames(t *testing.T, dir string, atLeast int, files ...string) []string {
+func testNames(t *testing.T, dir string, countMin int, files ...string) []string {
 	t.Helper()
 	var names []string
 	for _, file := range files {
@@ -126,7 +126,7 @@ func testNames(t *testing.T, dir string, atLeast int, files ...string) []string 
 			names = append(names, string(m[1]))
 		}
 	}
-	if len(names) < atLeast {
+	if len(names) < countMin {
 		t.Fatalf("found only %d shipped tests", len(names))
 	}
 	return names

@@ -1,4 +1,4 @@
-// Package watermill runs the tests that the Go module watermill-amqp ships against the built broker.
+// Package watermill runs the tests of the Go module watermill-amqp against the built broker.
 //
 // Guarantees: the module is a pinned release, with the version of amqp091-go that it requires.
 // Every test of its short form must pass or skip itself.
