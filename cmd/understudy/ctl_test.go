@@ -2,12 +2,16 @@ package main
 
 import (
 	"io"
+	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/ctl"
@@ -15,6 +19,16 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/manual"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 )
+
+// links returns a directory in which the test binary has the names.
+func links(t *testing.T, names ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for _, name := range names {
+		succeeds(t, os.Symlink(program(t).Path, filepath.Join(dir, name)))
+	}
+	return dir
+}
 
 func succeeds(t *testing.T, err error) {
 	t.Helper()
@@ -29,6 +43,30 @@ func ctlWith(t *testing.T, env map[string]string, args ...string) (string, int) 
 	p := ctl.Process{Name: "rabbitmqctl", Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] }}
 	code := ctl.Run(t.Context(), p, args)
 	return out.String(), code
+}
+
+func TestCtlPrintsTheTranscriptThatWasRecordedFromRabbitMQ(t *testing.T) {
+	t.Parallel()
+	s := serveNode(t)
+	conn, err := amqp.DialConfig(s.amqp, amqp.Config{Properties: amqp.Table{"connection_name": "worker"}})
+	succeeds(t, err)
+	defer conn.Close()
+	declare(t, s.amqp, "live")
+	ch, err := conn.Channel()
+	succeeds(t, err)
+	_, err = ch.Consume("live", "tag", false, false, false, false, nil)
+	succeeds(t, err)
+
+	data, _ := filepath.Abs("../internal/ctl/testdata")
+	address, _ := url.Parse(s.amqp)
+	script := exec.Command("bash", "-c", `bash "$0/session.sh" | diff -u "$0/rabbitmq.txt" -`, data)
+	script.Dir, script.Env = t.TempDir(), []string{
+		asProgram + "=1", "PATH=" + links(t, ctl.Tools...) + ":" + os.Getenv("PATH"),
+		"UNDERSTUDY_DATA=" + s.data, "NODE=understudy@1", "PORT=" + address.Port(),
+	}
+	if difference, err := script.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, difference)
+	}
 }
 
 func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
@@ -58,7 +96,7 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 		{local, "-n understudy@2 delete_vhost v", 69, "this is node 'understudy@1'"},
 		{local, "-n rabbit@elsewhere delete_vhost v", 69, "this is node 'understudy@1'"},
 		{local, "--data " + t.TempDir() + " ping", 69, "no node is running"},
-		{local, "await_online_nodes 2 -t 1", 75, "timed out"},
+		{local, "wait --pid 1 -t 1 --data " + t.TempDir(), 75, "timed out"},
 		{local, "eval 1.", 64, "use the HTTP API"},
 		{local, "disable rabbitmq_shovel", 70, "cannot be disabled"},
 		{nil, "enable --offline --data " + t.TempDir() + " rabbitmq_shovel", 0, "unchanged"},

@@ -128,7 +128,7 @@ func awaitNodes(c *call) error {
 	if err != nil {
 		return c.misuse("the number of nodes must be an integer")
 	}
-	return c.await(func() error {
+	err = c.await(func() error {
 		var cluster api.Cluster
 		if err := c.get(path("cluster"), &cluster); hasStatus(err, http.StatusServiceUnavailable) {
 			return notReady(err.Error())
@@ -140,4 +140,8 @@ func awaitNodes(c *call) error {
 		}
 		return nil
 	}, func() error { return nil })
+	if f := (failure{}); errors.As(err, &f) && f.code == exitTimeout {
+		return failure{exitSoftware, f.text} // as in RabbitMQ
+	}
+	return err
 }

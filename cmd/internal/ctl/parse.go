@@ -62,7 +62,7 @@ func commandIn(args []string) string {
 			return args[i]
 		case o.value != "":
 			i++
-		case !known && !strings.Contains(args[i], "=") && i+2 < len(args) && lookup(args[i+1]) == nil && !isFlag(args[i+1]):
+		case !known && !strings.Contains(args[i], "=") && i+2 < len(args) && lookup(args[i+1]) == nil && !strings.HasPrefix(args[i+1], "-"):
 			i++ // the value of one of the command's own flags
 		}
 	}

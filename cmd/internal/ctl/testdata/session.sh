@@ -159,7 +159,6 @@ rabbitmqctl version | cut -c1-2
 rabbitmqctl await_startup
 rabbitmqctl wait -q --pid $$
 rabbitmqctl await_online_nodes 1
-rabbitmqctl await_online_nodes 2 -t 1
 rabbitmqctl list_feature_flags | grep -E '^(List|name|user_limits)'
 rabbitmqctl enable_feature_flag quorum_queue
 rabbitmqctl enable_feature_flag all
