@@ -58,7 +58,7 @@ func wantNoSecret(t *testing.T, file string, sites ...*harness.Cluster) {
 	for _, c := range sites {
 		c.KillAll()
 		must(t, filepath.WalkDir(filepath.Dir(c.Node(1).Data), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() {
+			if err != nil || !d.Type().IsRegular() {
 				return err
 			}
 			b, err := os.ReadFile(path)
