@@ -154,7 +154,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
 QUICK := amqp091go goamqp pika amqplib rhea page
-MORE := java aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools differential release compose tracing bridges streams s3
+MORE := java aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools ansible differential release compose tracing bridges streams s3
 
 # SUITE returns the directory of the test suite with the given name.
 SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
@@ -232,6 +232,7 @@ NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)
 NEEDS_page := chromium:chromium $(NEEDS_amqplib)
 NEEDS_aiopika := $(NEEDS_pika)
+NEEDS_ansible := $(NEEDS_pika)
 NEEDS_kombu := $(NEEDS_pika)
 NEEDS_php := php:php-cli /usr/share/php/PhpAmqpLib/autoload.php:php-amqplib
 NEEDS_bunny := ruby:ruby /usr/share/doc/ruby-bunny:ruby-bunny
