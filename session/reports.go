@@ -11,13 +11,15 @@ import (
 type Reports interface {
 	// Missing returns why a vhost has no core.ExchangeEvent or core.ExchangeLog, or "" if it has.
 	Missing(vhost, exchange string) string
+	// Forbidden returns why a user may not bind to that exchange despite read access, or "".
+	Forbidden(user, vhost, exchange string) string
 	// StreamRead receives deliveries from a stream, which the state machine does not see. tap says
 	// to whom they go. The records are valid during the call.
 	StreamRead(group uint64, tap core.Tap, messages []message.Numbered)
 }
 
 // checkReportExchange refuses a command that would create an exchange to which the node does not
-// publish.
+// publish, or would show a user the events of other vhosts.
 func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	var name string
 	switch x := cmd.(type) {
@@ -33,6 +35,12 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	}
 	if why := s.reports.Missing(s.vhost, name); why != "" {
 		return &Error{Code: core.CodeNotFound, Text: "no exchange '" + name + "' in vhost '" + s.vhost + "': " + why}
+	}
+	if _, declares := cmd.(*entry.ExchangeDeclare); declares || s.access == nil {
+		return nil
+	}
+	if why := s.reports.Forbidden(s.user, s.vhost, name); why != "" {
+		return &Error{Code: core.CodeAccessRefused, Text: "read access to exchange '" + name + "' in vhost '" + s.vhost + "' refused for user '" + s.user + "': " + why}
 	}
 	return nil
 }

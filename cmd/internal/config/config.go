@@ -229,7 +229,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "format of the log on standard error: text or json")
 	f.BoolVar(&c.LogExchange, "log-exchange", c.LogExchange, "also publish the log to amq.rabbitmq.log in vhost /, with the level as routing key; set it on every node")
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
-	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost, "vhost of amq.rabbitmq.event, whose readers see the events of all vhosts; empty for no event exchange; the same on every node")
+	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost, "vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")
 }
 
 // Files returns the settings that name files to read.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -76,6 +77,16 @@ func (r reports) Missing(vhost, exchange string) string {
 		return "finalize the upgrade first (see understudy upgrade status)"
 	}
 	return ""
+}
+
+// Forbidden implements session.Reports. The event exchange is in the default vhost unless an operator
+// has chosen another, so read access there is not a decision to show a user all vhosts.
+func (r reports) Forbidden(user, vhost, exchange string) string {
+	u, _ := r.n.accounts.Registry().User(user)
+	if exchange != core.ExchangeEvent || vhost != "/" || slices.Contains(u.Tags, api.TagMonitoring) || slices.Contains(u.Tags, api.TagAdministrator) {
+		return ""
+	}
+	return "its events concern all vhosts, so the user needs the monitoring tag"
 }
 
 // StreamRead implements session.Reports.

@@ -283,6 +283,22 @@ func TestTheLogExchangeNeedsItsSettingAndReadPermission(t *testing.T) {
 	}
 }
 
+func TestOnlyMonitorsBindToTheEventExchangeOfTheDefaultVhost(t *testing.T) {
+	t.Parallel()
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	newUser(t, n, "tenant", ".*", ".*", ".*")
+	channel := func() *amqp.Channel {
+		_, ch := nodetest.ChannelAs(t, n, "tenant")
+		declareDurable(t, ch, "reports", nil)
+		return ch
+	}
+	wantError(t, channel().QueueBind("reports", "#", core.ExchangeEvent, false, nil), "403", "monitoring tag")
+	wantError(t, channel().ExchangeBind("amq.fanout", "#", core.ExchangeEvent, false, nil), "403", "monitoring tag")
+	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"monitoring"}`, 204)
+	succeeds(t, channel().QueueBind("reports", "#", core.ExchangeEvent, false, nil))
+}
+
 func TestReportsAreRefusedUntilTheUpgradeIsFinished(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
