@@ -73,8 +73,8 @@ func TestQueuesAreSortedByTheirNumbersAsByTheirRows(t *testing.T) {
 				}
 				return turn * cmp.Compare(x, b[field].(float64))
 			})
-			if field == "" {
-				want = rows
+			if field == "" && turn < 0 { // the default order, reversed
+				slices.Reverse(want)
 			}
 			got := queuesOf(t, n, fmt.Sprintf("sort=%s&sort_reverse=%v", field, turn < 0))
 			if wanted := names(want, func(q map[string]any) string { return q["name"].(string) }); !slices.Equal(got, wanted) {
