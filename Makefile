@@ -110,7 +110,8 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 19 $(MAKE) --no-print-directory -j1 lint-go lint-modules
+	@nice -n 19 $(MAKE) --no-print-directory lint-go
+	@nice -n 19 $(MAKE) --no-print-directory lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos

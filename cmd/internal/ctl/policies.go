@@ -95,8 +95,8 @@ func setParameter(route string) func(*call) error {
 }
 
 func clearParameter(route string) func(*call) error {
-	//lint:ignore ST1005 RabbitMQ's text, which scripts look for
 	return func(c *call) error {
+		//lint:ignore ST1005 RabbitMQ's text, which scripts look for
 		return orMissing(c.delete(c.route(route)), errors.New("Parameter does not exist"))
 	}
 }
