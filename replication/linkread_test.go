@@ -217,7 +217,6 @@ func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
 func TestTheLogIsKeptForAStandby(t *testing.T) {
 	m := options(t, 1)
 	m.opts.SegmentBytes, m.opts.CheckpointBytes, m.opts.LogBytesMax = 64<<10, 16<<10, 64<<10
-	m.opts.HoldDiskPercent = 100 // however full the machine is that runs this
 	m.start()
 	defer m.stop()
 	<-m.reg
@@ -259,7 +258,7 @@ func TestTheLogIsKeptForAStandby(t *testing.T) {
 func TestTheLogIsKeptForAnImage(t *testing.T) {
 	m := options(t, 1)
 	m.opts.SegmentBytes, m.opts.CheckpointBytes = 64<<10, 16<<10
-	m.opts.HoldDiskPercent, m.opts.ImageInterval = 100, time.Millisecond
+	m.opts.ImageInterval = time.Millisecond
 	m.opts.ImageDir = filepath.Join(t.TempDir(), "images")
 	m.opts.Image = func(dir string) error { return os.MkdirAll(dir, 0o755) }
 	var rounds atomic.Int64

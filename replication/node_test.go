@@ -44,9 +44,9 @@ func options(t testing.TB, id uint64) *member {
 	m.opts = replication.Options{
 		NodeID: id, Dir: t.TempDir(), Groups: []uint64{0}, Codec: simtest.Codec(),
 		Machines:     map[uint64]replication.Machine{0: m.machine},
-		TickInterval: 10 * time.Millisecond,
-		Logger:       slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})).With("node", id),
-		Fatal:        func(err error) { t.Errorf("node %d: %v", id, err) },
+		TickInterval: 10 * time.Millisecond, HoldDiskPercent: 100, // however full the host's disk is
+		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})).With("node", id),
+		Fatal:  func(err error) { t.Errorf("node %d: %v", id, err) },
 		Observer: replication.Observer{
 			Registered: func(_, incarnation uint64) { m.reg <- incarnation },
 			Unregistered: func(_ uint64, reason string) {
