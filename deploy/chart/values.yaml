@@ -48,6 +48,10 @@ backup:
   claim: "" # a PersistentVolumeClaim, mounted at /backup
   keep: 4
 
+# More existing Secrets for the nodes, each mounted at /etc/understudy/NAME. For example, with
+# {ldap: my-secret} the settings can name /etc/understudy/ldap/password and /etc/understudy/ldap/ca.crt.
+extraSecrets: {}
+
 # Node settings, written as in the settings file. For example:
 #   settings: {memory-high: 50%, max-message-bytes: 64MiB, log-format: json}
 settings: {}

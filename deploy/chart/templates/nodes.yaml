@@ -8,6 +8,12 @@
 {{- $_ := required "tls.nodeSecret: name a Secret with the nodes' certificate, because the sites connect over TLS" .Values.tls.nodeSecret }}
 {{- end }}
 {{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
+{{- range $volume, $secret := .Values.extraSecrets }}
+{{- if or (hasKey $secrets $volume) (eq $volume "data") (not (regexMatch "^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$" $volume)) }}
+{{- fail (printf "extraSecrets: %s is used by the chart or is no volume name; choose another, such as ldap" $volume) }}
+{{- end }}
+{{- $_ := set $secrets $volume $secret }}
+{{- end }}
 {{- $replicas := add .Values.nodes .Values.moreNodes }}
 {{- /* Fewer than three nodes never have one to spare. --reuse-values may lack the value. */}}
 {{- $wait := ge $replicas 3 | ternary (dig "stopWaitSeconds" 604800 .Values.AsMap) 0 | include "understudy.text" }}

@@ -73,6 +73,24 @@ func TestAChartWithoutAnImageOrAPasswordSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
+func TestExtraSecretsAreMountedForTheSettingsThatNameThem(t *testing.T) {
+	text, err := render(t, needed(map[string]any{
+		"extraSecrets": map[string]any{"ldap": "directory"},
+		"settings":     map[string]any{"ldap-servers": []string{"ldaps://a", "ldaps://b"}, "ldap-bind-dn": "cn=mq,dc=example,dc=org"},
+	}))
+	must(t, err)
+	for _, want := range []string{"mountPath: /etc/understudy/ldap,", `{name: ldap, secret: {secretName: "directory"`, "--ldap-bind-dn=cn=mq,dc=example,dc=org", "ldaps://b"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+	for _, name := range []string{"password", "data", "../x"} {
+		if _, err := render(t, needed(map[string]any{"extraSecrets": map[string]any{name: "x"}})); err == nil || !strings.Contains(err.Error(), "extraSecrets: ") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
 	for besides, more := range map[string]map[string]any{"": nil, "Deployment\n": everything} {
