@@ -17,7 +17,7 @@ func NewCaller(tokenFile string, secure *tls.Config) *Caller {
 
 // Call posts request to a path, and decodes a successful response. Errors name the remedy.
 func (x *Caller) Call(ctx context.Context, address, path string, request, response any) error {
-	answer, err := x.c.post(ctx, address, path, request)
+	answer, err := x.c.post(ctx, address, path, request, nil)
 	if err != nil {
 		return err
 	}

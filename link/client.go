@@ -49,6 +49,8 @@ type client struct {
 	http   *http.Client
 	scheme string
 	token  string // the file
+
+	compress bool // ask for compressed streams and snapshots
 }
 
 // newClient makes one; secure is nil for plain connections, dial for TCP.
@@ -89,12 +91,12 @@ func (c *client) bearer() (string, error) {
 
 // post sends a request and answers the response of a success; its body is the caller's to close. Errors: *refusal, or why
 // there was no answer.
-func (c *client) post(ctx context.Context, address, path string, body any) (*http.Response, error) {
+func (c *client) post(ctx context.Context, address, path string, body any, header http.Header) (*http.Response, error) {
 	b, err := json.Marshal(body)
 	if err != nil {
 		return nil, fmt.Errorf("link request: %w", err)
 	}
-	return c.do(ctx, http.MethodPost, address, path, bytes.NewReader(b), nil)
+	return c.do(ctx, http.MethodPost, address, path, bytes.NewReader(b), header)
 }
 
 func (c *client) do(ctx context.Context, method, address, path string, body io.Reader, header http.Header) (*http.Response, error) {
@@ -117,7 +119,7 @@ func (c *client) do(ctx context.Context, method, address, path string, body io.R
 	if err != nil {
 		return nil, fmt.Errorf("no answer from %s: %w%s", address, bare(err), remedy(err))
 	}
-	if answer.StatusCode/100 == 2 {
+	if answer.StatusCode/100 == 2 || answer.StatusCode == http.StatusSwitchingProtocols {
 		return answer, nil
 	}
 	defer answer.Body.Close()
@@ -153,7 +155,7 @@ func bare(err error) error {
 
 // call sends a request and decodes the answer into v.
 func (c *client) call(ctx context.Context, address, path string, body, v any) error {
-	answer, err := c.post(ctx, address, path, body)
+	answer, err := c.post(ctx, address, path, body, nil)
 	if err != nil {
 		return err
 	}
@@ -161,33 +163,20 @@ func (c *client) call(ctx context.Context, address, path string, body, v any) er
 	return wire.ReadJSON(answer.Body, v)
 }
 
-// answer is a read's, as it comes in. A pause of answerTimeout ends it.
-type answer struct {
-	*wire.Reader
-	body   io.ReadCloser
-	timer  *time.Timer
-	cancel context.CancelFunc
+// compression returns the header that asks for compression, if that is configured.
+func (c *client) compression() http.Header {
+	if c.compress {
+		return http.Header{wire.CompressionHeader: {wire.Zstd}}
+	}
+	return http.Header{}
 }
 
-var errPaused = errors.New("the primary stopped in the middle of an answer")
-
-// read asks a source node for entries.
-func (c *client) read(ctx context.Context, address string, q wire.ReadRequest) (*answer, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(time.Duration(q.WaitMillis)*time.Millisecond+answerTimeout, func() { cancel(errPaused) })
-	end := func() { timer.Stop(); cancel(nil) }
-	r, err := c.post(ctx, address, wire.PathRead, q)
-	if err != nil {
-		defer end()
-		return nil, caused(ctx, err)
+// decoded returns a response's body, decompressed if necessary.
+func decoded(r *http.Response) (io.Reader, error) {
+	if r.Header.Get(wire.CompressionHeader) == wire.Zstd {
+		return wire.Decompress(r.Body)
 	}
-	stream, err := wire.NewReader(r.Body)
-	if err != nil {
-		defer end()
-		_ = r.Body.Close()
-		return nil, caused(ctx, err)
-	}
-	return &answer{Reader: stream, body: r.Body, timer: timer, cancel: end}, nil
+	return r.Body, nil
 }
 
 // caused prefers the reason for which a context was ended.
@@ -196,15 +185,4 @@ func caused(ctx context.Context, err error) error {
 		return cause
 	}
 	return err
-}
-
-// next is the next item; io.EOF at the whole answer's end.
-func (a *answer) next() (wire.Item, error) {
-	a.timer.Reset(answerTimeout)
-	return a.Next()
-}
-
-func (a *answer) close() {
-	_ = a.body.Close()
-	a.cancel()
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"sync"
 	"time"
@@ -28,8 +27,6 @@ const (
 
 const (
 	readBytes   = 8 << 20
-	windowBytes = 16 << 20 // of entries forwarded to the leader and not yet applied here
-	windowItems = 512
 	waitMillis  = 1000 // a long poll
 	backOffMin  = 100 * time.Millisecond
 	backOffMax  = 5 * time.Second
@@ -67,6 +64,10 @@ type follower struct {
 	pause time.Duration
 	led   time.Time // when this node was last seen leading the group
 
+	position uint64    // as last seen
+	moved    time.Time // when it was last seen to advance
+	helping  bool      // this node reads for a leader that does not
+
 	mu       sync.Mutex // guards the fields below
 	state    State
 	err      string
@@ -95,16 +96,26 @@ func (f *follower) run(ctx context.Context) {
 }
 
 // toRead reports whether this node should read the group: it is the leader, or the group has been
-// behind the primary for silentBefore. A former leader continues for handOver, so that no confirm
-// waits until its successor has begun.
+// behind the primary for silentBefore and no other node's reads advance it.
 func (f *follower) toRead(now Standing) bool {
+	if at := now.Position.Index; at != f.position {
+		f.position, f.moved = at, time.Now()
+	}
+	behind := f.shared.view.behindFor(f.group, f.position) >= silentBefore
+	f.helping = behind && (f.helping || time.Since(f.moved) >= silentBefore)
+	return f.leads(now) || f.helping
+}
+
+// leads reports whether this node leads the group. A former leader continues for handOver, so that
+// no confirm waits until its successor has begun.
+func (f *follower) leads(now Standing) bool {
 	if now.Leads {
 		f.led = time.Now()
 	}
-	return time.Since(f.led) < handOver || f.shared.view.behindFor(f.group, now.Position.Index) >= silentBefore
+	return time.Since(f.led) < handOver
 }
 
-// try reads once from one node of the primary, and updates the state.
+// try reads from one node of the primary, and updates the state.
 func (f *follower) try(ctx context.Context, now Standing) {
 	f.choose(now)
 	status, err := f.read(ctx, now)
@@ -112,8 +123,7 @@ func (f *follower) try(ctx context.Context, now Standing) {
 		return
 	}
 	if err == nil && status == wire.Entries {
-		f.round, f.tries, f.pause = nil, 0, 0
-		f.show(Following, "")
+		f.succeeded()
 		return
 	}
 	if errors.Is(err, errStalled) { // the primary is not at fault
@@ -121,6 +131,11 @@ func (f *follower) try(ctx context.Context, now Standing) {
 		return
 	}
 	f.failed(ctx, status, err)
+}
+
+func (f *follower) succeeded() {
+	f.round, f.tries, f.pause = nil, 0, 0
+	f.show(Following, "")
 }
 
 // choose switches to another node of the primary if that one has been ahead for a while.
@@ -187,13 +202,15 @@ func (f *follower) endRound(ctx context.Context, pause time.Duration) {
 }
 
 // read requests the next entries from one node of the primary, and forwards them as they arrive.
+// The leader asks for a stream. A single answer is applied before read returns, so that the next
+// request acknowledges it.
 func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) {
 	address := f.shared.addresses[f.at]
 	f.mu.Lock()
 	f.source = address
 	f.mu.Unlock()
 	asked := time.Now()
-	a, err := f.shared.client.read(ctx, address, wire.ReadRequest{
+	a, err := f.shared.client.read(ctx, address, now.Leads, wire.ReadRequest{
 		Reader: f.shared.name(), Standby: f.shared.cluster(), Cluster: now.Source, After: wire.Position{Group: f.group, Position: now.Position},
 		BytesMax: readBytes, WaitMillis: waitMillis, Level: f.shared.level(),
 	})
@@ -201,16 +218,37 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 		return 0, f.classed(err)
 	}
 	defer a.close()
-	f.shared.view.contact(f.group, f.at, a.Head.Applied, asked)
-	switch a.Head.Status {
+	a.address = f.at
+	if a.acks != nil {
+		return f.stream(ctx, a, now, asked)
+	}
+	p := f.newPipeline(now)
+	status, err := f.take(ctx, a, p, asked)
+	if status == wire.Entries && err == nil {
+		err = f.settle(ctx, a, p.last.Index)
+	}
+	if f.replica.Standing().Position.Index > p.last.Index {
+		f.helping = false // another node reads
+	}
+	return status, err
+}
+
+// take forwards the entries of one answer to a request that was sent at asked.
+func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
+	f.shared.view.contact(f.group, a.address, a.Applied, asked)
+	switch a.Status {
 	case wire.Entries:
-		return wire.Entries, f.replay(ctx, a, now)
+		if err := f.continues(a, p.source); err != nil {
+			return wire.Entries, err
+		}
+		return wire.Entries, p.forward(ctx, a)
 	case wire.Mismatch:
 		f.differs()
 		return wire.Mismatch, halt{fmt.Errorf("the primary at %s has a different history from this standby at entry %d: "+
-			"it was restored from a backup, or is another cluster; a new initial snapshot is needed (--link-seed)", address, now.Position.Index)}
+			"it was restored from a backup, or is another cluster; a new initial snapshot is needed (--link-seed)",
+			f.shared.addresses[a.address], p.last.Index)}
 	}
-	return a.Head.Status, nil
+	return a.Status, nil
 }
 
 // classed wraps a permanent error in halt.
@@ -222,51 +260,11 @@ func (f *follower) classed(err error) error {
 	return err
 }
 
-// replay forwards an answer's entries, at most a window ahead of the applied position, and waits
-// until all are applied.
-func (f *follower) replay(ctx context.Context, a *answer, now Standing) error {
-	if err := f.continues(a, now); err != nil {
-		return err
-	}
-	last, bytes, held := now.Position, 0, []entry.Replay(nil)
-	flush := func() error {
-		if len(held) == 0 {
-			return nil
-		}
-		err := f.replica.Replay(held)
-		held, bytes = nil, 0
-		if err != nil {
-			return fmt.Errorf("forwarding entries to the Raft group's leader: %w", err)
-		}
-		return nil
-	}
-	for {
-		item, err := a.next()
-		if errors.Is(err, io.EOF) {
-			return errors.Join(flush(), f.settle(ctx, a, last.Index))
-		}
-		if err == nil {
-			last, err = f.follows(last, item)
-		}
-		if err != nil {
-			return errors.Join(err, flush())
-		}
-		held = append(held, entry.Replay{
-			Source: a.Cluster, Generation: a.Generation, Group: f.group, Position: last, Fingerprint: item.Fingerprint, Inner: item.Data,
-		})
-		if bytes += len(item.Data); bytes >= windowBytes/4 || len(held) >= windowItems/4 {
-			if err := errors.Join(flush(), f.window(ctx, a, last.Index)); err != nil {
-				return err
-			}
-		}
-	}
-}
-
 // continues returns an error if the answer is not from this standby's primary.
-func (f *follower) continues(a *answer, now Standing) error {
-	if now.Source != "" && a.Cluster != now.Source {
+func (f *follower) continues(a *answer, source string) error {
+	if source != "" && a.Cluster != source {
 		f.differs()
-		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, now.Source)}
+		return halt{fmt.Errorf("--link-source reaches cluster %s, but this standby replicates from %s", a.Cluster, source)}
 	}
 	if a.Cluster == f.shared.cluster() {
 		return halt{errors.New("the primary is this standby itself")}
@@ -312,43 +310,17 @@ func (f *follower) follows(last entry.Position, item wire.Item) (entry.Position,
 	return next, nil
 }
 
-// window waits until at most half a window of forwarded entries is unapplied.
-func (f *follower) window(ctx context.Context, a *answer, last uint64) error {
-	if last <= windowItems/2 {
-		return nil
-	}
-	return f.settle(ctx, a, last-windowItems/2)
-}
-
-// settle waits until the entry index is applied here. It returns errStalled if the position does
-// not advance for stallTimeout.
-func (f *follower) settle(ctx context.Context, a *answer, index uint64) error {
-	for {
-		at := f.replica.Standing().Position.Index
-		if at >= index {
-			return nil
-		}
-		a.timer.Reset(stallTimeout + answerTimeout)
-		f.await(ctx, at+1)
-		now := f.replica.Standing()
-		if now.Diverged != "" {
-			f.differs()
-			return halt{errors.New("diverged: " + now.Diverged)}
-		}
-		if now.Role != Standby || ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if now.Position.Index == at {
-			return errStalled
-		}
-	}
-}
-
-// await waits until the entry index is applied, for at most stallTimeout.
-func (f *follower) await(ctx context.Context, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
+// await waits until the entry index is applied, for at most timeout.
+func (f *follower) await(ctx context.Context, index uint64, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	f.replica.Wait(ctx, index)
+}
+
+// diverged counts and returns the error of a state that differs from the primary's.
+func (f *follower) diverged(now Standing) error {
+	f.differs()
+	return halt{errors.New("diverged: " + now.Diverged)}
 }
 
 func (f *follower) differs() {

@@ -44,6 +44,8 @@ type Options struct {
 	// takes the note of an answer. Both may be nil.
 	Failover func(address string) []byte
 	Heard    func(address string, note []byte)
+	// Compress asks the primary to compress the entries that it streams.
+	Compress bool
 }
 
 // Link is a standby node's side: it follows the source in every group that it is to read for, and tells the source how
@@ -105,6 +107,7 @@ func New(o Options) *Link {
 		},
 		sources: make([]SourceNode, len(o.Addresses)), told: make([]failure, len(o.Addresses)),
 	}
+	l.shared.client.compress = o.Compress
 	for i, a := range o.Addresses {
 		l.sources[i].Address = a
 	}

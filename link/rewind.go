@@ -50,7 +50,7 @@ func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err 
 func (c *client) cuts(ctx context.Context, address string, q wire.RewindRequest, bytes *int64) (r wire.Rewind, err error) {
 	ctx, cancel := context.WithTimeout(ctx, seedCall)
 	defer cancel()
-	answer, err := c.post(ctx, address, wire.PathRewind, q)
+	answer, err := c.post(ctx, address, wire.PathRewind, q, nil)
 	if err != nil {
 		return r, err
 	}

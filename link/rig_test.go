@@ -243,9 +243,10 @@ func (r *replica) Wait(ctx context.Context, index uint64) {
 // sourceNode is a node of the source with its link port.
 type sourceNode struct {
 	*httptest.Server
-	log   *history
-	notes *notes
-	id    source.Identity
+	source *source.Server
+	log    *history
+	notes  *notes
+	id     source.Identity
 }
 
 func (n *sourceNode) address() string { return strings.TrimPrefix(n.URL, "http://") }
@@ -265,9 +266,16 @@ func serve(t *testing.T, log *history, change func(*source.Options)) *sourceNode
 	if change != nil {
 		change(&o)
 	}
-	n.Server = httptest.NewServer(source.New(o))
+	n.source = source.New(o)
+	n.Server = httptest.NewServer(n.source)
 	t.Cleanup(n.Close)
 	return n
+}
+
+// Close closes the port and ends the streams.
+func (n *sourceNode) Close() {
+	n.source.Close()
+	n.Server.Close()
 }
 
 // tokenFile holds lines.
@@ -289,10 +297,16 @@ func follow(t *testing.T, r *replica, token string, addresses ...string) *Link {
 // followReading is follow for a version that reads what readable lets pass.
 func followReading(t *testing.T, r *replica, token string, readable func([]byte) error, addresses ...string) *Link {
 	t.Helper()
-	l := New(Options{
-		Readable: readable, Addresses: addresses, TokenFile: token, Name: func() string { return "reader" }, Cluster: func() string { return standbyID },
-		Groups: []uint64{1}, Replicas: map[uint64]Replica{1: r}, Active: func() bool { return r.Standing().Role == Standby }, Logger: slog.New(slog.DiscardHandler),
-	})
+	return followWith(t, r, Options{Readable: readable, Addresses: addresses, TokenFile: token})
+}
+
+// followWith is follow with further options.
+func followWith(t *testing.T, r *replica, o Options) *Link {
+	t.Helper()
+	o.Name, o.Cluster = func() string { return "reader" }, func() string { return standbyID }
+	o.Groups, o.Replicas, o.Logger = []uint64{1}, map[uint64]Replica{1: r}, discard()
+	o.Active = func() bool { return r.Standing().Role == Standby }
+	l := New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); l.Run(ctx) }()

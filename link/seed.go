@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,8 +23,7 @@ import (
 const (
 	seedCall   = 30 * time.Second // a request for a seed; its making may take longer, and is asked for again
 	seedStall  = 30 * time.Second // a download from which nothing comes
-	seedChunk  = 256 << 10
-	seedGroups = 65 // the system group and 64 of data: a seed has no more files
+	seedGroups = 65               // the system group and 64 of data: a seed has no more files
 )
 
 // SeedOptions say where a seed comes from and goes to.
@@ -40,6 +38,7 @@ type SeedOptions struct {
 	// Progress is told how many bytes of how many are there; may be nil.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
+	Compress bool // ask the primary to compress
 }
 
 // Fetched is a seed and the source node that has it.
@@ -63,6 +62,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 		o.FS = vfs.Default
 	}
 	f := &fetch{o: o, client: newClient(o.TokenFile, o.TLS, nil), seed: known, save: save}
+	f.client.compress = o.Compress
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
 		return Fetched{}, fmt.Errorf("initial snapshot: %w", err)
 	}
@@ -193,37 +193,4 @@ func (f *fetch) sync(out vfs.File, x wire.SeedFile) error {
 		return errors.Join(err, f.o.FS.Remove(f.path(x)))
 	}
 	return nil
-}
-
-// part downloads from the byte at have on, until the end or a failure.
-func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io.Writer, have int64, progress func(int64)) (n int64, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stall := time.AfterFunc(seedStall, func() { cancel(errPaused) })
-	defer stall.Stop()
-	path := wire.PathSeed + "/" + f.seed.ID + "/" + strconv.FormatUint(x.Position.Group, 10)
-	header := http.Header{"Range": {fmt.Sprintf("bytes=%d-", have)}}
-	r, err := f.client.do(ctx, http.MethodGet, address, path, nil, header)
-	if refused := (*refusal)(nil); errors.As(err, &refused) && refused.status == http.StatusNotFound {
-		return 0, errSeedGone
-	}
-	if err != nil {
-		return 0, caused(ctx, err)
-	}
-	defer r.Body.Close()
-	if r.StatusCode != http.StatusPartialContent {
-		return 0, fmt.Errorf("%w: the primary does not answer range requests", wire.ErrDamaged)
-	}
-	for left := x.Bytes - have; ; {
-		m, err := io.CopyN(to, r.Body, min(seedChunk, left-n))
-		n += m
-		progress(have + n)
-		stall.Reset(seedStall)
-		switch {
-		case n == left:
-			return n, nil
-		case err != nil:
-			return n, fmt.Errorf("interrupted after %d of %d bytes: %w", have+n, x.Bytes, caused(ctx, err))
-		}
-	}
 }

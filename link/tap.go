@@ -65,7 +65,7 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 // Read asks a source node for what follows a place of a cluster's log, and hands on each entry, checked: it is the next one, and the
 // rolling hash is the one that its bytes give. The answer's head says what came of it where there is none.
 func (t *Tap) Read(ctx context.Context, address, cluster string, after wire.Position, bytesMax int, each func(wire.Item) error) (wire.Head, error) {
-	a, err := t.client.read(ctx, address, wire.ReadRequest{Reader: t.reader, Cluster: cluster, After: after, BytesMax: bytesMax, Level: entry.Level})
+	a, err := t.client.read(ctx, address, false, wire.ReadRequest{Reader: t.reader, Cluster: cluster, After: after, BytesMax: bytesMax, Level: entry.Level})
 	if err != nil {
 		return wire.Head{}, err
 	}

@@ -18,8 +18,8 @@ import (
 const (
 	stepBytes = 1 << 20 // size of one read from the log
 	// pace is the minimum time between two answers about a group to one reader. It batches entries,
-	// because a request costs the primary more than its entries do. It does not apply while a
-	// confirm waits for the reader.
+	// because an answer costs both sides more than its entries do. It does not apply while a
+	// confirm waits for the reader, or to a stream that is catching up.
 	pace = 20 * time.Millisecond
 	// proveTimeout is how long a heartbeat waits for a quorum before it is answered without a
 	// proof.
@@ -56,6 +56,9 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	if !wire.IsBackup(q.Reader) {
 		s.note(q.Reader, q.Standby, q.Level, []wire.Position{q.After})
 	}
+	if s.upgrade(w, r, log, q) {
+		return
+	}
 	s.await(r.Context(), log, q)
 	s.answered(q)
 	s.answer(w, log, q)
@@ -91,13 +94,28 @@ func pause(ctx context.Context, d time.Duration) {
 }
 
 func (s *Server) answer(w http.ResponseWriter, log Log, q wire.ReadRequest) {
-	id, at := s.o.Identity(), q.After
-	limit := min(max(q.BytesMax, 1), wire.ReadBytesMax)
-	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(stepBytes, limit))
+	head, first, err := s.begin(log, q)
 	if err != nil {
-		s.o.Logger.Error("the log cannot be read for a standby", "group", at.Group, "after", at.Index, "error", err)
 		wire.WriteJSON(w, http.StatusServiceUnavailable, wire.Refusal{Reason: "this node cannot read its log: " + err.Error()})
 		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	b := s.buffers.Get().(*buffer)
+	defer s.buffers.Put(b)
+	out := b.to(w)
+	writeEntries(wire.NewWriter(out, head), log, q, first, func(uint64) {})
+	_ = out.Flush() // a reader that misses the end frame reads again
+}
+
+func answerBytes(q wire.ReadRequest) int { return min(max(q.BytesMax, 1), wire.ReadBytesMax) }
+
+// begin returns the header and the first entries of an answer.
+func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.LinkEntry, error) {
+	id, at := s.o.Identity(), q.After
+	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(stepBytes, answerBytes(q)))
+	if err != nil {
+		s.o.Logger.Error("the log cannot be read for a standby", "group", at.Group, "after", at.Index, "error", err)
+		return wire.Head{}, nil, err
 	}
 	head := wire.Head{
 		Status: statuses[first.Status], Cluster: id.Cluster, Generation: id.Generation, Node: s.o.Node,
@@ -106,12 +124,7 @@ func (s *Server) answer(w http.ResponseWriter, log Log, q wire.ReadRequest) {
 	if q.Cluster != "" && q.Cluster != id.Cluster {
 		head.Status, first.Entries = wire.Mismatch, nil
 	}
-	w.Header().Set("Content-Type", "application/octet-stream")
-	b := s.buffers.Get().(*buffer)
-	defer s.buffers.Put(b)
-	out := b.to(w)
-	stream(wire.NewWriter(out, head), log, first, limit)
-	_ = out.Flush() // a reader that misses the end frame reads again
+	return head, first.Entries, nil
 }
 
 var statuses = map[replication.ReadStatus]wire.Status{
@@ -119,30 +132,33 @@ var statuses = map[replication.ReadStatus]wire.Status{
 	replication.ReadMismatch: wire.Mismatch, replication.ReadAhead: wire.Ahead,
 }
 
-// stream writes the entries of r and those after them, up to a limit in bytes or the applied index.
-func stream(out *wire.Writer, log Log, r replication.LinkRead, limit int) {
-	sum := 0
-	for len(r.Entries) > 0 {
-		for _, e := range r.Entries {
-			item := wire.Item{Position: entry.Position{Index: e.Index, Term: e.Term, Hash: e.Hash}, Data: e.Data}
+// writeEntries completes an answer with entries and those after them, up to the request's limit in
+// bytes or the applied index. It calls sending before each entry, and returns the last position.
+func writeEntries(out *wire.Writer, log Log, q wire.ReadRequest, entries []replication.LinkEntry, sending func(index uint64)) entry.Position {
+	last, left := q.After.Position, answerBytes(q)
+	for len(entries) > 0 {
+		for _, e := range entries {
+			last = entry.Position{Index: e.Index, Term: e.Term, Hash: e.Hash}
+			item := wire.Item{Position: last, Data: e.Data}
 			if e.Printed {
 				item.Fingerprint = e.Fingerprint
 			}
-			if out.Item(item) != nil {
-				return
+			if sending(e.Index); out.Item(item) != nil {
+				return last
 			}
-			sum += len(e.Data)
+			left -= len(e.Data)
 		}
-		if sum >= limit {
+		if left <= 0 {
 			break
 		}
-		last := r.Entries[len(r.Entries)-1]
-		var err error
-		if r, err = log.ReadLink(last.Index, last.Term, last.Hash, min(stepBytes, limit-sum)); err != nil {
+		r, err := log.ReadLink(last.Index, last.Term, last.Hash, min(stepBytes, left))
+		if err != nil {
 			break // the entries sent so far are complete
 		}
+		entries = r.Entries
 	}
 	_ = out.End()
+	return last
 }
 
 // beat records a standby's position in every group, and returns this node's applied indexes.

@@ -86,6 +86,7 @@ type Server struct {
 	mux      *http.ServeMux
 	buffers  sync.Pool
 	contacts contacts
+	streams  streams
 
 	mu      sync.Mutex
 	readers map[string]*Reader
@@ -104,11 +105,12 @@ type Reader struct {
 // New makes a Server.
 func New(o Options) *Server {
 	s := &Server{o: o, mux: http.NewServeMux(), readers: map[string]*Reader{}}
+	s.streams.ctx, s.streams.cancel = context.WithCancel(context.Background())
 	s.buffers.New = func() any { return new(buffer) }
 	s.mux.HandleFunc("POST "+wire.PathRead, s.reading(s.read))
 	s.mux.HandleFunc("POST "+wire.PathBeat, s.reading(s.beat))
 	s.mux.HandleFunc("POST "+wire.PathSeed, s.reading(s.seed))
-	s.mux.HandleFunc("GET "+wire.PathSeed+"/{id}/{group}", s.reading(s.seedFile))
+	s.mux.HandleFunc("GET "+wire.PathSeed+"/{id}/{group}", s.reading(compressing(s.seedFile)))
 	s.mux.HandleFunc("POST "+wire.PathRewind, s.reading(s.rewind))
 	s.mux.HandleFunc("POST "+wire.PathDrain, s.fencing(s.drain))
 	s.mux.HandleFunc("POST "+wire.PathFence, s.fencing(s.fence))
@@ -125,9 +127,8 @@ var _ http.Handler = (*Server)(nil)
 // reading lets those through that may read.
 func (s *Server) reading(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		token := bearer(r)
 		switch {
-		case s.o.Open, token != "" && s.o.Read.has(token), s.mayFence(r):
+		case s.mayRead(r):
 			next(w, r)
 		case !s.o.Read.any() && !s.o.Fence.any():
 			http.NotFound(w, r)
@@ -154,9 +155,16 @@ func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
+func (s *Server) mayRead(r *http.Request) bool {
+	token := bearer(r)
+	return s.o.Open || token != "" && s.o.Read.has(token) || s.mayFence(r)
+}
+
+func (s *Server) trusts(r *http.Request) bool { return s.o.Trusted != nil && s.o.Trusted(r) }
+
 func (s *Server) mayFence(r *http.Request) bool {
 	token := bearer(r)
-	return token != "" && s.o.Fence.has(token) || s.o.Trusted != nil && s.o.Trusted(r)
+	return token != "" && s.o.Fence.has(token) || s.trusts(r)
 }
 
 func bearer(r *http.Request) string {

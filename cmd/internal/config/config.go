@@ -62,6 +62,7 @@ type Config struct {
 	Link           string `yaml:"link" as:"listener"`         // the primary's side; "" is :7500 once there is a token or a CA
 	LinkSource     string `yaml:"link-source" as:"addresses"` // HOST:LINKPORT,... of the primary; "" for no standby
 	LinkTokenFile  string `yaml:"link-token-file" as:"tokens"`
+	LinkCompress   bool   `yaml:"link-compress"`
 	Standby        bool   `yaml:"standby"`
 	LinkSeed       uint64 `yaml:"link-seed"` // node id, 0 for none
 	StandbyClients string `yaml:"standby-clients" as:"choice"`
@@ -190,6 +191,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LinkAdvertise, "link-advertise", c.LinkAdvertise, "HOST:PORT at which the paired site reaches this node's link port, if not at --link, as behind NAT")
 	f.StringVar(&c.LinkSource, "link-source", c.LinkSource, "link addresses of the primary, HOST:LINKPORT,...")
 	f.StringVar(&c.LinkTokenFile, "link-token-file", c.LinkTokenFile, "file with the token to present to the primary (reloaded when it changes)")
+	f.BoolVar(&c.LinkCompress, "link-compress", c.LinkCompress, "ask the primary to compress entries and snapshots, for a link that is slow or paid by the byte")
 	f.BoolVar(&c.Standby, "standby", c.Standby, "start an empty cluster as the standby of --link-source; ignored if the cluster has data")
 	f.Uint64Var(&c.LinkSeed, "link-seed", c.LinkSeed, "ID of the node that loads the initial snapshot from the primary; ignored once it has data")
 	f.StringVar(&c.StandbyClients, "standby-clients", c.StandbyClients, "how a standby treats AMQP clients: refuse, or park them until a promotion")

@@ -109,7 +109,7 @@ func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, keys *
 	shown := time.Now()
 	r.Seed, err = link.FetchSeed(ctx, link.SeedOptions{
 		Addresses: cfg.LinkSources(), TokenFile: cfg.LinkTokenFile, TLS: secure, Reader: ReaderName(r.Standby), Standby: r.Standby,
-		FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger,
+		FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress,
 		Progress: func(done, total int64) {
 			progress(done, total)
 			if time.Since(shown) > 2*time.Second || done == total {

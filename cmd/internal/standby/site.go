@@ -142,7 +142,7 @@ func (s *Site) Start(work context.Context) error {
 		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
 		Groups: s.groups.All(), Replicas: replicas, Active: s.groups.IsStandby,
 		Failover: s.failover.Note, Heard: s.failover.Heard,
-		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert,
+		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert, Compress: s.cfg.LinkCompress,
 	})
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
 	s.recallReport()
@@ -154,7 +154,9 @@ func (s *Site) Start(work context.Context) error {
 
 // Close closes the link port.
 func (s *Site) Close() error {
-	return errors.Join(s.server.Close(), s.o.Pairing.Close())
+	err := s.server.Close()
+	s.source.Close()
+	return errors.Join(err, s.o.Pairing.Close())
 }
 
 // Applied closes the clients when a group is fenced. It runs in the group's apply goroutine.

@@ -1,0 +1,105 @@
+package link
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// answer is the response to a read, as it arrives. A pause of answerTimeout ends it. If the read
+// was upgraded to a stream, further answers follow.
+type answer struct {
+	*wire.Reader
+	acks    io.Writer // nil unless the read was upgraded
+	address int       // index of the primary's node; set by the follower
+
+	in     *bufio.Reader
+	wait   time.Duration // the long poll that was asked for
+	ctx    context.Context
+	timer  *time.Timer
+	cancel context.CancelFunc // safe from any goroutine
+}
+
+var (
+	errPaused = errors.New("the primary stopped in the middle of an answer")
+	errClosed = errors.New("the primary has closed the connection")
+)
+
+// read asks a node of the primary for entries, and for a stream of them if upgrade is set.
+func (c *client) read(ctx context.Context, address string, upgrade bool, q wire.ReadRequest) (*answer, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	a := &answer{ctx: ctx, cancel: func() { cancel(nil) }, wait: time.Duration(q.WaitMillis) * time.Millisecond}
+	a.timer = time.AfterFunc(a.wait+answerTimeout, func() { cancel(errPaused) })
+	var header http.Header
+	if upgrade {
+		header = c.compression()
+		header.Set("Connection", "Upgrade")
+		header.Set("Upgrade", wire.StreamProtocol)
+	}
+	r, err := c.post(ctx, address, wire.PathRead, q, header)
+	if err == nil {
+		err = a.open(r)
+	}
+	if err != nil {
+		defer a.close()
+		return nil, caused(ctx, err)
+	}
+	return a, nil
+}
+
+// open reads the first header. The response's body is closed when the answer's context ends.
+func (a *answer) open(r *http.Response) error {
+	context.AfterFunc(a.ctx, func() { _ = r.Body.Close() })
+	body, err := decoded(r)
+	if err != nil {
+		return err
+	}
+	size := 4 << 10
+	if w, ok := r.Body.(io.Writer); ok && r.StatusCode == http.StatusSwitchingProtocols {
+		a.acks, size = w, 64<<10
+	}
+	a.in = bufio.NewReaderSize(body, size)
+	a.Reader, err = wire.NewReader(a.in)
+	return err
+}
+
+// next returns the next item, or io.EOF at the end of the answer.
+func (a *answer) next() (wire.Item, error) {
+	a.timer.Reset(answerTimeout)
+	item, err := a.Next()
+	switch {
+	case errors.Is(err, io.EOF) && a.acks == nil:
+		_, _ = a.in.Peek(1) // reaching the body's end keeps the connection
+	case err != nil && !errors.Is(err, io.EOF):
+		err = caused(a.ctx, err)
+	}
+	return item, err
+}
+
+// nextAnswer reads the header of a stream's next answer.
+func (a *answer) nextAnswer() error {
+	a.timer.Reset(a.wait + answerTimeout)
+	switch _, err := a.in.Peek(1); {
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+		return errClosed
+	case err != nil:
+		return caused(a.ctx, fmt.Errorf("reading from the primary: %w", err))
+	}
+	next, err := wire.NewReader(a.in)
+	if err != nil {
+		return caused(a.ctx, err)
+	}
+	a.Reader = next
+	return nil
+}
+
+func (a *answer) close() {
+	a.timer.Stop()
+	a.cancel()
+}

@@ -1,0 +1,95 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// One TCP connection carries a send buffer per round trip, 4 MiB by Linux's default. So a snapshot
+// is requested in ranges over several connections, and written in order.
+const (
+	seedRangeBytes  = 16 << 20
+	seedConnections = 4
+	seedChunk       = 256 << 10
+)
+
+// seedRange is a range of a file whose download has begun.
+type seedRange struct {
+	chunks chan []byte // has room for all of them; closed at the end
+	err    error       // valid once chunks is closed
+}
+
+// part downloads a file from the byte at have on, until the end or a failure. It returns the number
+// of bytes written.
+func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io.Writer, have int64, progress func(int64)) (n int64, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	path := wire.PathSeed + "/" + f.seed.ID + "/" + strconv.FormatUint(x.Position.Group, 10)
+	var begun []*seedRange
+	for next := have; have+n < x.Bytes; begun = begun[1:] {
+		for ; len(begun) < seedConnections && next < x.Bytes; next += seedRangeBytes {
+			r, from := &seedRange{chunks: make(chan []byte, seedRangeBytes/seedChunk)}, next
+			begun = append(begun, r)
+			running.Go(func() {
+				defer close(r.chunks)
+				r.err = f.client.download(ctx, address, path, from, min(from+seedRangeBytes, x.Bytes), r.chunks)
+			})
+		}
+		for chunk := range begun[0].chunks {
+			written, err := to.Write(chunk)
+			if n += int64(written); err != nil {
+				return n, err
+			}
+			progress(have + n)
+		}
+		if err := begun[0].err; err != nil {
+			return n, fmt.Errorf("interrupted after %d of %d bytes: %w", have+n, x.Bytes, err)
+		}
+	}
+	return n, nil
+}
+
+// download sends a file's bytes from the offset from up to end.
+func (c *client) download(ctx context.Context, address, path string, from, end int64, chunks chan<- []byte) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(seedStall, func() { cancel(errPaused) })
+	defer stall.Stop()
+	header := c.compression()
+	header.Set("Range", fmt.Sprintf("bytes=%d-%d", from, end-1))
+	r, err := c.do(ctx, http.MethodGet, address, path, nil, header)
+	if refused := (*refusal)(nil); errors.As(err, &refused) && refused.status == http.StatusNotFound {
+		return errSeedGone
+	}
+	if err != nil {
+		return caused(ctx, err)
+	}
+	defer r.Body.Close()
+	if r.StatusCode != http.StatusPartialContent {
+		return fmt.Errorf("%w: the primary does not answer range requests", wire.ErrDamaged)
+	}
+	body, err := decoded(r)
+	for err == nil && from < end {
+		chunk := make([]byte, min(seedChunk, end-from))
+		var n int
+		n, err = io.ReadFull(body, chunk)
+		chunks <- chunk[:n]
+		from += int64(n)
+		stall.Reset(seedStall)
+	}
+	if err != nil {
+		return caused(ctx, err)
+	}
+	_, _ = io.CopyN(io.Discard, r.Body, seedChunk) // reaching the body's end keeps the connection
+	return nil
+}

@@ -1,0 +1,109 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// The window limits the entries that are forwarded to the leader and not yet applied here. It
+// covers the standby's own commits only: TCP's window covers the distance to the primary.
+const (
+	windowBytes = 16 << 20
+	windowItems = 512
+)
+
+// pipeline forwards the entries of one read or stream to the group's leader.
+type pipeline struct {
+	follower *follower
+	source   string         // the primary's UUID, "" if not known yet
+	last     entry.Position // of the last entry received
+	received atomic.Uint64  // its index, once forwarded; safe from any goroutine
+
+	held      []entry.Replay // received and not yet forwarded
+	heldBytes int
+
+	unapplied []portion // forwarded, oldest first
+	bytes     int       // of unapplied
+}
+
+// portion is a run of forwarded entries.
+type portion struct {
+	last  uint64
+	bytes int
+}
+
+func (f *follower) newPipeline(now Standing) *pipeline {
+	p := &pipeline{follower: f, source: now.Source, last: now.Position}
+	p.received.Store(now.Position.Index)
+	return p
+}
+
+// forward passes on the entries of an answer. After an error it passes on the intact part.
+func (p *pipeline) forward(ctx context.Context, a *answer) error {
+	for {
+		item, err := a.next()
+		if errors.Is(err, io.EOF) {
+			return p.flush(ctx, a)
+		}
+		if err == nil {
+			p.last, err = p.follower.follows(p.last, item)
+		}
+		if err != nil {
+			return errors.Join(err, p.flush(ctx, a))
+		}
+		p.held = append(p.held, entry.Replay{
+			Source: a.Cluster, Generation: a.Generation, Group: p.follower.group,
+			Position: p.last, Fingerprint: item.Fingerprint, Inner: item.Data,
+		})
+		if p.heldBytes += len(item.Data); p.heldBytes >= windowBytes/4 || len(p.held) >= windowItems/4 {
+			if err := p.flush(ctx, a); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// flush forwards the held entries, and waits until at most half a window is unapplied.
+func (p *pipeline) flush(ctx context.Context, a *answer) error {
+	if len(p.held) == 0 {
+		return nil
+	}
+	held := p.held
+	p.unapplied, p.bytes = append(p.unapplied, portion{p.last.Index, p.heldBytes}), p.bytes+p.heldBytes
+	p.held, p.heldBytes = nil, 0
+	p.received.Store(p.last.Index)
+	if err := p.follower.replica.Replay(held); err != nil {
+		return fmt.Errorf("forwarding entries to the Raft group's leader: %w", err)
+	}
+	needed := p.last.Index - min(p.last.Index, windowItems/2)
+	for len(p.unapplied) > 0 && (p.unapplied[0].last <= needed || p.bytes > windowBytes/2) {
+		needed, p.bytes = max(needed, p.unapplied[0].last), p.bytes-p.unapplied[0].bytes
+		p.unapplied = p.unapplied[1:]
+	}
+	return p.follower.settle(ctx, a, needed)
+}
+
+// settle waits until the entry index is applied here. It returns errStalled if the position does
+// not advance for stallTimeout.
+func (f *follower) settle(ctx context.Context, a *answer, index uint64) error {
+	for at := f.replica.Standing().Position.Index; at < index; {
+		a.timer.Reset(stallTimeout + answerTimeout)
+		f.await(ctx, at+1, stallTimeout)
+		now := f.replica.Standing()
+		switch {
+		case now.Diverged != "":
+			return f.diverged(now)
+		case now.Role != Standby || ctx.Err() != nil:
+			return ctx.Err()
+		case now.Position.Index == at:
+			return errStalled
+		}
+		at = now.Position.Index
+	}
+	return nil
+}

@@ -1,0 +1,196 @@
+package source
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+const (
+	// streamsMax bounds the open streams. Further reads are answered once, without an upgrade.
+	streamsMax = 256
+	// ackTimeout ends a stream whose standby is silent. A standby acknowledges every second.
+	ackTimeout = 10 * time.Second
+	// keepAlive is the longest pause between answers, and between checks of the reader's rights.
+	keepAlive = time.Second
+)
+
+// streams are the connections that the HTTP server has handed over.
+type streams struct {
+	mu     sync.Mutex
+	open   int
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	ended  sync.WaitGroup
+}
+
+// begin reserves a stream, and reports whether there is room for one.
+func (s *streams) begin() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open >= streamsMax || s.ctx.Err() != nil {
+		return false
+	}
+	s.open++
+	s.ended.Add(1)
+	return true
+}
+
+func (s *streams) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open--
+	s.ended.Done()
+}
+
+// Close ends all streams and waits for them. Closing the http.Server does not reach them.
+func (s *Server) Close() {
+	s.streams.mu.Lock()
+	s.streams.cancel()
+	s.streams.mu.Unlock()
+	s.streams.ended.Wait()
+}
+
+// stream sends one group's entries to one reader as they are applied.
+type stream struct {
+	server  *Server
+	log     Log
+	request *http.Request
+	conn    net.Conn
+	read    wire.ReadRequest // its position follows the entries that were sent
+	sent    atomic.Uint64    // the highest index that the reader may have received
+	pinned  bool             // the reader was admitted by a pinned key
+}
+
+// upgrade serves a read as a stream until it ends. It returns false, having written nothing, if the
+// reader did not ask for a stream or none can be opened.
+func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, log Log, q wire.ReadRequest) bool {
+	if r.Header.Get("Upgrade") != wire.StreamProtocol || wire.IsBackup(q.Reader) || !s.streams.begin() {
+		return false
+	}
+	defer s.streams.end()
+	conn, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return false
+	}
+	x := &stream{server: s, log: log, request: r, conn: conn, read: q, pinned: s.trusts(r)}
+	x.sent.Store(q.After.Index)
+	x.serve(buffered.Reader)
+	return true
+}
+
+func (x *stream) serve(acks io.Reader) {
+	ctx, cancel := context.WithCancel(x.server.streams.ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))
+	running.Go(func() {
+		<-ctx.Done()
+		_ = x.conn.Close()
+	})
+	q := x.read
+	running.Go(func() {
+		defer cancel()
+		defer panics.Recover(x.server.o.Logger, panics.Link, nil)
+		x.receiveAcks(acks, q)
+	})
+	if err := x.send(ctx); err != nil && ctx.Err() == nil {
+		x.server.o.Logger.Debug("a stream to a standby has ended", "group", q.After.Group, "reason", err)
+	}
+}
+
+// receiveAcks records the reader's positions until the connection fails. An acknowledgement releases
+// confirms, so one for an entry that was not sent ends the stream.
+func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
+	for {
+		ack, err := wire.ReadAck(r)
+		if err != nil || ack.Index > x.sent.Load() {
+			return
+		}
+		_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))
+		x.server.note(q.Reader, q.Standby, ack.Level, []wire.Position{{Group: q.After.Group, Position: ack.Position}})
+	}
+}
+
+var errRevoked = errors.New("the reader is no longer admitted")
+
+// send writes answers until one has a status other than Entries, or something fails.
+func (x *stream) send(ctx context.Context) error {
+	out, flush, err := x.accept()
+	if err != nil {
+		return err
+	}
+	tick := time.NewTicker(keepAlive)
+	defer tick.Stop()
+	for checked := time.Now(); ; {
+		began := time.Now()
+		if began.Sub(checked) >= keepAlive/2 {
+			if checked = began; !x.admitted() {
+				return errRevoked
+			}
+		}
+		head, first, err := x.server.begin(x.log, x.read)
+		if err != nil {
+			return err
+		}
+		x.read.After.Position = writeEntries(wire.NewWriter(out, head), x.log, x.read, first, x.sent.Store)
+		if err := flush(); err != nil || head.Status != wire.Entries {
+			return err
+		}
+		if early := pace - time.Since(began); early > 0 && x.read.After.Index >= head.Applied &&
+			!x.server.o.Notes.Hurried(x.read.After.Group) {
+			pause(ctx, early)
+		}
+		if err := x.await(ctx, tick.C); err != nil {
+			return err
+		}
+	}
+}
+
+// accept answers the upgrade. It returns the writer for the answers, and a function that sends them.
+func (x *stream) accept() (out io.Writer, flush func() error, err error) {
+	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + wire.StreamProtocol + "\r\n"
+	w := bufio.NewWriterSize(x.conn, 64<<10)
+	if !asksForCompression(x.request) {
+		_, err = w.WriteString(response + "\r\n")
+		return w, w.Flush, err
+	}
+	if _, err = w.WriteString(response + wire.CompressionHeader + ": " + wire.Zstd + "\r\n\r\n"); err != nil {
+		return nil, nil, err
+	}
+	z, err := wire.Compress(w)
+	return z, func() error { return errors.Join(z.Flush(), w.Flush()) }, err
+}
+
+// admitted repeats the checks that a read passes, since tokens, keys and roles change.
+func (x *stream) admitted() bool {
+	s := x.server
+	return s.mayRead(x.request) && (!x.pinned || s.trusts(x.request)) && s.admits(x.read.Reader, x.read.Standby) == ""
+}
+
+// await waits for an entry that has not been sent, or for the next tick.
+func (x *stream) await(ctx context.Context, tick <-chan time.Time) error {
+	for ctx.Err() == nil {
+		changed := x.log.Changed()
+		if x.log.Status().Applied > x.read.After.Index {
+			break
+		}
+		select {
+		case <-changed:
+		case <-tick:
+			return nil
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,93 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+const (
+	// ackInterval is the longest pause between the acknowledgements of an idle stream.
+	ackInterval = time.Second
+	// watchInterval is how often a stream checks whether it should go on.
+	watchInterval = 2 * idlePause
+)
+
+// errStreamDone ends a stream that is no longer wanted, through no fault of the primary.
+var errStreamDone = errors.New("the stream is no longer needed")
+
+// stream forwards the entries of an upgraded read as they arrive, while another goroutine
+// acknowledges them as they are applied. It returns like read.
+func (f *follower) stream(ctx context.Context, a *answer, now Standing, asked time.Time) (wire.Status, error) {
+	ctx, end := context.WithCancelCause(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer end(nil)
+	defer context.AfterFunc(ctx, a.cancel)()
+	p := f.newPipeline(now)
+	running.Go(func() {
+		end(panics.Try(f.logger, panics.Link, func() error { return f.acknowledge(ctx, a, &p.received, now.Position.Index) }))
+	})
+	status, err := f.receive(ctx, a, p, asked)
+	switch cause := context.Cause(ctx); {
+	case err == nil || cause == nil || errors.As(err, new(halt)):
+		return status, err
+	case errors.Is(cause, errStreamDone):
+		return wire.Entries, nil
+	default:
+		return status, cause
+	}
+}
+
+// receive forwards one answer after another, until one has no entries to offer or something fails.
+func (f *follower) receive(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
+	for {
+		if status, err := f.take(ctx, a, p, asked); status != wire.Entries || err != nil {
+			return status, err
+		}
+		f.succeeded()
+		if err := a.nextAnswer(); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// acknowledge reports the position whenever it advances. It returns the reason to end the stream.
+func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.Uint64, acked uint64) error {
+	ackedAt, movedAt, checkedAt, level := time.Now(), time.Now(), time.Now(), f.shared.level()
+	for ctx.Err() == nil {
+		f.await(ctx, acked+1, watchInterval)
+		s, now := f.replica.Standing(), time.Now()
+		at, last := s.Position.Index, received.Load()
+		if at > acked || at == last {
+			movedAt = now
+		}
+		switch {
+		case s.Diverged != "":
+			return f.diverged(s)
+		case s.Role != Standby || at > last: // the latter: another node's reads are ahead of this one
+			return errStreamDone
+		case now.Sub(movedAt) >= stallTimeout:
+			return errStalled
+		}
+		if at > acked || now.Sub(ackedAt) >= ackInterval {
+			if err := wire.WriteAck(a.acks, wire.Ack{Position: s.Position, Level: level}); err != nil {
+				return fmt.Errorf("acknowledging entries to the primary: %w", err)
+			}
+			acked, ackedAt = at, now
+		}
+		if now.Sub(checkedAt) >= idlePause {
+			checkedAt, level = now, f.shared.level()
+			if _, better := f.shared.view.better(f.group, a.address, at); better || !f.leads(s) {
+				return errStreamDone
+			}
+		}
+	}
+	return ctx.Err()
+}
