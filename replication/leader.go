@@ -33,7 +33,8 @@ type leadership struct {
 	bytes   int    // of pending
 	control []byte // control commands waiting
 
-	entries, entriesBytes int // proposed by this leader and not yet applied
+	entries, entriesBytes int           // proposed by this leader and not yet applied
+	proposedAt            time.Duration // of the latest
 	replays               replays
 	tickStamp             int64 // of a Tick that is proposed and not yet applied, 0 for none
 	alarm                 int64 // the deadline for which a timer is set
@@ -208,7 +209,10 @@ func (g *Group) proposeTick() {
 // are in flight. A busy leader waits until as much is pending as is in flight: each follower then
 // needs one read and one sync, and at least half of the data is still in flight. A leader without
 // followers skips that, because its log batches by itself.
-func (l *leadership) gathers(alone bool) bool {
+func (l *leadership) gathers(alone bool, now time.Duration) bool {
+	if l.entriesBytes < busyBytes && l.entries < spacedInFlight && now-l.proposedAt >= flightSpacing {
+		return false
+	}
 	busy := !alone && l.entriesBytes >= busyBytes && len(l.control) == 0
 	return l.entries >= entriesInFlight && l.bytes < entryBytes || busy && l.bytes < min(l.entriesBytes, entryBytesMax)
 }
@@ -216,7 +220,7 @@ func (l *leadership) gathers(alone bool) bool {
 // pack proposes all pending commands as entries, unless they should wait.
 func (g *Group) pack() {
 	l := g.lead
-	if l.gathers(g.members.alone()) || g.awaitsClocks() {
+	if l.gathers(g.members.alone(), g.env.mono()) || g.awaitsClocks() {
 		return
 	}
 	for g.lead == l {
@@ -298,6 +302,7 @@ func (g *Group) packed(bytes, n int) {
 	l := g.lead
 	l.entries++
 	l.entriesBytes += bytes
+	l.proposedAt = g.env.mono()
 	for _, p := range l.pending[:n] {
 		l.bytes -= len(p.commands)
 	}

@@ -11,8 +11,12 @@ const (
 	// batchesInFlight is K in DESIGN.md: the open batch is sealed while fewer than this many of the
 	// node's batches are unapplied.
 	batchesInFlight = 4
-	batchBytes      = 256 << 10 // seal at this size, or before a submit that would double it
-	batchCommands   = 4096
+	// On a slow disk or network that many would make a batch wait for a commit before it even
+	// leaves. So another may follow every flightSpacing, while little is unapplied.
+	flightSpacing  = time.Millisecond
+	spacedInFlight = 32
+	batchBytes     = 256 << 10 // seal at this size, or before a submit that would double it
+	batchCommands  = 4096
 	// windowBytes limits a node's unapplied commands; beyond it Submit blocks. It is far below
 	// Raft's limit, so that clients get back-pressure before Raft drops anything.
 	windowBytes = 8 << 20
@@ -53,11 +57,12 @@ type submitter struct {
 	openBulk    int
 	urgent      bool // somebody waits for a command in open
 	later       *time.Timer
-	armed       bool    // the timer later is running
-	sealed      []batch // sealed and not yet taken
-	held        bool    // the sealed batches may wait for more
-	flying      int     // batches taken and unapplied
-	bytes       int     // of all unapplied commands
+	armed       bool      // the timer later is running
+	sealed      []batch   // sealed and not yet taken
+	held        bool      // the sealed batches may wait for more
+	flying      int       // batches taken and unapplied
+	left        time.Time // when the latest of them was sealed
+	bytes       int       // of all unapplied commands
 	bulk        bulkWindow
 	woken       bool
 	free        [][]byte
@@ -161,10 +166,15 @@ func (s *submitter) arm() {
 
 // rouse wakes the group's goroutine if it has something to take.
 func (s *submitter) rouse() {
-	if !s.woken && (s.urgent && s.flying < batchesInFlight || s.due()) {
+	if !s.woken && (s.urgent && s.mayLeave() || s.due()) {
 		s.woken = true
 		s.wake()
 	}
+}
+
+// mayLeave reports whether the open batch may be sent before it is full.
+func (s *submitter) mayLeave() bool {
+	return s.flying < batchesInFlight || s.bytes < busyBytes && s.flying < spacedInFlight && time.Since(s.left) >= flightSpacing
 }
 
 // due reports whether sealed batches must be sent now.
@@ -193,13 +203,13 @@ func (s *submitter) take(dst []batch) []batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.woken = false
-	if s.urgent && (s.flying < batchesInFlight || s.due()) {
+	if s.urgent && (s.mayLeave() || s.due()) {
 		s.seal()
 	}
 	if !s.due() {
 		return dst
 	}
-	s.flying += len(s.sealed)
+	s.flying, s.left = s.flying+len(s.sealed), s.sealed[len(s.sealed)-1].sealed
 	dst = append(dst, s.sealed...)
 	s.sealed = slices.Delete(s.sealed, 0, len(s.sealed))
 	if s.armed && s.openN == 0 && s.later.Stop() { // it would fire idly, or send the next ack alone
