@@ -226,6 +226,7 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
 FOR ?= $(QUICK)
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
+NEEDS_bench := ip:iproute2 nft:nftables
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_amqplib := node:nodejs npm:npm

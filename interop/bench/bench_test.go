@@ -18,6 +18,7 @@ var (
 	only      = flag.String("only", "", "only the loads of these names, with commas between them")
 	urls      = flag.String("url", "", "measure the broker that serves at these amqp:// URLs, with quorum queues, instead of nodes of ours")
 	rabbit    = flag.Bool("rabbitmq", false, "measure the RabbitMQ that is installed, with quorum queues, instead of nodes of ours")
+	beside    = flag.Bool("beside", true, "measure RabbitMQ too under the conditions that it can meet")
 	pid       = flag.Int("pid", 0, "the process whose processor time is that broker's")
 )
 

@@ -20,8 +20,8 @@ func (m *meter) latencies() (confirm, e2e percentiles) {
 
 // percentiles are of latencies, in milliseconds; 0 without samples.
 type percentiles struct {
-	p50, p99, p999 float64
-	samples        []time.Duration
+	p50, p90, p99, p999 float64
+	samples             []time.Duration
 }
 
 func percentilesOf(ds []time.Duration) (x percentiles) {
@@ -32,7 +32,7 @@ func percentilesOf(ds []time.Duration) (x percentiles) {
 	at := func(perMille int) float64 {
 		return float64(ds[min(len(ds)*perMille/1000, len(ds)-1)].Microseconds()) / 1000
 	}
-	return percentiles{at(500), at(990), at(999), ds}
+	return percentiles{at(500), at(900), at(990), at(999), ds}
 }
 
 // confirmsOf are the latencies of all rounds together. A broker that stands still now and then does so in a few rounds only, which a

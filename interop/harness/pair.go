@@ -1,8 +1,10 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -21,6 +23,7 @@ type PairOptions struct {
 	StandbyArgs []string // instead of --standby
 	Seeded      bool     // the standby's first node begins with a seed, and the others join it
 	Direct      bool     // no proxies anywhere: for measurements
+	LinkHost    string   // with Direct, the host at which the standby reaches the source; "" for loopback
 	Cuttable    bool     // as in Options
 	// SourceBinary and StandbyBinary are as Options.Binary, for one side each.
 	SourceBinary, StandbyBinary string
@@ -57,7 +60,7 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 	p.Standby = New(t, Options{
 		Nodes: nodes, Spare: spare, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.StandbyBinary, LinkTokens: token,
 		Args:     append(append([]string{"--link-token-file", token}, o.Args...), roles...),
-		NodeArgs: func(n *Node) []string { return []string{"--link-source", p.addresses(n, o.Direct)} },
+		NodeArgs: func(n *Node) []string { return []string{"--link-source", p.addresses(n, o)} },
 	})
 	t.Cleanup(func() {
 		for _, x := range p.proxies {
@@ -94,11 +97,11 @@ func (p *Pair) StartStandby(ctx context.Context) error {
 }
 
 // addresses are where a standby's node finds the source's nodes: its proxies to them.
-func (p *Pair) addresses(n *Node, direct bool) string {
+func (p *Pair) addresses(n *Node, o PairOptions) string {
 	var list []string
 	for _, s := range p.Source.Members() {
-		if direct {
-			list = append(list, s.Link)
+		if o.Direct {
+			list = append(list, cmp.Or(o.LinkHost, "127.0.0.1")+":"+port(s.Link))
 			continue
 		}
 		way := pair{n.ID, s.ID}
@@ -167,6 +170,27 @@ func (p *Pair) HealLinks() {
 			g.set(func(g *gate) { g.cut = false })
 		}
 	}
+}
+
+// RequireSync sets link-confirm: sync on the vhost "/", and waits until every node of the source,
+// which must have one data group, waits for the standby.
+func (p *Pair) RequireSync(ctx context.Context, onLoss string) error {
+	policy := fmt.Sprintf(`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":%q}}`, onLoss)
+	if err := p.Source.Node(1).Put(ctx, "/api/policies/%2F/link", policy); err != nil {
+		return err
+	}
+	return Await(Patience, func(ctx context.Context) error {
+		for _, n := range p.Source.Members() {
+			metrics, err := n.Metrics(ctx)
+			if err != nil {
+				return err
+			}
+			if metrics[`understudy_link_confirm_mode{group="1",mode="up"}`] != 1 {
+				return errors.New("the source does not wait for the standby yet")
+			}
+		}
+		return nil
+	})
 }
 
 // Link is /api/link, as far as the tests look at it.

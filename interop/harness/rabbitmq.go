@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,7 +20,8 @@ const rabbitMQBoot = 2 * time.Minute
 
 // RabbitMQ is a node of the RabbitMQ that is installed, in folders and on ports of its own. It ends with the test.
 type RabbitMQ struct {
-	Admin, URL string // of its HTTP API and of its AMQP port
+	Admin, URL string   // of its HTTP API and of its AMQP port
+	Wrap       []string // a command that runs the server from the next Start on
 
 	t    testing.TB
 	dir  string
@@ -109,7 +111,8 @@ func (r *RabbitMQ) Start() {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command("sh", "-c", `ulimit -n "$(ulimit -Hn)"; exec "$0"`, filepath.Join(r.sbin, "rabbitmq-server")) // some loads have thousands of clients
+	argv := slices.Concat([]string{"-c", `ulimit -n "$(ulimit -Hn)"; exec "$@"`, "sh"}, r.Wrap, []string{filepath.Join(r.sbin, "rabbitmq-server")})
+	cmd := exec.Command("sh", argv...) // some loads have thousands of clients
 	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, r.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {

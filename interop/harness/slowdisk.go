@@ -24,6 +24,15 @@ func (n *Node) SlowDisk(delay time.Duration) (stop func(), how string, err error
 	return stop, fmt.Sprintf("fdatasync delayed by %v", delay), nil
 }
 
+// Delaying returns a wrapper command under which some system calls, such as "fsync,fdatasync", take
+// longer by delay. Unlike SlowDisk, it leaves all other calls at full speed.
+func Delaying(calls string, delay time.Duration) []string {
+	return []string{
+		"strace", "-D", "-f", "-qq", "--seccomp-bpf", "-o", "/dev/null", "-e", "signal=none",
+		"-e", "trace=" + calls, "-e", fmt.Sprintf("inject=%s:delay_exit=%d", calls, delay.Microseconds()),
+	}
+}
+
 // HangDisk has no fdatasync or fsync of the node's return, neither well nor with an error, until stop is called: as on a volume
 // whose paths are all gone. It needs strace and the right to trace another process.
 func (n *Node) HangDisk() (stop func(), err error) {

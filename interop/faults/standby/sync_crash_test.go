@@ -166,7 +166,7 @@ func crashWithSync(t *testing.T, size int, rng *rand.Rand) {
 	ch := openChannel(t, p.Source.Node(1), "/")
 	declare(t, ch, "quorum", string(work))
 	declare(t, ch, "stream", journal)
-	requireSync(t, p, "block")
+	must(t, p.RequireSync(t.Context(), "block"))
 	p.DelayLinks(siteDelay)
 
 	h := &history{messages: map[string]*message{}}

@@ -16,23 +16,6 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// requireSync sets link-confirm: sync on the vhost "/" and waits until every node of the source,
-// which has one data group, waits for the standby.
-func requireSync(t *testing.T, p *harness.Pair, onLoss string) {
-	t.Helper()
-	policy := fmt.Sprintf(`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":%q}}`, onLoss)
-	must(t, p.Source.Node(1).Put(t.Context(), "/api/policies/%2F/link", policy))
-	for _, n := range p.Source.Members() {
-		until(t, "the source waits for the standby", func(ctx context.Context) error {
-			metrics, err := n.Metrics(ctx)
-			if err == nil && metrics[`understudy_link_confirm_mode{group="1",mode="up"}`] != 1 {
-				err = errors.New("not yet")
-			}
-			return err
-		})
-	}
-}
-
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -190,7 +173,7 @@ func TestWithSyncNoMessageLeavesTheBrokerBeforeTheStandbyHasIt(t *testing.T) {
 	plain := openChannel(t, n, "plain")
 	declare(t, plain, "stream", "other")
 	other := consumerExit(t, plain, "a vhost without sync", "other", false)
-	requireSync(t, p, "block")
+	must(t, p.RequireSync(t.Context(), "block"))
 	publisher := openChannel(t, n, "/")
 
 	p.CutLinks()
@@ -240,7 +223,7 @@ func TestWithSyncADeliveryThatWasNeverSentCountsTowardNoLimit(t *testing.T) {
 	ch := openChannel(t, n, "/")
 	_, err := ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": int32(1)})
 	must(t, err)
-	requireSync(t, p, "block")
+	must(t, p.RequireSync(t.Context(), "block"))
 	p.CutLinks()
 	must(t, ch.PublishWithContext(t.Context(), "", "q", false, false, amqp.Publishing{Body: []byte("precious")}))
 	inFlight := func(want int) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // A party has the address 127.SUBNET.PARTY.1. A site's admin ports are on .2, which is never cut.
@@ -56,11 +56,6 @@ func inNamespace() int {
 
 const insideVariable = "UNDERSTUDY_IN_NAMESPACE"
 
-// narrowLoopback frees 127.1.0.0 and above for other devices. It is a shell script.
-const narrowLoopback = `ip link set lo up; ip addr replace 127.0.0.1/24 dev lo; ip addr del 127.0.0.1/8 dev lo 2>/dev/null || true
-echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
-`
-
 func run(t *testing.T, argv ...string) {
 	t.Helper()
 	if out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput(); err != nil {
@@ -75,7 +70,7 @@ func newNetwork(t *testing.T) *network {
 	n := &network{subnet: subnets, cut: map[[2]party]bool{}}
 	for p := first; p <= clients; p++ {
 		name, other := fmt.Sprintf("tun%d-%d", n.subnet, p), n.address(p, 2)
-		n.devices[p] = openTUN(t, name)
+		n.devices[p] = harness.OpenTUN(t, name)
 		var enter []string
 		if p == clients {
 			other = n.address(third, 1)
@@ -87,7 +82,7 @@ func newNetwork(t *testing.T) *network {
 			run(t, "ip", "link", "set", name, "netns", n.holders[p])
 			enter = n.enter(p)
 		}
-		run(t, append(enter, "sh", "-ec", narrowLoopback+fmt.Sprintf(`ip link set %[1]s mtu 32000 txqueuelen 4096 up
+		run(t, append(enter, "sh", "-ec", harness.NarrowLoopback+fmt.Sprintf(`ip link set %[1]s mtu 32000 txqueuelen 4096 up
 ip addr add %[2]s/32 dev %[1]s scope global; ip addr add %[3]s/32 dev %[1]s scope global
 ip route add 127.%[4]d.0.0/16 dev %[1]s src %[2]s`, name, n.address(p, 1), other, n.subnet))...)
 	}
@@ -95,18 +90,6 @@ ip route add 127.%[4]d.0.0/16 dev %[1]s src %[2]s`, name, n.address(p, 1), other
 		go n.forward(p)
 	}
 	return n
-}
-
-func openTUN(t *testing.T, name string) *os.File {
-	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-	check(t, err)
-	request, err := unix.NewIfreq(name)
-	check(t, err)
-	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
-	check(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
-	device := os.NewFile(uintptr(fd), name)
-	t.Cleanup(func() { _ = device.Close() })
-	return device
 }
 
 // forward delivers the packets that a party sends, until its device is closed.

@@ -1,0 +1,117 @@
+package bench
+
+import (
+	"flag"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+var stateBytes = flag.Int64("state", 5e9, "bytes of queued messages with which a standby is paired")
+
+// distantPair returns the options of a pair whose link crosses a WAN, if there is one.
+func distantPair(nodes int, wan *harness.WAN) harness.PairOptions {
+	o := harness.PairOptions{Nodes: nodes, Direct: true}
+	if wan != nil {
+		o.LinkHost = harness.WANHost
+	}
+	return o
+}
+
+// TestDistantSites measures synchronous confirms between two clusters of three nodes, by round trip
+// and packet loss. Without -measure it runs one load on single nodes over loopback.
+func TestDistantSites(t *testing.T) {
+	steady := load{name: "steady", queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 250}
+	full := load{name: "full", queues: 1, bytes: 256, window: 1000, prefetch: 2000, ackEvery: 1}
+	pair := func(n int, binary string, wan *harness.WAN) broker {
+		o := distantPair(n, wan)
+		o.SourceBinary, o.StandbyBinary = binary, binary
+		p := harness.StartPair(t, o)
+		must(t, p.RequireSync(t.Context(), "block"))
+		return nodes{p.Source}
+	}
+	if !*measuring {
+		alternate(t, &condition{name: "sync", load: steady, broker: pair(1, "", nil)})
+		return
+	}
+	if !harness.InNamespace(t) {
+		return
+	}
+	wan := harness.StartWAN(t)
+	var all []*condition
+	for _, v := range versions() {
+		b := pair(3, v[1], wan)
+		for _, c := range []struct {
+			load         load
+			millis, loss int
+		}{{steady, 40, 0}, {full, 40, 0}, {full, 40, 1}, {full, 100, 0}} {
+			all = append(all, &condition{
+				name: fmt.Sprintf("%s, %d ms, %.1f %% loss, %s", c.load.name, c.millis, float64(c.loss)/10, v[0]), load: c.load, broker: b,
+				during: func() func() {
+					wan.SetRoundTrip(time.Duration(c.millis) * time.Millisecond)
+					wan.SetLoss(c.loss)
+					return func() {}
+				},
+			})
+		}
+	}
+	alternate(t, all...)
+}
+
+// TestLargeState measures, over 40 ms, how long a standby takes to start from a primary with -state
+// bytes of messages, to catch up with an hour of 1,000 messages a second, and to be promoted.
+func TestLargeState(t *testing.T) {
+	state := load{name: "state", queues: 4, bytes: 4096, window: 1000}
+	outage := load{name: "outage", queues: 1, bytes: 256, window: 1000}
+	stored, missed, patience := 100, 100, harness.Patience
+	var wan *harness.WAN
+	if *measuring {
+		if !wanted(state.name) || !harness.InNamespace(t) {
+			return
+		}
+		stored, missed, patience = int(*stateBytes)/state.bytes, 3600*1000, 30*time.Minute
+		wan = harness.StartWAN(t)
+		wan.SetRoundTrip(40 * time.Millisecond)
+	}
+	o := distantPair(1, wan)
+	o.Seeded = true
+	p := harness.NewPair(t, o)
+	must(t, p.StartSource())
+	standby := p.Standby.Node(1)
+	timed := func(step string, do func()) {
+		began, sent := time.Now(), int64(0)
+		if wan != nil {
+			sent = -wan.Bytes.Load()
+		}
+		if do(); wan != nil {
+			sent += wan.Bytes.Load()
+		}
+		t.Logf("%s: %.1f s, %d MB between the sites", step, time.Since(began).Seconds(), sent/1e6)
+	}
+	follow := func() {
+		must(t, standby.Start())
+		must(t, p.WaitCaughtUp(patience))
+	}
+	state.fill(t, nodes{p.Source}, stored)
+	timed("pairing", follow)
+	standby.Kill9()
+	outage.fill(t, nodes{p.Source}, missed)
+	timed("catching up", follow)
+	must(t, p.WaitCaughtUp(patience))
+	p.Source.KillAll()
+	timed("promotion", func() {
+		_, err := standby.Promote(t.Context(), "promote")
+		must(t, err)
+	})
+	queues, err := standby.Queues(t.Context())
+	must(t, err)
+	var held int
+	for _, q := range queues {
+		held += int(q.Messages)
+	}
+	if held < stored+missed {
+		t.Errorf("the promoted standby has %d of %d confirmed messages", held, stored+missed)
+	}
+}
