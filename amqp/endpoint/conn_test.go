@@ -83,6 +83,34 @@ func (s *toySender) Report(all bool) bool { return s.reports.Tell(all, s.c.Sessi
 func (s *toySender) Rest()                {}
 func (s *toySender) Closed() bool         { return s.closed }
 
+// silentSender sends nothing.
+type silentSender struct{ toySender }
+
+func (*silentSender) Send([]session.Event, []Notice) error { return nil }
+func (*silentSender) Report(bool) bool                     { return false }
+
+func TestARoundOfTheWriterAllocatesNothing(t *testing.T) {
+	client, server := net.Pipe()
+	defer client.Close()
+	opts := &Options{}
+	opts.EnsureDefaults()
+	c := NewConn(server, time.Now(), opts, func(*Conn, *Options) Protocol { return Protocol{Sender: &silentSender{}} })
+	c.out.writer = func() {}
+	c.beat.Store(int64(time.Hour))
+	confirm, events := []session.Event{{}}, make([]session.Event, 0, 1)
+	n := testing.AllocsPerRun(100, func() {
+		c.Events(confirm)
+		events, _, _ = c.out.Take(events, nil)
+		if err := c.turn(events, nil); err != nil {
+			t.Fatal(err)
+		}
+		c.rest()
+	})
+	if c.clock.timer.Stop(); n > 0 {
+		t.Errorf("%v allocations a round", n)
+	}
+}
+
 // toySession notes how it is left, and what was written.
 type toySession struct {
 	Session

@@ -66,7 +66,8 @@ func (c *Conn) isOver() bool {
 	}
 }
 
-// turn does one round of the writer.
+// turn does one round of the writer. A round must not allocate: during a garbage collection, each
+// goroutine's first allocation has to mark 64 KiB, and thousands of writers would stall the node.
 func (c *Conn) turn(events []session.Event, notices []Notice) error {
 	sender, clock := c.protocol.Sender, &c.clock
 	if len(events)+len(notices) > 0 {
@@ -105,7 +106,7 @@ func (c *Conn) rest() bool {
 	if rests := clock.busy.Add(restAfter); !idle && (due.IsZero() || rests.Before(due)) {
 		due = rests
 	}
-	clock.call(due, c.out.signal)
+	clock.call(due, c.out)
 	if !idle {
 		return false
 	}
@@ -179,13 +180,13 @@ func (p *pace) due(interval time.Duration) time.Time {
 
 // call has the writer called at a time, or earlier: a timer that is set is left alone, since most of what it is set for is put off again
 // and again. Zero is for never.
-func (p *pace) call(at time.Time, writer func()) {
+func (p *pace) call(at time.Time, out *Outbox) {
 	set := p.now.Before(p.calls)
 	switch {
 	case at.IsZero() || set && !at.Before(p.calls):
 		return
 	case p.timer == nil:
-		p.timer = time.AfterFunc(at.Sub(p.now), writer)
+		p.timer = time.AfterFunc(at.Sub(p.now), out.signal)
 	default:
 		p.timer.Reset(at.Sub(p.now))
 	}
