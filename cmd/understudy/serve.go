@@ -119,9 +119,6 @@ func awaitStop(n *node.Node, signals <-chan os.Signal) (rejoining bool) {
 		select {
 		case <-started:
 			fmt.Println("ready:", n.Describe())
-			if os.Getenv("GOMAXPROCS") == "" {
-				go fitProcessors(up)
-			}
 		case <-signals:
 			return false
 		case <-n.Rejoining():

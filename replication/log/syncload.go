@@ -10,6 +10,8 @@ import (
 const (
 	// A sync of busySyncBytes indicates that they have.
 	busySyncBytes = 128 << 10
+	// Beside syncs of slowSync, waking a thread costs little.
+	slowSync = time.Millisecond
 	// A process with one processor spends at most 1/syncLoadParts of its time blocked in syncs.
 	syncLoadParts = 3
 	// syncLoadMemory is about the number of syncs that the averages cover.
@@ -33,5 +35,5 @@ func (d *syncLoad) synced(begun time.Time, took time.Duration) {
 // handsOver reports whether a sync of this size should release its processor. sole is true if the
 // process has only one.
 func (d *syncLoad) handsOver(bytes int64, sole bool) bool {
-	return bytes >= busySyncBytes || sole && syncLoadParts*d.syncing > d.syncing+d.idle
+	return bytes >= busySyncBytes || d.syncing >= slowSync || sole && syncLoadParts*d.syncing > d.syncing+d.idle
 }

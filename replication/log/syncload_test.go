@@ -34,8 +34,8 @@ func TestASoleProcessorIsHandedOverWhereSyncsTakeMuchOfItsTime(t *testing.T) {
 		if got := d.handsOver(500, true); got != c.handsOver {
 			t.Errorf("%s: hands over: %v", c.what, got)
 		}
-		if d.handsOver(busySyncBytes-1, false) || !d.handsOver(busySyncBytes, false) {
-			t.Errorf("%s: beside other processors, more than the size counts", c.what)
+		if d.handsOver(busySyncBytes-1, false) != (c.took > slowSync) || !d.handsOver(busySyncBytes, false) {
+			t.Errorf("%s: beside other processors, only the size and a slow disk count", c.what)
 		}
 	}
 }
