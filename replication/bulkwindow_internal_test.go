@@ -17,7 +17,7 @@ func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
 		{20 << 20, 40 * time.Millisecond}, {100 << 20, 40 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSubmitter(func() {})
+			s := newSubmitter(func() {}, noTime)
 			s.register(1, 0)
 			go func() {
 				for body := make([]byte, batchBytes); s.submit(body, 1, false) == nil; {
@@ -51,7 +51,7 @@ func TestBulkFillsTheGroupButDelaysOthersOnlyBriefly(t *testing.T) {
 
 func TestSmallSubmitsPassWaitingBulk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSubmitter(func() {})
+		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		_ = s.submitJoined([][]byte{make([]byte, bulkFloorBytes)}, 1)
 		time.AfterFunc(laterDelay/2, func() { s.close(ErrUnregistered) })

@@ -94,7 +94,7 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine) (*Group, error) {
 		logger: e.logger.With("group", id),
 		in:     newInbox(), apply: newApplier(m),
 	}
-	g.submits = newSubmitter(g.in.signal)
+	g.submits = newSubmitter(g.in.signal, e.mono)
 	g.apply.stored, g.apply.logger = g.stored, g.logger
 	g.apply.report = func(r *report) { g.in.put(event{kind: eventReport, report: r}) }
 	g.apply.watch = g.watching

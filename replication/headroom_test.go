@@ -68,7 +68,7 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			in := newInbox()
-			s := newSubmitter(in.signal)
+			s := newSubmitter(in.signal, noTime)
 			s.register(1, 0)
 			join(s)
 			c.then(s)
@@ -81,7 +81,7 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 
 func TestLongBatchesCountAgainstTheWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSubmitter(func() {})
+		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		_ = s.submitJoined([][]byte{make([]byte, windowBytes)}, 1)
 		time.AfterFunc(time.Second, func() { s.close(ErrUnregistered) })

@@ -71,7 +71,7 @@ func bare(self uint64) (*Group, *sink) {
 	e.clocks = newClocks(self, o.Wall, e.mono)
 	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox(), clock: stampClock{live: true}}
 	e.written = func() int64 { return g.appended.bytes }
-	g.submits = newSubmitter(func() {})
+	g.submits = newSubmitter(func() {}, noTime)
 	g.setMembers(firstMembership(map[uint64]string{1: "a", 2: "b", 3: "c"}))
 	g.me.renew()
 	return g, net
@@ -285,7 +285,7 @@ func TestNodeThatSeesAnotherNonceRegistersAnew(t *testing.T) {
 
 func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSubmitter(func() {})
+		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		command := make([]byte, bulkSubmitBytes/2)
 		accepted := 0
@@ -311,7 +311,7 @@ func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 
 func TestBlockedSubmitFailsWhenTheRegistrationIsLostThoughANewOneCame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSubmitter(func() {})
+		s := newSubmitter(func() {}, noTime)
 		s.register(1, 0)
 		_ = s.submit(make([]byte, windowBytes), 1, false)
 		var err error
@@ -330,7 +330,7 @@ func TestBlockedSubmitFailsWhenTheRegistrationIsLostThoughANewOneCame(t *testing
 }
 
 func TestSubmitterSealsWhileFewBatchesFlyOrAtItsBounds(t *testing.T) {
-	s := newSubmitter(func() {})
+	s := newSubmitter(func() {}, noTime)
 	s.register(1, 10)
 	var all []batch
 	for range batchesInFlight + 2 {
@@ -351,10 +351,32 @@ func TestSubmitterSealsWhileFewBatchesFlyOrAtItsBounds(t *testing.T) {
 	}
 }
 
+// On a slow disk, a confirm would otherwise take an extra commit.
+func TestBatchesAndEntriesLeaveEveryMillisecondWhileCommitsAreSlow(t *testing.T) {
+	var now time.Duration
+	s := newSubmitter(func() {}, func() time.Duration { return now })
+	s.register(1, 10)
+	l := &leadership{}
+	for i := range spacedInFlight + 5 {
+		now += flightSpacing
+		_ = s.submit([]byte("ab"), 1, false)
+		if left, want := len(s.take(nil)) == 1, i < spacedInFlight; left != want || l.gathers(false, now) == want {
+			t.Fatalf("with %d in flight: a batch leaves: %v; an entry waits: %v", i, left, l.gathers(false, now))
+		}
+		l.entries, l.proposedAt = l.entries+1, now
+		if i >= batchesInFlight && (s.mayLeave() || !l.gathers(false, now)) {
+			t.Fatalf("with %d in flight, another may follow at once", i+1)
+		}
+	}
+}
+
+// noTime is a clock that stands still.
+func noTime() time.Duration { return 0 }
+
 func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		woken := 0
-		s := newSubmitter(func() { woken++ })
+		s := newSubmitter(func() { woken++ }, noTime)
 		s.register(1, 0)
 		_ = s.submit([]byte("a"), 1, true)
 		if woken != 0 || len(s.take(nil)) != 0 {

@@ -11,8 +11,9 @@ const (
 	// batchesInFlight is K in DESIGN.md: the open batch is sealed while fewer than this many of the
 	// node's batches are unapplied.
 	batchesInFlight = 4
-	// On a slow disk or network that many would make a batch wait for a commit before it even
-	// leaves. So another may follow every flightSpacing, while little is unapplied.
+	// On a slow disk or network, that limit would make a batch wait for a commit before it even
+	// leaves. So while few bytes are unapplied, one more may leave every flightSpacing, up to
+	// spacedInFlight. The leader's entries follow the same rule.
 	flightSpacing  = time.Millisecond
 	spacedInFlight = 32
 	batchBytes     = 256 << 10 // seal at this size, or before a submit that would double it
@@ -44,7 +45,8 @@ type batch struct {
 // submitter batches one node's commands for one group. Any goroutine may submit. The group's
 // goroutine takes the sealed batches and reports when they are applied.
 type submitter struct {
-	wake func() // wakes the group's goroutine to take batches
+	wake func()               // wakes the group's goroutine to take batches
+	mono func() time.Duration // the node's monotonic clock
 
 	mu          sync.Mutex
 	room        sync.Cond
@@ -57,12 +59,12 @@ type submitter struct {
 	openBulk    int
 	urgent      bool // somebody waits for a command in open
 	later       *time.Timer
-	armed       bool      // the timer later is running
-	sealed      []batch   // sealed and not yet taken
-	held        bool      // the sealed batches may wait for more
-	flying      int       // batches taken and unapplied
-	left        time.Time // when the latest of them was sealed
-	bytes       int       // of all unapplied commands
+	armed       bool          // the timer later is running
+	sealed      []batch       // sealed and not yet taken
+	held        bool          // the sealed batches may wait for more
+	flying      int           // batches taken and unapplied
+	left        time.Duration // when the latest of them was taken
+	bytes       int           // of all unapplied commands
 	bulk        bulkWindow
 	woken       bool
 	free        [][]byte
@@ -72,8 +74,8 @@ type submitter struct {
 	landed  atomic.Int64 // bytes applied since leaders were last balanced
 }
 
-func newSubmitter(wake func()) *submitter {
-	s := &submitter{wake: wake, err: ErrUnregistered}
+func newSubmitter(wake func(), mono func() time.Duration) *submitter {
+	s := &submitter{wake: wake, mono: mono, err: ErrUnregistered}
 	s.room.L = &s.mu
 	return s
 }
@@ -174,7 +176,7 @@ func (s *submitter) rouse() {
 
 // mayLeave reports whether the open batch may be sent before it is full.
 func (s *submitter) mayLeave() bool {
-	return s.flying < batchesInFlight || s.bytes < busyBytes && s.flying < spacedInFlight && time.Since(s.left) >= flightSpacing
+	return s.flying < batchesInFlight || s.bytes < busyBytes && s.flying < spacedInFlight && s.mono()-s.left >= flightSpacing
 }
 
 // due reports whether sealed batches must be sent now.
@@ -209,7 +211,7 @@ func (s *submitter) take(dst []batch) []batch {
 	if !s.due() {
 		return dst
 	}
-	s.flying, s.left = s.flying+len(s.sealed), s.sealed[len(s.sealed)-1].sealed
+	s.flying, s.left = s.flying+len(s.sealed), s.mono()
 	dst = append(dst, s.sealed...)
 	s.sealed = slices.Delete(s.sealed, 0, len(s.sealed))
 	if s.armed && s.openN == 0 && s.later.Stop() { // it would fire idly, or send the next ack alone

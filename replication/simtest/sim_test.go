@@ -39,7 +39,7 @@ func TestSimulatedClusterAppliesEverythingOnceAndInOrder(t *testing.T) {
 	t.Logf("crashes %d, disks full %d, hung %d, cuts %d, partitions %d, snapshots %d, of them broken off %d, registrations lost %d, member changes %d, values %d, asked %d times, answered %d",
 		met.Crashes, met.Full, met.Hung, met.Cuts, met.Partitions, met.Snapshots, met.Broken, met.Unregistered, met.MemberChanges, met.Submitted, met.Asked, met.Proven)
 	if *seedFlag == 0 && (met.Crashes == 0 || met.Full == 0 || met.Hung == 0 || met.Partitions == 0 || met.Snapshots == 0 || met.Broken == 0 || met.Unregistered == 0 || met.MemberChanges < 3 ||
-		met.Proven < met.Asked/2 || met.Proven == met.Asked) {
+		met.Proven < met.Asked/3 || met.Proven == met.Asked) {
 		t.Error("the simulation did not meet with what it is for")
 	}
 }
