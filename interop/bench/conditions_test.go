@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"fmt"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -64,6 +66,10 @@ func measureLossless(b broker, l load, warmup, lasts time.Duration) (figures, er
 	if err := l.start(ctx, b.URLs(), s.meter, &clients); err != nil {
 		return figures{}, err
 	}
+	// The clients' own garbage collections would be the tail of every broker.
+	runtime.GC()
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	f, err := s.meter.measure(b, warmup, lasts)
 	if err != nil {
 		return f, err

@@ -115,7 +115,7 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 		return "", err
 	}
 	const end = "1000000000"
-	prints, err := exec.CommandContext(t.Context(), binary, "fingerprint", "--data", n.Data, "--at", "0="+end+",1="+end+",2="+end).CombinedOutput()
+	prints, err := exec.CommandContext(t.Context(), binary, "fingerprint", "--data", n.Data, "--at", "0="+end+",1="+end+",2="+end).Output()
 	if err != nil {
 		return "", fmt.Errorf("fingerprint: %w: %s", err, prints)
 	}

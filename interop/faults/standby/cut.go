@@ -24,12 +24,15 @@ func (r *round) sameState(ctx context.Context) error {
 	}
 	told := 0
 	for _, n := range r.Source.Members() {
-		out, err := exec.CommandContext(ctx, harness.Binary(r.t), "fingerprint", "--data", n.Data, "--at", strings.Join(at, ",")).CombinedOutput()
+		var said strings.Builder // progress, which a slow run prints, and errors
+		cmd := exec.CommandContext(ctx, harness.Binary(r.t), "fingerprint", "--data", n.Data, "--at", strings.Join(at, ","))
+		cmd.Stderr = &said
+		out, err := cmd.Output()
 		if err != nil {
-			if strings.Contains(string(out), "the newest checkpoint") {
+			if strings.Contains(said.String(), "the newest checkpoint") {
 				continue
 			}
-			return fmt.Errorf("the state of source node %d at the cut: %w: %s", n.ID, err, out)
+			return fmt.Errorf("the state of source node %d at the cut: %w: %s", n.ID, err, &said)
 		}
 		var rows []struct {
 			Group       uint64 `json:"group"`
