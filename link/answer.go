@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -40,7 +41,7 @@ func (c *client) read(ctx context.Context, address string, upgrade bool, q wire.
 	if upgrade {
 		header = c.compression()
 		header.Set("Connection", "Upgrade")
-		header.Set("Upgrade", wire.StreamProtocol)
+		header.Set("Upgrade", duplex.Protocol)
 	}
 	r, err := c.post(ctx, address, wire.PathRead, q, header)
 	if err == nil {

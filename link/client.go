@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/tokenfile"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -166,15 +167,15 @@ func (c *client) call(ctx context.Context, address, path string, body, v any) er
 // compression returns the header that asks for compression, if that is configured.
 func (c *client) compression() http.Header {
 	if c.compress {
-		return http.Header{wire.CompressionHeader: {wire.Zstd}}
+		return http.Header{duplex.CompressionHeader: {duplex.Zstd}}
 	}
 	return http.Header{}
 }
 
 // decoded returns a response's body, decompressed if necessary.
 func decoded(r *http.Response) (io.Reader, error) {
-	if r.Header.Get(wire.CompressionHeader) == wire.Zstd {
-		return wire.Decompress(r.Body)
+	if r.Header.Get(duplex.CompressionHeader) == duplex.Zstd {
+		return duplex.Decompress(r.Body)
 	}
 	return r.Body, nil
 }

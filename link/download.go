@@ -1,15 +1,18 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -42,7 +45,9 @@ func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io
 			begun = append(begun, r)
 			running.Go(func() {
 				defer close(r.chunks)
-				r.err = f.client.download(ctx, address, path, from, min(from+seedRangeBytes, x.Bytes), r.chunks)
+				r.err = panics.Try(cmp.Or(f.o.Logger, slog.Default()), panics.Link, func() error {
+					return f.client.download(ctx, address, path, from, min(from+seedRangeBytes, x.Bytes), r.chunks)
+				})
 			})
 		}
 		for chunk := range begun[0].chunks {

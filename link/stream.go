@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -77,7 +78,7 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 			return errStalled
 		}
 		if at > acked || now.Sub(ackedAt) >= ackInterval {
-			if err := wire.WriteAck(a.acks, wire.Ack{Position: s.Position, Level: level}); err != nil {
+			if err := duplex.WriteAck(a.acks, duplex.Ack{Position: s.Position, Level: level}); err != nil {
 				return fmt.Errorf("acknowledging entries to the primary: %w", err)
 			}
 			acked, ackedAt = at, now

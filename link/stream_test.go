@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -230,7 +231,7 @@ func TestAStreamEndsWhenItsReaderIsNoLongerAdmitted(t *testing.T) {
 func TestABadOrMissingAcknowledgementEndsTheStreamAndCoversNothing(t *testing.T) {
 	ack := func(index uint64, flip byte) []byte {
 		var b bytes.Buffer
-		_ = wire.WriteAck(&b, wire.Ack{Position: entry.Position{Index: index}})
+		_ = duplex.WriteAck(&b, duplex.Ack{Position: entry.Position{Index: index}})
 		b.Bytes()[0] ^= flip
 		return b.Bytes()
 	}

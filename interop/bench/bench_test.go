@@ -13,13 +13,13 @@ import (
 
 // go test ./interop/bench -count=1 -timeout 40m -v -args -measure [-duration=10s] [-only=NAME] [-url=URL,... [-pid=PID]]
 var (
-	measuring = flag.Bool("measure", false, "measure all loads for -duration each")
-	duration  = flag.Duration("duration", 10*time.Second, "measured time per load")
-	only      = flag.String("only", "", "only the loads of these names, with commas between them")
-	urls      = flag.String("url", "", "measure the broker that serves at these amqp:// URLs, with quorum queues, instead of nodes of ours")
-	rabbit    = flag.Bool("rabbitmq", false, "measure the RabbitMQ that is installed, with quorum queues, instead of nodes of ours")
-	beside    = flag.Bool("beside", true, "measure RabbitMQ too under the conditions that it can meet")
-	pid       = flag.Int("pid", 0, "the process whose processor time is that broker's")
+	measuring  = flag.Bool("measure", false, "measure all loads for -duration each")
+	duration   = flag.Duration("duration", 10*time.Second, "measured time per load")
+	only       = flag.String("only", "", "only the loads of these names, with commas between them")
+	urls       = flag.String("url", "", "measure the broker that serves at these amqp:// URLs, with quorum queues, instead of nodes of ours")
+	rabbit     = flag.Bool("rabbitmq", false, "measure the RabbitMQ that is installed, with quorum queues, instead of nodes of ours")
+	withRabbit = flag.Bool("with-rabbitmq", true, "measure RabbitMQ too under the conditions that it can meet")
+	pid        = flag.Int("pid", 0, "the process whose processor time is that broker's")
 )
 
 func TestMain(m *testing.M) {

@@ -108,7 +108,7 @@ func TestSlowSyncs(t *testing.T) {
 			c := harness.Start(t, harness.Options{Nodes: l.nodes, Direct: true, Binary: v[1], Wrap: always(disk.wrap)})
 			all = append(all, &condition{name: disk.name + ", " + v[0], load: l, broker: nodes{c}})
 		}
-		if *beside {
+		if *withRabbit {
 			all = append(all, wrappedRabbitMQ(t, disk.name, l, disk.wrap))
 		}
 	}
@@ -144,7 +144,7 @@ func TestSlowReads(t *testing.T) {
 		c := harness.Start(t, harness.Options{Direct: true, Binary: v[1], Wrap: always(slow)})
 		alone = append(alone, &condition{name: "no readers, " + v[0], load: l, broker: nodes{c}})
 	}
-	if *measuring && *beside {
+	if *measuring && *withRabbit {
 		alone = append(alone, wrappedRabbitMQ(t, "no readers", l, slow))
 	}
 	var all []*condition

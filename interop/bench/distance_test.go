@@ -65,13 +65,13 @@ func TestDistantSites(t *testing.T) {
 func TestLargeState(t *testing.T) {
 	state := load{name: "state", queues: 4, bytes: 4096, window: 1000}
 	outage := load{name: "outage", queues: 1, bytes: 256, window: 1000}
-	stored, missed, patience := 100, 100, harness.Patience
+	stored, missed, timeout := 100, 100, harness.Patience
 	var wan *harness.WAN
 	if *measuring {
 		if !wanted(state.name) || !harness.InNamespace(t) {
 			return
 		}
-		stored, missed, patience = int(*stateBytes)/state.bytes, 3600*1000, 30*time.Minute
+		stored, missed, timeout = int(*stateBytes)/state.bytes, 3600*1000, 30*time.Minute
 		wan = harness.StartWAN(t)
 		wan.SetRoundTrip(40 * time.Millisecond)
 	}
@@ -92,14 +92,14 @@ func TestLargeState(t *testing.T) {
 	}
 	follow := func() {
 		must(t, standby.Start())
-		must(t, p.WaitCaughtUp(patience))
+		must(t, p.WaitCaughtUp(timeout))
 	}
 	state.fill(t, nodes{p.Source}, stored)
 	timed("pairing", follow)
 	standby.Kill9()
 	outage.fill(t, nodes{p.Source}, missed)
 	timed("catching up", follow)
-	must(t, p.WaitCaughtUp(patience))
+	must(t, p.WaitCaughtUp(timeout))
 	p.Source.KillAll()
 	timed("promotion", func() {
 		_, err := standby.Promote(t.Context(), "promote")

@@ -3,11 +3,11 @@ package source
 import (
 	"net/http"
 
-	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 )
 
 func asksForCompression(r *http.Request) bool {
-	return r.Header.Get(wire.CompressionHeader) == wire.Zstd
+	return r.Header.Get(duplex.CompressionHeader) == duplex.Zstd
 }
 
 // compressing compresses the ranges that next serves, for callers that ask for compression.
@@ -28,15 +28,15 @@ func compressing(next http.HandlerFunc) http.HandlerFunc {
 // compressedRange compresses the body of a response with the status Partial Content.
 type compressedRange struct {
 	http.ResponseWriter
-	out wire.Compressor // nil for other responses
+	out duplex.Compressor // nil for other responses
 }
 
 func (c *compressedRange) WriteHeader(status int) {
 	if status == http.StatusPartialContent {
-		if out, err := wire.Compress(c.ResponseWriter); err == nil {
+		if out, err := duplex.Compress(c.ResponseWriter); err == nil {
 			c.out = out
 			c.Header().Del("Content-Length")
-			c.Header().Set(wire.CompressionHeader, wire.Zstd)
+			c.Header().Set(duplex.CompressionHeader, duplex.Zstd)
 		}
 	}
 	c.ResponseWriter.WriteHeader(status)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 )
 
 func TestARangeIsCompressedOnRequest(t *testing.T) {
@@ -19,25 +19,25 @@ func TestARangeIsCompressedOnRequest(t *testing.T) {
 	get := func(ranges, compression string) *httptest.ResponseRecorder {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/", nil)
 		r.Header.Set("Range", ranges)
-		r.Header.Set(wire.CompressionHeader, compression)
+		r.Header.Set(duplex.CompressionHeader, compression)
 		serve(w, r)
 		return w
 	}
-	w := get("bytes=5-", wire.Zstd)
-	if w.Header().Get(wire.CompressionHeader) != wire.Zstd || w.Body.Len() > len(content)/10 {
+	w := get("bytes=5-", duplex.Zstd)
+	if w.Header().Get(duplex.CompressionHeader) != duplex.Zstd || w.Body.Len() > len(content)/10 {
 		t.Fatalf("%d bytes with %v", w.Body.Len(), w.Header())
 	}
-	r, err := wire.Decompress(w.Body)
+	r, err := duplex.Decompress(w.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(r); err != nil || string(got) != content[5:] {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
-	if w := get("bytes=5-", "unknown"); w.Header().Get(wire.CompressionHeader) != "" || w.Body.String() != content[5:] {
+	if w := get("bytes=5-", "unknown"); w.Header().Get(duplex.CompressionHeader) != "" || w.Body.String() != content[5:] {
 		t.Errorf("an unknown compression: %d bytes with %v", w.Body.Len(), w.Header())
 	}
-	if w := get("bytes=999999-", wire.Zstd); w.Header().Get(wire.CompressionHeader) != "" {
+	if w := get("bytes=999999-", duplex.Zstd); w.Header().Get(duplex.CompressionHeader) != "" {
 		t.Errorf("status %d is compressed", w.Code)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -74,7 +75,7 @@ type stream struct {
 // upgrade serves a read as a stream until it ends. It returns false, having written nothing, if the
 // reader did not ask for a stream or none can be opened.
 func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, log Log, q wire.ReadRequest) bool {
-	if r.Header.Get("Upgrade") != wire.StreamProtocol || wire.IsBackup(q.Reader) || !s.streams.begin() {
+	if r.Header.Get("Upgrade") != duplex.Protocol || wire.IsBackup(q.Reader) || !s.streams.begin() {
 		return false
 	}
 	defer s.streams.end()
@@ -94,8 +95,9 @@ func (x *stream) serve(acks io.Reader) {
 	defer running.Wait()
 	defer cancel()
 	_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))
-	running.Go(func() {
-		<-ctx.Done()
+	defer x.conn.Close()
+	context.AfterFunc(ctx, func() { // interrupts a write
+		defer panics.Recover(x.server.o.Logger, panics.Link, nil)
 		_ = x.conn.Close()
 	})
 	q := x.read
@@ -113,7 +115,7 @@ func (x *stream) serve(acks io.Reader) {
 // confirms, so one for an entry that was not sent ends the stream.
 func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
 	for {
-		ack, err := wire.ReadAck(r)
+		ack, err := duplex.ReadAck(r)
 		if err != nil || ack.Index > x.sent.Load() {
 			return
 		}
@@ -159,16 +161,16 @@ func (x *stream) send(ctx context.Context) error {
 
 // accept answers the upgrade. It returns the writer for the answers, and a function that sends them.
 func (x *stream) accept() (out io.Writer, flush func() error, err error) {
-	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + wire.StreamProtocol + "\r\n"
+	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + duplex.Protocol + "\r\n"
 	w := bufio.NewWriterSize(x.conn, 64<<10)
 	if !asksForCompression(x.request) {
 		_, err = w.WriteString(response + "\r\n")
 		return w, w.Flush, err
 	}
-	if _, err = w.WriteString(response + wire.CompressionHeader + ": " + wire.Zstd + "\r\n\r\n"); err != nil {
+	if _, err = w.WriteString(response + duplex.CompressionHeader + ": " + duplex.Zstd + "\r\n\r\n"); err != nil {
 		return nil, nil, err
 	}
-	z, err := wire.Compress(w)
+	z, err := duplex.Compress(w)
 	return z, func() error { return errors.Join(z.Flush(), w.Flush()) }, err
 }
 

@@ -4,7 +4,6 @@
 // A stream is a magic line, a header with the status, the entries in log order, and an end frame.
 // Each frame's checksum covers all earlier frames, so an altered, missing, duplicated or reordered
 // frame is detected at that frame. A stream without its end frame is incomplete.
-// After an upgrade to StreamProtocol, such answers follow one another and Acks travel back.
 //
 // Guarantees: a Reader allocates in proportion to the bytes received, never panics, refuses a frame
 // over FrameBytesMax, and returns an item only after checking everything up to it. It reads whatever

@@ -1,4 +1,4 @@
-package wire
+package duplex
 
 import (
 	"encoding/binary"
@@ -9,20 +9,23 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// StreamProtocol is the HTTP upgrade that turns a read into a stream: the primary sends one answer
+// Protocol is the HTTP upgrade that turns a read into a stream: the primary sends one answer
 // after another, and the standby sends Acks. A primary of 0.2.0 or older, or a proxy that does not
 // pass upgrades on, answers the read once instead.
-const StreamProtocol = "understudy-link/2"
+const Protocol = "understudy-link/2"
 
 // Ack acknowledges all entries up to a position.
 type Ack struct {
 	entry.Position
-	Level uint64 // as in ReadRequest
+	Level uint64 // as in wire.ReadRequest
 }
 
 const ackBytes = 4*8 + 4
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // WriteAck writes an Ack with its checksum.
 func WriteAck(w io.Writer, a Ack) error {
@@ -34,17 +37,17 @@ func WriteAck(w io.Writer, a Ack) error {
 	return err
 }
 
-// ReadAck reads an Ack. It returns the reader's error, or ErrDamaged.
+// ReadAck reads an Ack. It returns the reader's error, or wire.ErrDamaged.
 func ReadAck(r io.Reader) (Ack, error) {
 	var b [ackBytes]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return Ack{}, err
 	}
 	if binary.LittleEndian.Uint32(b[ackBytes-4:]) != crc32.Checksum(b[:ackBytes-4], castagnoli) {
-		return Ack{}, ErrDamaged
+		return Ack{}, wire.ErrDamaged
 	}
-	p := parser{b: b[:]}
-	return Ack{Position: entry.Position{Index: p.fixed(), Term: p.fixed(), Hash: p.fixed()}, Level: p.fixed()}, nil
+	field := func(i int) uint64 { return binary.LittleEndian.Uint64(b[8*i:]) }
+	return Ack{Position: entry.Position{Index: field(0), Term: field(1), Hash: field(2)}, Level: field(3)}, nil
 }
 
 // A standby asks for compression of a stream or of a snapshot's bytes by sending CompressionHeader
