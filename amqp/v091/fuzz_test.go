@@ -49,6 +49,7 @@ func FuzzConnection(f *testing.F) {
 func FuzzOpenConnection(f *testing.F) {
 	f.Add(uint8(1), uint8(1), (&wire.BasicPublish{}).Append(nil), uint8(2), header(1, 5)[7:21], uint8(3), []byte("hello"))
 	f.Add(uint8(1), uint8(1), (&wire.QueueBind{}).Append(nil), uint8(1), (&wire.BasicGet{}).Append(nil), uint8(8), []byte{})
+	f.Add(uint8(1), uint8(1), []byte("\x00<\x00Z000000000"), uint8(8), []byte{}, uint8(8), []byte{}) // rejects a tag of a stream
 	f.Fuzz(func(t *testing.T, channel, typ1 uint8, p1 []byte, typ2 uint8, p2 []byte, typ3 uint8, p3 []byte) {
 		g := opened(t, 1)
 		g.session.quiet = true

@@ -160,6 +160,7 @@ func newRig(t testing.TB) *rig {
 	sh := newShared(&endpoint.Status{})
 	g.out = endpoint.NewOutbox()
 	g.recv = newReceiver(&g.opts, g.opts.Logger, g, g.out, sh)
+	g.recv.readers = &endpoint.Readers{} // a connection always has them
 	names := 0
 	g.recv.random = func() string { names++; return fmt.Sprint("name", names) }
 	g.send = newSender(&g.opts, g.opts.Logger, sh, func() endpoint.Session { return g.session }, g.told, &g.wrote)
