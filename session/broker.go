@@ -176,6 +176,7 @@ type group struct {
 	requests     uint64
 	attaching    map[uint64]*attempt
 	sessions     map[uint64]*Session
+	closing      map[uint64]chan *Error // by session, while Close waits; buffered
 
 	touched []*Session // scratch of Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
@@ -206,7 +207,7 @@ func New(o Options) *Broker {
 	for id, s := range o.Submit {
 		b.groups[id] = &group{
 			node: o.Node, submitter: s, contents: o.Contents[id], published: o.Published, withheld: o.Withheld, reason: "node is starting",
-			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{},
+			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{}, closing: map[uint64]chan *Error{},
 			read: func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
 		}
 	}
@@ -361,18 +362,6 @@ func (g *group) abandon(request uint64) bool {
 	return ok
 }
 
-// forget removes a session and returns the current registration. ok is false if the session was
-// already removed.
-func (g *group) forget(s *Session) (registration uint64, ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.sessions[s.id] != s {
-		return 0, false
-	}
-	delete(g.sessions, s.id)
-	return g.registration, true
-}
-
 // Attached reports whether a session is attached to this node by a connection that is not closing.
 func (b *Broker) Attached(id, session uint64) bool {
 	g := b.groups[id]
@@ -437,6 +426,10 @@ func (b *Broker) Unregistered(id uint64, reason string) {
 	for _, try := range g.attaching {
 		try.answer <- refusal
 	}
+	for _, applied := range g.closing {
+		applied <- refusal
+	}
+	clear(g.closing)
 	clear(g.sessions)
 	clear(g.attaching)
 }
@@ -466,6 +459,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 		}
 		if s == nil || s.id != e.Session {
 			if s = g.sessions[e.Session]; s == nil {
+				g.ended(e)
 				continue
 			}
 		}

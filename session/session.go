@@ -331,23 +331,3 @@ func (s *Session) Answered() {
 		_ = s.group.submitter.Submit(entry.Append(nil, &entry.Answered{Ref: s.ref(0)}), 1)
 	}
 }
-
-// End closes the session cleanly. No events follow.
-func (s *Session) End() { s.leave(&entry.End{}) }
-
-// Detach reports that the session's connection is lost. No events follow.
-func (s *Session) Detach() { s.leave(&entry.Detach{}) }
-
-func (s *Session) leave(cmd entry.Addressed) {
-	s.releaseWithheld(func(uint16) bool { return true })
-	registration, ok := s.group.forget(s)
-	s.pause.set(false) // no effect will reach it to end the pause
-	if !ok {
-		return
-	}
-	defer s.release()
-	s.Do(cmd)
-	if s.Flush() != nil { // the other commands are lost, but the end of the attachment must not be
-		go s.group.insist(registration, entry.Append(nil, cmd))
-	}
-}

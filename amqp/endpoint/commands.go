@@ -1,11 +1,14 @@
 package endpoint
 
 import (
+	"errors"
+	"io"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // Commands is a Session that batches the commands of a read burst. It merges the settlements of
@@ -111,6 +114,19 @@ func (c *Commands) Flush() error {
 func (c *Commands) End() {
 	c.settled.flush(c.Session)
 	c.Session.End()
+}
+
+// Close is End, and waits until the commands are durable if the session can tell.
+func (c *Commands) Close() *session.Error {
+	s, waits := c.Session.(io.Closer)
+	if !waits {
+		c.End()
+		return nil
+	}
+	c.settled.flush(c.Session)
+	var why *session.Error
+	errors.As(s.Close(), &why)
+	return why
 }
 
 // settlement is a pending run of deliveries with consecutive tags, to be encoded as one command.

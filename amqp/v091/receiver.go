@@ -317,18 +317,21 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 	return nil
 }
 
-// closedByClient ends the session in good order. What this connection sent is ahead of the end in the log, and what
-// any connection of this node sends from now on is behind it.
+// closedByClient ends the session in good order. It replies with close-ok once everything that the
+// connection sent is durable, and with a close of its own if that is not known.
 func (r *receiver) closedByClient(m *wire.ConnectionClose) {
 	r.log.Debug("client closed the connection", "code", m.ReplyCode, "text", m.ReplyText)
+	var reply wire.Method = &wire.ConnectionCloseOk{}
 	if r.session != nil {
 		if r.readers.Any() { // a session that is kept goes on from there
 			r.readers.Report(true, r.session)
 		}
-		r.session.End()
+		if why := r.session.Close(); why != nil {
+			reply = connectionClose(&fault{code: why.Code, text: why.Text})
+		}
 	}
 	r.shared.ClosedByClient.Store(true)
-	r.out.Notify(&wire.ConnectionCloseOk{})
+	r.out.Notify(reply)
 	r.phase = finished
 }
 

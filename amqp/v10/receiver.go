@@ -216,9 +216,13 @@ func (r *receiver) closed() {
 				r.settleUntold(s, l)
 			}
 		}
-		r.session.End()
+		_ = r.session.Flush() // the termini's commands go first; Close reports a failure
+		reply := &wire.Close{}
+		if why := r.session.Close(); why != nil {
+			reply.Error = encoded(refusal(why))
+		}
 		r.shared.ClosedByClient.Store(true)
-		r.out.Notify(closeNotice{&wire.Close{}})
+		r.out.Notify(closeNotice{reply})
 	}
 	r.phase = finished
 }

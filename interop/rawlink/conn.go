@@ -97,6 +97,26 @@ func (c *Conn) protocol(header string) error {
 // Close cuts the connection.
 func (c *Conn) Close() error { return c.nc.Close() }
 
+// Leave sends what is buffered and a close, and waits for the broker's close. It returns the error
+// in that close, if there is one.
+func (c *Conn) Leave() error {
+	c.send(0, composite(nil, closing, null))
+	if err := c.Flush(); err != nil {
+		return err
+	}
+	for {
+		performative, f, _, err := c.frame()
+		if performative == closing {
+			if _, refusal := f.next(); len(refusal) == 0 {
+				return nil
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
 // Flush sends what is buffered.
 func (c *Conn) Flush() error {
 	c.mu.Lock()

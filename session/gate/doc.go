@@ -4,9 +4,9 @@
 // The gate sits between a group's state machine and the session.Broker: the apply goroutine passes
 // all effects through Dispatch. In mode sync, an effect waits until the synchronous standby has its
 // entry, and the system group's entries applied by then. Only refusals and replies that configure a
-// channel pass, unless they follow a held effect on their channel. Streams are read without
-// effects, so Kept and Reader stop their readers at the standby's position. Await does the same for
-// any other direct read of messages.
+// channel pass, unless they follow a held effect on their channel. The reply to the end of a
+// session always passes. Streams are read without effects, so Kept and Reader stop their readers at
+// the standby's position. Await does the same for any other direct read of messages.
 //
 // In mode bounded, confirms and replies wait only while the replication lag exceeds the policy's
 // limit, until it is down to half of that. Consumers do not wait. Slow lists the vhosts whose

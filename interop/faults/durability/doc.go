@@ -1,7 +1,8 @@
 // Package durability counts the system calls with which a node writes a message to disk.
 //
 // Guarantees: it detects a confirm that was sent before a majority had synced its batch, because
-// sequential publishes share no batch.
+// sequential publishes share no batch. It also detects a clean close that precedes the durability
+// of acknowledgements.
 //
 // Not guaranteed: that the disk keeps synced data.
 //
