@@ -21,15 +21,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/apicall"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 )
 
-const (
-	callTimeout    = 30 * time.Second
-	answerBytesMax = 256 << 20
-)
+const callTimeout = 30 * time.Second
 
 // client calls a node's admin API.
 type client struct {
@@ -113,26 +111,15 @@ func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte
 			return nil, usageError{fmt.Errorf("--admin-ca: %w", err)}
 		}
 	}
-	answer, err := c.web.Do(r)
-	if errors.As(err, new(*tls.CertificateVerificationError)) {
+	answer, text, err := apicall.Send(c.web, r)
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return nil, certs.Advise(err)
-	}
-	if err != nil {
-		var where *url.Error
-		if errors.As(err, &where) {
-			err = where.Err
-		}
+	case errors.Is(err, apicall.ErrTooLarge):
+		return nil, fmt.Errorf("%s: %w: narrow the request, such as with --vhost", c.url, err)
+	case err != nil:
 		return nil, fmt.Errorf("no response from %s: %w (%s)", c.url, err, cmp.Or(c.hint, "is the node running? Use --admin-url for another address"))
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(answer.Body, answerBytesMax+1))
-	if len(text) > answerBytesMax {
-		err = fmt.Errorf("it exceeds the limit of %d bytes: narrow the request, such as with --vhost", answerBytesMax)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("response from %s: %w", c.url, err)
-	}
-	if answer.StatusCode/100 != 2 {
+	case answer.StatusCode/100 != 2:
 		return nil, c.refused(path, answer, text)
 	}
 	if len(text) > 0 && text[len(text)-1] != '\n' { // subcommands print responses as they are
@@ -149,8 +136,8 @@ func (c *client) request(ctx context.Context, method, path string, body any) (*h
 			return nil, err
 		}
 	}
-	if strings.Contains(path, "//") || strings.HasSuffix(path, "/") {
-		return nil, usageError{errors.New("a name is empty")} // the API's paths cannot express it
+	if apicall.HasEmptyName(path) {
+		return nil, usageError{errors.New("a name is empty")}
 	}
 	if u, err := url.Parse(c.url); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, usageError{fmt.Errorf("--admin-url: %q is not http://HOST:PORT", c.url)}
@@ -164,7 +151,6 @@ func (c *client) request(ctx context.Context, method, path string, body any) (*h
 		return nil, usageError{errors.New("--user: expected USER:PASSWORD")}
 	}
 	r.SetBasicAuth(user, password)
-	r.Header.Set("Content-Type", "application/json")
 	return r, nil
 }
 

@@ -7,16 +7,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/apicall"
 )
-
-const responseBytesMax = 256 << 20
 
 // refusal is a response with an error status.
 type refusal struct {
@@ -56,7 +54,7 @@ func path(segments ...string) string {
 // request sends a request, and returns the body of a successful response. A []byte is sent as it
 // is, and another body as JSON. prepare may change the request.
 func (c *call) request(method, path string, body any, prepare ...func(*http.Request)) ([]byte, error) {
-	if strings.Contains(path, "//") || strings.HasSuffix(path, "/") { // the path would be that of a list
+	if apicall.HasEmptyName(path) {
 		return nil, fail(exitData, "A name is empty")
 	}
 	text, raw := body.([]byte)
@@ -67,21 +65,15 @@ func (c *call) request(method, path string, body any, prepare ...func(*http.Requ
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("Content-Type", "application/json")
 	for _, change := range prepare {
 		change(r)
 	}
-	response, err := c.web.Do(r)
-	if err != nil {
-		return nil, c.unreachable(err)
-	}
-	defer response.Body.Close()
-	text, err = io.ReadAll(io.LimitReader(response.Body, responseBytesMax+1))
+	response, text, err := apicall.Send(c.web, r)
 	switch {
+	case errors.Is(err, apicall.ErrTooLarge):
+		return nil, fmt.Errorf("%w: ask for fewer columns", err)
 	case err != nil:
 		return nil, c.unreachable(err)
-	case len(text) > responseBytesMax:
-		return nil, fmt.Errorf("the response exceeds the limit of %d bytes: ask for fewer columns", responseBytesMax)
 	case response.StatusCode/100 != 2:
 		return text, refusalOf(response, text)
 	}
@@ -102,9 +94,6 @@ func (e noResponse) Unwrap() error { return e.error }
 func (c *call) unreachable(err error) error {
 	if c.ctx.Err() != nil {
 		return c.timedOut("the node has not responded; a change may still take effect")
-	}
-	if u := (*url.Error)(nil); errors.As(err, &u) {
-		err = u.Err // the URL may contain a password
 	}
 	return noResponse{fmt.Errorf("unable to reach the node: %w", err)}
 }

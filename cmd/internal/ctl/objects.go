@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/apicall"
 )
 
 var objectCommands = []command{
@@ -157,7 +158,7 @@ func importDefinitions(c *call) error {
 		defer f.Close()
 		from = f
 	}
-	text, err := io.ReadAll(io.LimitReader(from, responseBytesMax)) // the node's limit is lower
+	text, err := io.ReadAll(io.LimitReader(from, apicall.BodyBytesMax)) // the node's limit is lower
 	if err != nil {
 		return fail(exitData, "Cannot read the definitions: %v", err)
 	}
