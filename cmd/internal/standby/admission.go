@@ -20,6 +20,10 @@ func (s *Site) ReadOnly() error {
 	if s.groups.IsStandby() {
 		return api.Unavailable{Err: errors.New(Reason + ": make changes on the primary")}
 	}
+	if s.groups.Fenced() { // the state machines would ignore the change
+		fence := s.groups.Link(groups.System).Fence
+		return api.Unavailable{Err: errors.New("fenced, so make changes on the new primary; " + fence.Reason())}
+	}
 	return nil
 }
 
