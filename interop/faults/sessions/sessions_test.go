@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
 func TestADeliveryMadeOnALostConnectionComesAgainUnderItsTagAndIsSettled(t *testing.T) {
@@ -125,7 +126,11 @@ func TestTwoProcessesThatFightForASessionAreToldToStop(t *testing.T) {
 		holder = next
 	}
 	err := harness.Await(harness.Patience, func(context.Context) error {
-		f := connectBare(t, c.Node(1).URL(), session(id))
+		f, err := rawclient.DialFrames(c.Node(1).URL(), rawclient.Handshake{Properties: session(id)})
+		if err != nil { // the last close-ok may arrive after this attach, and then ends it
+			return err
+		}
+		defer f.Close() //nolint:errcheck // the broker has closed it, or the attempt has failed
 		if err := f.Send(1, "channel.open"); err != nil {
 			return err
 		}
@@ -134,7 +139,6 @@ func TestTwoProcessesThatFightForASessionAreToldToStop(t *testing.T) {
 			hasText(t, "text", e.Text(1), "contended", "x-session-id")
 			return nil
 		}
-		_ = f.Close()
 		return errNoSession
 	})
 	if err != nil {
