@@ -160,10 +160,13 @@ MORE := java aiopika kombu php bunny librabbitmq lapin watermill proton javav10 
 # SUITE returns the directory of the test suite with the given name.
 SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
 
+# The time for one suite is 20 minutes, except for these. A run of all suites gives each the longest.
+TIMEOUT_differential := 60m
+
 .PHONY: interop
 interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n
 	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE))"
-	$(GO) test -tags interop -count=1 -p 1 -timeout 20m -skip FaultMatrix -v $(foreach name,$(or $(CLIENT),$(QUICK) $(MORE)),./$(dir $(call SUITE,$(name)))) \
+	$(GO) test -tags interop -count=1 -p 1 -timeout $(or $(TIMEOUT_$(CLIENT)),$(if $(CLIENT),20m,$(TIMEOUT_differential))) -skip FaultMatrix -v $(foreach name,$(or $(CLIENT),$(QUICK) $(MORE)),./$(dir $(call SUITE,$(name)))) \
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover

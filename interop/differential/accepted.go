@@ -9,8 +9,7 @@ import (
 
 // accepted are lines in which the brokers differ and may. The walk does not go where these would be met all the time:
 // reject-publish in a fan-out, what a full priority queue drops (both in interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind a
-// message that lives, consumers that need not acknowledge beside a common prefetch, a limit of 0: what is given back beyond a queue's limit a
-// waiting consumer gets here, as from a quorum queue, where RabbitMQ's classic queue drops it first.
+// message that lives, consumers that need not acknowledge beside a common prefetch, and a length limit of 0.
 var accepted = []struct {
 	ours, theirs *regexp.Regexp
 	subject      string // of its row in the table of docs/rabbitmq.md
@@ -32,6 +31,35 @@ func isAccepted(b both) bool {
 				if x.ours.MatchString(ours[i]) && x.theirs.MatchString(theirs[i]) {
 					return true
 				}
+			}
+		}
+	}
+	return false
+}
+
+// isRequeuedIntoFullQueue reports whether Understudy has redelivered more messages than RabbitMQ
+// from a queue with a length limit (the row "Requeue into a full queue" of docs/rabbitmq.md).
+func isRequeuedIntoFullQueue(b both, moves []move) bool {
+	redelivered := func(lines []string) int { return strings.Count(strings.Join(lines, "\n"), " redelivered=true ") }
+	for key, ours := range b[0].said {
+		if _, queue, ok := strings.Cut(key, " from "); ok && redelivered(ours) > redelivered(b[1].said[key]) && mayHaveLengthLimit(queue, moves) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHaveLengthLimit reports whether a queue was declared with a length limit. A consumer's queue
+// is "" if it is the last one declared on the channel.
+func mayHaveLengthLimit(queue string, moves []move) bool {
+	for _, m := range moves {
+		for _, s := range m.steps {
+			if s.method != "queue.declare" {
+				continue
+			}
+			name, arguments := strings.TrimSuffix(s.arguments[0].(string), markPlace), s.arguments[6].(table)
+			if (queue == "" || name == queue || name == "" && queue == "amq.gen") && (arguments["x-max-length"] != nil || arguments["x-max-length-bytes"] != nil) {
+				return true
 			}
 		}
 	}

@@ -68,7 +68,7 @@ func TestTheManualDeclaresEveryAcceptedDifference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var subjects []string
+	subjects := []string{"Requeue into a full queue"} // isRequeuedIntoFullQueue
 	for _, x := range declarations {
 		subjects = append(subjects, x.subject)
 	}

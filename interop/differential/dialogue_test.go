@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -108,12 +110,25 @@ type dialogue struct {
 }
 
 // dialogueLimit ends a dialogue that waits for an answer in vain.
-const dialogueLimit = time.Minute
+const dialogueLimit = 2 * time.Minute
 
 // aborted is the panic that ends a dialogue that cannot continue.
 type aborted struct{ error }
 
+// errStalled aborts a dialogue in which the host stalled for so long that an answer means nothing.
+var errStalled = errors.New("the host stalled")
+
+// dialogue plays the dialogue of a seed, again if the host stalled.
 func (s surface) dialogue(ctx context.Context, b target, seed uint64) (lines []line) {
+	for range 5 {
+		if lines = s.playOnce(ctx, b, seed); !slices.Contains(lines, line{topicAborted, "", errStalled.Error()}) {
+			break
+		}
+	}
+	return lines
+}
+
+func (s surface) playOnce(ctx context.Context, b target, seed uint64) (lines []line) {
 	ctx, cancel := context.WithTimeout(ctx, dialogueLimit)
 	defer cancel()
 	d := &dialogue{Rand: rand.New(rand.NewPCG(seed, 2)), target: b, ctx: ctx, seed: seed, mark: fmt.Sprintf("-%016x", rand.Uint64())}

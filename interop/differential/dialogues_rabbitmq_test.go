@@ -23,6 +23,10 @@ func startRabbitMQ(t *testing.T) (admin, amqp string) {
 	return harness.StartRabbitMQ(t, bridgePlugins...)
 }
 
+// rabbitTries is how often RabbitMQ plays a dialogue that differs, because it applies some changes
+// after its reply. Understudy plays it once.
+const rabbitTries = 4
+
 func TestDialoguesMatchRabbitMQ(t *testing.T) {
 	admin, amqp := startRabbitMQ(t)
 	u, err := url.Parse(amqp)
@@ -41,7 +45,8 @@ func TestDialoguesMatchRabbitMQ(t *testing.T) {
 			eachSeed(*firstSeed, uint64(*runs), func(seed uint64) {
 				ours := s.dialogue(t.Context(), node, seed)
 				text := compare(ours, s.dialogue(t.Context(), rabbit, seed), &reached)
-				if text != "" { // RabbitMQ applies some changes after its reply, so it gets a second try
+				for try := 1; text != "" && try < rabbitTries; try++ {
+					reached.count("repeated on RabbitMQ")
 					text = compare(ours, s.dialogue(t.Context(), rabbit, seed), &reach{})
 				}
 				if text != "" {

@@ -151,7 +151,7 @@ func (p *Pair) agree(b both, r *Result) {
 
 // differ notes what only one of them said, if that is no accepted difference.
 func (r *Result) differ(b both) {
-	if r.Unclear = isAccepted(b) || len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1]); r.Unclear {
+	if r.Unclear = isAccepted(b) || len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1]) || isRequeuedIntoFullQueue(b, r.moves); r.Unclear {
 		return
 	}
 	keys := maps.Clone(b[0].said)

@@ -35,23 +35,53 @@ func TestEventsTracesAndLogLinesHaveRabbitMQsHeaders(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := harness.Start(t, harness.Options{Args: []string{"--log-exchange"}}).Node(1)
-	theirs := reportsOf(t, target{fmt.Sprintf("%s:%d", uri.Host, uri.Port), admin})
-	ours := reportsOf(t, target{n.AMQP, "http://" + n.Admin})
-	for _, shape := range slices.Sorted(maps.Keys(theirs)) {
-		if !ours[shape] && !missingReports.MatchString(shape) {
-			t.Errorf("only RabbitMQ has: %s", shape)
+	theirReports := reportsOf(t, target{fmt.Sprintf("%s:%d", uri.Host, uri.Port), admin})
+	ourReports := reportsOf(t, target{n.AMQP, "http://" + n.Admin})
+	ours, theirs, limit := map[string]bool{}, map[string]bool{}, time.After(dialogueLimit)
+	for over := false; !over; {
+		select {
+		case d := <-theirReports:
+			addShapes(theirs, d)
+		case d := <-ourReports:
+			addShapes(ours, d)
+		case <-time.After(5 * time.Second): // on a slow host, more may follow
+			over = len(theirs) > 0 && len(onlyIn(theirs, ours, missingReports))+len(onlyIn(ours, theirs, addedReports)) == 0
+		case <-limit:
+			over = true
 		}
 	}
-	for _, shape := range slices.Sorted(maps.Keys(ours)) {
-		if !theirs[shape] && !addedReports.MatchString(shape) {
-			t.Errorf("only Understudy has: %s", shape)
-		}
+	for _, shape := range onlyIn(theirs, ours, missingReports) {
+		t.Errorf("only RabbitMQ has: %s", shape)
+	}
+	for _, shape := range onlyIn(ours, theirs, addedReports) {
+		t.Errorf("only Understudy has: %s", shape)
 	}
 	t.Logf("compared %d combinations of key, header and type", len(theirs))
 }
 
-// reportsOf causes reports of every kind, and returns the set of their "KEY HEADER TYPE".
-func reportsOf(t *testing.T, b target) map[string]bool {
+// onlyIn returns the shapes of a that are neither in b nor declared.
+func onlyIn(a, b map[string]bool, declared *regexp.Regexp) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(a)), func(shape string) bool { return b[shape] || declared.MatchString(shape) })
+}
+
+// addShapes adds the "KEY HEADER TYPE" of a report to a set.
+func addShapes(shapes map[string]bool, d amqp.Delivery) {
+	key := d.RoutingKey
+	if d.Exchange == "amq.rabbitmq.log" {
+		key = "log" // the brokers log different things at each level
+	}
+	shapes[fmt.Sprintf("%s with mode %d, type %q, timestamp %t", key, d.DeliveryMode, d.ContentType, !d.Timestamp.IsZero())] = true
+	for name, value := range d.Headers {
+		shapes[fmt.Sprintf("%s %s %T", key, name, value)] = true
+	}
+	properties, _ := d.Headers["properties"].(amqp.Table)
+	for name, value := range properties {
+		shapes[fmt.Sprintf("%s properties.%s %T %[3]v", key, name, value)] = true
+	}
+}
+
+// reportsOf causes reports of every kind, and returns their deliveries.
+func reportsOf(t *testing.T, b target) <-chan amqp.Delivery {
 	must := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
@@ -60,7 +90,7 @@ func reportsOf(t *testing.T, b target) map[string]bool {
 	}
 	c, err := amqp.Dial(b.url("guest"))
 	must(err)
-	defer c.Close()
+	t.Cleanup(func() { _ = c.Close() })
 	ch, err := c.Channel()
 	must(err)
 	_, err = ch.QueueDeclare("reports", false, false, true, false, nil)
@@ -69,26 +99,7 @@ func reportsOf(t *testing.T, b target) map[string]bool {
 	reports, err := ch.Consume("reports", "", true, false, false, false, nil)
 	must(err)
 	causeReports(t, b, must)
-	shapes := map[string]bool{}
-	for {
-		select {
-		case d := <-reports:
-			key := d.RoutingKey
-			if d.Exchange == "amq.rabbitmq.log" {
-				key = "log" // the brokers log different things at each level
-			}
-			shapes[fmt.Sprintf("%s with mode %d, type %q, timestamp %t", key, d.DeliveryMode, d.ContentType, !d.Timestamp.IsZero())] = true
-			for name, value := range d.Headers {
-				shapes[fmt.Sprintf("%s %s %T", key, name, value)] = true
-			}
-			properties, _ := d.Headers["properties"].(amqp.Table)
-			for name, value := range properties {
-				shapes[fmt.Sprintf("%s properties.%s %T %[3]v", key, name, value)] = true
-			}
-		case <-time.After(5 * time.Second):
-			return shapes
-		}
-	}
+	return reports
 }
 
 const reportedRequests = `PUT policies/%2F/p {"pattern":"^q$","definition":{"max-length":3}}

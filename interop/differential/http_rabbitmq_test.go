@@ -31,6 +31,7 @@ func checkEveryRouteWasAsked(t *testing.T) {
 	if len(rows) == 0 {
 		t.Error("docs/reference.md has no table of RabbitMQ's routes")
 	}
+	reached, all := 0, 0
 	for _, row := range rows {
 		for _, method := range strings.Fields(strings.ReplaceAll(row[2], "`", "")) {
 			route, asked := regexp.MustCompile("^"+method+" "+placeholder.ReplaceAllString(row[1], "[^/]+")+"$"), false
@@ -38,11 +39,14 @@ func checkEveryRouteWasAsked(t *testing.T) {
 				asked = route.MatchString(key.(string))
 				return !asked
 			})
-			if !asked {
+			if all++; asked {
+				reached++
+			} else {
 				t.Errorf("no dialogue has asked for %s /api%s", method, row[1])
 			}
 		}
 	}
+	t.Logf("the dialogues reached %d of the %d routes of RabbitMQ in docs/reference.md", reached, all)
 }
 
 // TestFilesGetRabbitMQsVerdict imports files into both brokers, in the order of their names.

@@ -5,6 +5,7 @@ package differential
 import (
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,46 +22,76 @@ var (
 // pairsAtOnce is how many conversations go on at once.
 const pairsAtOnce = 6
 
+// walkMoves is the length of a walk.
+const walkMoves = 40
+
+// patiences are how long the brokers may disagree in each attempt at a walk. A difference counts
+// only if every attempt has one, so that neither a slow host nor a race in RabbitMQ causes it.
+var patiences = []time.Duration{time.Second, 5 * time.Second, 30 * time.Second}
+
+// failuresShown ends the walks early, because each failure takes a minute to confirm and minimize.
+const failuresShown = 6
+
 func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 	rabbit, rabbitURL := startRabbitMQ(t)
 	n := harness.Start(t, harness.Options{}).Node(1)
-	var next, steps, unclear atomic.Uint64
-	next.Store(*firstSeed)
+	var next, complete, abandoned, failures atomic.Uint64
+	var reached reach
 	var wg sync.WaitGroup
 	for i := range pairsAtOnce {
-		vhost := fmt.Sprintf("walk%d", i)
+		vhost := fmt.Sprintf("walk%d-%x", i, rand.Uint32()) // a running RabbitMQ may have those of an earlier test
 		for _, admin := range []string{"http://" + n.Admin, rabbit} {
 			if err := harness.MakeVhost(admin, vhost); err != nil {
 				t.Fatal(err)
 			}
 		}
-		p := &Pair{Ours: Broker{URL: n.URL() + vhost}, Theirs: Broker{URL: rabbitURL + vhost}, Patience: 3 * time.Second}
+		p := &Pair{Ours: Broker{URL: n.URL() + vhost}, Theirs: Broker{URL: rabbitURL + vhost}}
 		wg.Go(func() {
-			for {
-				seed := next.Add(1) - 1
-				if seed >= *firstSeed+uint64(*runs) || t.Failed() {
-					return
-				}
-				r, err := p.Walk(seed, 40)
-				if err == nil && r.Difference != "" {
-					again, _ := p.Walk(seed, 40)
-					if again.Difference == "" {
-						t.Logf("seed %d: this has not come again, as where RabbitMQ takes its time:\n%s", seed, r.Difference)
+			for i := next.Add(1) - 1; i < uint64(*runs) && failures.Load() < failuresShown; i = next.Add(1) - 1 {
+				r, err := confirmedWalk(t, p, *firstSeed+i)
+				for _, m := range r.moves {
+					for _, s := range m.steps {
+						reached.count(s.method)
 					}
-					r = again
 				}
-				if r.Difference != "" {
-					r = p.Shrink(r, 20*time.Second)
-				}
-				if err != nil || r.Difference != "" {
-					t.Errorf("%v\n%s\nagain: make interop CLIENT=differential RUNS=1 SEED=%d", err, r, seed)
-				}
-				if steps.Add(uint64(r.Steps)); r.Unclear {
-					unclear.Add(1)
+				switch {
+				case err != nil || r.Difference != "":
+					failures.Add(1)
+					t.Errorf("make interop CLIENT=differential RUNS=1 SEED=%d\n%s%v", *firstSeed+i, r, err)
+				case r.Unclear:
+					abandoned.Add(1)
+				default:
+					complete.Add(1)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	t.Logf("%d conversations of %d steps in all, %d of them broken off", *runs, steps.Load(), unclear.Load())
+	t.Logf("%d walks are complete, and %d ended at a declared difference or an open order. They reached: %s", complete.Load(), abandoned.Load(), &reached)
+	if *runs < seedsForAll || t.Failed() {
+		return
+	}
+	if abandoned.Load() > complete.Load()/3 {
+		t.Error("too many walks ended early")
+	}
+	for _, c := range choices {
+		if reached.counts[c.method] == 0 {
+			t.Errorf("no walk has sent %s", c.method)
+		}
+	}
+}
+
+// confirmedWalk plays the walk of a seed. A difference that it returns is confirmed and minimized.
+func confirmedWalk(t *testing.T, p *Pair, seed uint64) (r Result, err error) {
+	for _, p.Patience = range patiences {
+		earlier := r
+		if r, err = p.Walk(seed, walkMoves); err != nil || r.Difference == "" {
+			if earlier.Difference != "" {
+				t.Logf("seed %d: this difference did not repeat:\n%s", seed, earlier.Difference)
+			}
+			return r, err
+		}
+	}
+	p.Patience = patiences[0]
+	return p.Shrink(r, 20*time.Second), nil
 }

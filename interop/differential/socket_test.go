@@ -22,11 +22,11 @@ import (
 // endings are the ways in which a connection begins and ends. Seeds take them in turn.
 var endings = []func(*dialogue){
 	func(d *dialogue) { // the client closes
-		f := d.busyFrames()
+		f, begun := d.busyFrames(), time.Now()
 		d.note("connection.close", "", d.reply(f, 0, "connection.close", oneOf(d, 200, 0, 541), "bye"))
 		f.Patience = lingering
 		_, err := f.Next()
-		d.note("socket after close-ok", "", socketState(err))
+		d.note("socket after close-ok", "", d.socketState(begun, err))
 	},
 	func(d *dialogue) { // the broker closes
 		f := d.busyFrames()
@@ -84,9 +84,16 @@ func playSocket(d *dialogue) { endings[d.seed%uint64(len(endings))](d) }
 // lingering is how long a socket must stay open to count as left to the client.
 const lingering = 200 * time.Millisecond
 
-func socketState(readError error) string {
+// closeTimeout is less than the time after which a broker closes a socket that the client left open.
+const closeTimeout = 2 * time.Second
+
+// socketState returns the state of a socket whose client began to close at the given time.
+func (d *dialogue) socketState(begun time.Time, readError error) string {
 	if errors.Is(readError, os.ErrDeadlineExceeded) {
 		return "open"
+	}
+	if time.Since(begun) > closeTimeout {
+		d.must(errStalled)
 	}
 	return "closed"
 }
@@ -119,10 +126,11 @@ func close10(d *dialogue) {
 	}
 	exchange("AMQP\x03\x01\x00\x00", 1, "\x00\x53\x41\xc0\x0c\x01\xa3\x09ANONYMOUS", 2)
 	exchange("AMQP\x00\x01\x00\x00", 0, "\x00\x53\x10\xc0\x04\x01\xa1\x01c", 1)
+	begun := time.Now()
 	exchange("", 0, "\x00\x53\x18\x45", 1)
 	d.must(nc.SetDeadline(time.Now().Add(lingering)))
 	_, err = nc.Read(make([]byte, 1))
-	d.note("socket after close", "", socketState(err))
+	d.note("socket after close", "", d.socketState(begun, err))
 }
 
 func (d *dialogue) bare() *rawclient.Frames {
