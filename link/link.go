@@ -40,6 +40,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
 	Alert func() *wire.Alert
+	// Encrypts reports whether this node encrypts its files. May be nil.
+	Encrypts func() bool
 	// Failover returns the note of automatic failover for the next beat to an address, and Heard
 	// takes the note of an answer. Both may be nil.
 	Failover func(address string) []byte
@@ -182,7 +184,7 @@ func (l *Link) beat(outer context.Context, i int, positions []wire.Position) err
 	var a wire.BeatAnswer
 	err := l.shared.client.call(ctx, l.o.Addresses[i], wire.PathBeat, wire.Beat{
 		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(), Positions: positions, Prove: l.toProve(i, positions),
-		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]),
+		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]), Encrypted: l.o.Encrypts != nil && l.o.Encrypts(),
 	}, &a)
 	if err == nil && a.Failover != nil {
 		l.o.Heard(l.o.Addresses[i], a.Failover)

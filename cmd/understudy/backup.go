@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/backup"
@@ -19,10 +20,44 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
+	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
 func backupCommand() *cobra.Command {
-	return group("backup", "Take, list and verify backups", backupRunCommand(), backupListCommand(), backupVerifyCommand())
+	return group("backup", "Take, list and verify backups", backupRunCommand(), backupListCommand(), backupVerifyCommand(), backupKeyCommand())
+}
+
+func backupKeyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "generate-key", Short: "Print a new age key pair for encrypted backups", Args: arguments(cobra.NoArgs),
+		Long: `Print a private key for --identity-file, after a comment with its public key for --encrypt-to. Keys
+from age-keygen work too. Keep the private key away from the cluster and from its backups.`,
+	}
+	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		public, private, err := backup.GenerateKey()
+		if err != nil {
+			return err
+		}
+		if *asJSON {
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"public_key": public, "private_key": private})
+		}
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "# public key: %s\n%s\n", public, private)
+		return err
+	}
+	return cmd
+}
+
+// identityFlag declares --identity-file, and returns the function that reads it.
+func identityFlag(cmd *cobra.Command) func() (backup.Identities, error) {
+	path := cmd.Flags().String("identity-file", "", "file with the age private key of an encrypted backup")
+	return func() (backup.Identities, error) {
+		ids, err := backup.ReadIdentities(*path)
+		if err != nil {
+			err = usageError{fmt.Errorf("--identity-file: %w", err)}
+		}
+		return ids, err
+	}
 }
 
 // interruptible returns a context that a signal cancels.
@@ -46,7 +81,8 @@ new backup.
 S3 is configured by the standard AWS variables: AWS_ENDPOINT_URL for a store other than Amazon's,
 AWS_REGION, and AWS_ACCESS_KEY_ID with AWS_SECRET_ACCESS_KEY, or ~/.aws/credentials.
 
-The files hold messages and password hashes unencrypted. Protect them like the data directories.`,
+The files hold messages and password hashes. They are unencrypted unless --encrypt-to is given, even if
+the cluster encrypts its own files.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	o, files, asJSON := backup.RunOptions{Version: version()}, certs.Files{}, false
@@ -54,6 +90,7 @@ The files hold messages and password hashes unencrypted. Protect them like the d
 	sources := f.String("source", "", "link addresses of the cluster's nodes")
 	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
 	to := f.String("to", "", "destination directory, or s3://BUCKET/PATH")
+	recipients := f.StringSlice("encrypt-to", nil, "encrypt to these age public keys (age1...), or to those in these files")
 	f.BoolVar(&o.Follow, "follow", false, "back up continuously, until stopped")
 	f.IntVar(&o.Keep, "keep", 0, "number of the cluster's backups to keep once a new one is complete; 0 keeps all")
 	linkTLSFlags(cmd, &files)
@@ -70,6 +107,11 @@ The files hold messages and password hashes unencrypted. Protect them like the d
 			return usageError{errors.New("--to must name the destination directory, or s3://BUCKET/PATH")}
 		case o.Keep < 0:
 			return usageError{errors.New("--keep: expected a number of backups, or 0 to keep all")}
+		case f.Changed("encrypt-to") && len(*recipients) == 0:
+			return usageError{errors.New("--encrypt-to is empty: name an age public key, or leave the flag out for an unencrypted backup")}
+		}
+		if o.EncryptTo, err = backup.ParseRecipients(*recipients); err != nil {
+			return usageError{fmt.Errorf("--encrypt-to: %w", err)}
 		}
 		ctx, stop := interruptible(cmd)
 		defer stop()
@@ -169,7 +211,11 @@ func backupListCommand() *cobra.Command {
 		}
 		rows := make([][]any, len(list))
 		for i, b := range list {
-			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), inBytes(b.Bytes), b.State, b.Fault}
+			state := string(b.State)
+			if len(b.EncryptedTo) > 0 {
+				state += ",encrypted"
+			}
+			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), inBytes(b.Bytes), state, b.Fault}
 		}
 		return table(cmd.OutOrStdout(), []string{"BACKUP", "CLUSTER", "FROM", "UNTIL", "SIZE", "STATE", "WHY"}, rows)
 	}
@@ -182,12 +228,19 @@ func backupVerifyCommand() *cobra.Command {
 		Short: "Verify backups, and list the damaged or missing files",
 		Long: `Read each backup completely, check every file against its SHA-256 and the log for gaps, and list the
 faults. With --replay each backup is also restored to a temporary directory (under TMPDIR, which
-needs the space) and its state is compared with the cluster's. The exit code is 1 if there are faults.`,
+needs the space) and its state is compared with the cluster's. The exit code is 1 if there are faults.
+
+Without --identity-file only the ciphertext of an encrypted backup is checked. --replay needs that file.`,
 		Args: arguments(cobra.NoArgs),
 	}
 	from, f := fromFlag(cmd), cmd.Flags()
 	id, replay, asJSON := f.String("backup", "", "ID of the backup to verify (default: all)"), f.Bool("replay", false, "also restore each backup to a temporary directory"), f.Bool("json", false, "print JSON")
+	identities := identityFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		ids, err := identities()
+		if err != nil {
+			return err
+		}
 		ctx, stop := interruptible(cmd)
 		defer stop()
 		p, list, err := from(ctx)
@@ -196,6 +249,11 @@ needs the space) and its state is compared with the cluster's. The exit code is 
 		}
 		if list = slices.DeleteFunc(list, func(b *backup.Backup) bool { return *id != "" && b.ID != *id || b.State == backup.Unfinished }); len(list) == 0 {
 			return fmt.Errorf("%s has no such backup: understudy backup list shows the IDs", p)
+		}
+		for _, b := range list {
+			if err := b.Unlock(ids); err != nil && (*replay || f.Changed("identity-file")) {
+				return usageError{err}
+			}
 		}
 		return verify(ctx, cmd.OutOrStdout(), list, *replay, *asJSON)
 	}
@@ -228,7 +286,9 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 		for _, x := range faults {
 			fmt.Fprintf(out, "%s: %s\n", cell(x.File), cell(x.What))
 		}
-		if len(faults) == 0 {
+		if len(faults) == 0 && b.Locked() {
+			fmt.Fprintf(out, "%s has intact ciphertext: %s, %d files. It was not decrypted.\n", b.ID, inBytes(b.Bytes), b.Files)
+		} else if len(faults) == 0 {
 			fmt.Fprintf(out, "%s is intact: %s, %d files.\n", b.ID, inBytes(b.Bytes), b.Files)
 		}
 	}
@@ -243,15 +303,20 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 	return nil
 }
 
-// rehearse restores a backup to a temporary directory.
+// rehearse restores a backup to a temporary directory. That of an encrypted backup is encrypted
+// with a key that is never stored.
 func rehearse(ctx context.Context, b *backup.Backup) error {
 	dir, err := os.MkdirTemp("", "understudy-verify-")
 	if err != nil {
 		return err
 	}
 	past, _, err := backup.Choose([]*backup.Backup{b}, b.ID, time.Time{}, progress(os.Stderr, "replaying "+b.ID))
+	cfg, fs := config.Default(), vfs.Default
+	if cfg.Data = dir; len(b.EncryptedTo) > 0 {
+		fs = atrest.New(fs, atrest.NewKey())
+	}
 	if err == nil {
-		_, err = restore(ctx, past, config.Config{Data: dir, NodeID: 1, Peer: config.Default().Peer})
+		_, err = restore(ctx, past, cfg, fs)
 	}
 	return errors.Join(err, os.RemoveAll(dir))
 }

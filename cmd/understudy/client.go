@@ -59,7 +59,7 @@ func (c *client) credentials(cmd *cobra.Command) {
 // UNDERSTUDY_ADMIN_URL. Unlike an argument, a variable is hidden from other users of the host.
 func fromEnvironment(cmd *cobra.Command, _ []string) error {
 	protectOutput(cmd)
-	for _, name := range []string{"admin-url", "admin-ca", "user", "amqp-url"} {
+	for _, name := range []string{"admin-url", "admin-ca", "user", "amqp-url", "encryption-key-file", "encryption-key-command"} {
 		variable := config.Variable(name)
 		f, value := cmd.Flags().Lookup(name), os.Getenv(variable)
 		if f == nil || f.Changed || value == "" {

@@ -34,8 +34,7 @@ func crashBySignal() {
 }
 
 // keepCrashes also sends the runtime's crash output to the data directory, because standard error
-// may not be kept. It renames and logs the output of an earlier crash. The directory is not locked
-// yet, but the file of a running process is empty.
+// may not be kept. It renames and logs the output of an earlier crash.
 func keepCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 	if err := durable.MakeDir(fs, data, 0o755); err != nil {
 		return err

@@ -5,15 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strconv"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -21,6 +20,7 @@ import (
 
 func fingerprintCommand() *cobra.Command {
 	var data string
+	var keys keyring.Source
 	var at map[string]int64
 	cmd := verb("fingerprint", "Print each Raft group's state fingerprint as JSON, to compare nodes", cobra.NoArgs,
 		func(c *client, _ []string) error {
@@ -29,7 +29,7 @@ func fingerprintCommand() *cobra.Command {
 			switch {
 			case data != "":
 				defer c.status.start(func() string { return "replaying the log" })()
-				rows, err = fingerprintsAt(data, at)
+				rows, err = fingerprintsAt(data, keys, at)
 			case len(at) > 0:
 				err = usageError{errors.New("--at requires --data: a running node reports only its current fingerprints")}
 			default:
@@ -47,6 +47,7 @@ compare a former primary with the positions and fingerprints in the promoted clu
 GET /api/link/promotion.`
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node")
 	cmd.Flags().StringToInt64Var(&at, "at", nil, "with --data: the log entries, as GROUP=INDEX,...")
+	keyFlags(cmd, &keys)
 	return cmd
 }
 
@@ -64,11 +65,11 @@ func (c *client) fingerprints() ([]api.Fingerprint, error) {
 }
 
 // fingerprintsAt are those of a stopped node's groups after an entry of each.
-func fingerprintsAt(data string, at map[string]int64) (rows []api.Fingerprint, err error) {
+func fingerprintsAt(data string, keys keyring.Source, at map[string]int64) (rows []api.Fingerprint, err error) {
 	if len(at) == 0 {
 		return nil, usageError{errors.New("--data requires --at with the log entries, such as --at 0=120,1=4711")}
 	}
-	folder, err := datadir.OpenUsed(nil, data, opener())
+	folder, err := datadir.OpenUsed(nil, data, opener(keys))
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +80,11 @@ func fingerprintsAt(data string, at map[string]int64) (rows []api.Fingerprint, e
 		if err != nil || index <= 0 {
 			return nil, usageError{fmt.Errorf("--at %s=%d: expected GROUP=INDEX, such as 1=4711", name, index)}
 		}
-		if err := x.begin(data, group, uint64(index)); err != nil {
+		if err := x.begin(folder, group, uint64(index)); err != nil {
 			return nil, err
 		}
 	}
-	return x.fingerprints(data)
+	return x.fingerprints(folder)
 }
 
 // past are a stopped node's groups on their way to the entries that were asked for.
@@ -94,25 +95,25 @@ type past struct {
 }
 
 // begin takes a group's newest checkpoint.
-func (x *past) begin(data string, group, index uint64) error {
-	m, applied, err := store.Study(vfs.Default, filepath.Join(data, datadir.StoreDir), group)
+func (x *past) begin(dir *datadir.Dir, group, index uint64) error {
+	m, applied, err := store.Study(dir.FS(), dir.Path(datadir.StoreDir), group)
 	if err != nil {
 		return err
 	}
 	if applied > index {
-		return fmt.Errorf("group %d: the newest checkpoint in %s is at entry %d, after %d: earlier states cannot be computed", group, data, applied, index)
+		return fmt.Errorf("group %d: the newest checkpoint in %s is at entry %d, after %d: earlier states cannot be computed", group, dir.Path(), applied, index)
 	}
 	x.at[group], x.groups[group], x.rows[group] = index, &study{m, applied}, &api.Fingerprint{Group: group, Applied: applied}
 	return nil
 }
 
 // fingerprints applies the log behind the checkpoints.
-func (x *past) fingerprints(data string) ([]api.Fingerprint, error) {
+func (x *past) fingerprints(dir *datadir.Dir) ([]api.Fingerprint, error) {
 	from := map[uint64]uint64{}
 	for group, s := range x.groups {
 		from[group] = s.applied
 	}
-	t := tail{data: data}
+	t := tail{fs: dir.FS(), data: dir.Path()}
 	err := t.each(from, func(r *log.Record) error {
 		if r.Index > x.at[r.Group] {
 			return nil

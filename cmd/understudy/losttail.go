@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/replication/log"
@@ -24,8 +25,9 @@ func lostTailCommand() *cobra.Command {
 	var data, into string
 	var broker *string
 	var all bool
+	var keys keyring.Source
 	cmd := verb("lost-tail", "List a former primary's unreplicated messages, or recover them into a quarantine vhost", cobra.NoArgs,
-		func(c *client, _ []string) error { return c.lostTail(data, replay{into, *broker, all}) })
+		func(c *client, _ []string) error { return c.lostTail(data, keys, replay{into, *broker, all}) })
 	cmd.Long = `Print, as JSON lines, the commands in a former primary's log that were not replicated before the
 failover. --data is the data directory of a stopped node of the former primary; --admin-url is a node of
 the new primary. A publish has its exchange, routing key, message ID, session and body (base64; for a
@@ -49,6 +51,7 @@ session (--session-expiry-max: a day by default, and a week at most).`
 	cmd.Flags().StringVar(&into, "into", "", "publish the messages to this vhost instead of printing them")
 	cmd.Flags().BoolVar(&all, "all", false, "with --into: include messages that were consumed or that the new primary has")
 	broker = amqpFlags(cmd)
+	keyFlags(cmd, &keys)
 	return cmd
 }
 
@@ -79,14 +82,14 @@ type lostVerdict struct {
 	Missing   bool     `json:"missing"`
 }
 
-func (c *client) lostTail(data string, to replay) error {
+func (c *client) lostTail(data string, keys keyring.Source, to replay) error {
 	if to.all && to.vhost == "" {
 		return usageError{errors.New("--all requires --into: the listing always has every message")}
 	}
 	if data == "" {
 		return usageError{errors.New("--data must name the data directory of a node of the former primary")}
 	}
-	folder, err := datadir.OpenUsed(nil, data, opener())
+	folder, err := datadir.OpenUsed(nil, data, opener(keys))
 	if err != nil {
 		return err
 	}
@@ -98,7 +101,7 @@ func (c *client) lostTail(data string, to replay) error {
 	if id := folder.Identity().ClusterID; id != p.Source {
 		return fmt.Errorf("%s belongs to cluster %q, but the former primary was %s: check --data", data, id, p.Source)
 	}
-	t := tail{data: data, stores: folder.Stores(), cuts: map[uint64]uint64{}}
+	t := tail{fs: folder.FS(), data: data, stores: folder.Stores(), cuts: map[uint64]uint64{}}
 	for _, g := range p.Groups {
 		t.cuts[g.Group] = g.Position.Index
 	}
@@ -123,6 +126,7 @@ func (c *client) lostTail(data string, to replay) error {
 
 // tail is what a former source's log has beyond the cuts, by group.
 type tail struct {
+	fs     vfs.FS
 	stores []string // datadir.Dir.Stores
 	data   string
 	cuts   map[uint64]uint64
@@ -138,7 +142,7 @@ func (t *tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) err
 	}
 	standing := map[uint64]map[uint64]place{}
 	entries := func(visit func(*log.Record) error) error {
-		return log.DumpAfter(vfs.Default, filepath.Join(t.data, datadir.LogDir), beyond, func(r log.Record) error {
+		return log.DumpAfter(t.fs, filepath.Join(t.data, datadir.LogDir), beyond, func(r log.Record) error {
 			if _, known := beyond[r.Group]; r.Kind != log.KindEntry || !known {
 				return nil
 			}

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"reflect"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core"
@@ -73,11 +71,11 @@ func (t *tail) outcomes() (map[tailKey]*tailOutcome, error) {
 func (t *tail) stateBefore(group, cut uint64) (*core.Machine, uint64, error) {
 	best, newest := filepath.Join(t.data, datadir.StoreDir), uint64(0)
 	for _, dir := range t.stores {
-		if at, err := store.Checkpointed(vfs.Default, dir, []uint64{group}); err == nil && newest < at[group] && at[group] <= cut {
+		if at, err := store.Checkpointed(t.fs, dir, []uint64{group}); err == nil && newest < at[group] && at[group] <= cut {
 			best, newest = dir, at[group]
 		}
 	}
-	return store.Study(vfs.Default, best, group)
+	return store.Study(t.fs, best, group)
 }
 
 // entry notes the publishes and settlements of an entry, and applies it.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
@@ -35,7 +36,7 @@ func TestTheTailHasOfEachIndexOnlyTheEntryThatStands(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	tail := tail{data: data}
+	tail := tail{fs: vfs.Default, data: data}
 	var got []string
 	err = tail.each(map[uint64]uint64{1: 2, 2: 2}, func(r *log.Record) error {
 		got = append(got, fmt.Sprintf("%d/%d term %d", r.Group, r.Index, r.Term))

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/units"
 )
 
@@ -39,7 +40,7 @@ func main() {
 	if exit := (exitError{}); errors.As(err, &exit) {
 		os.Exit(exit.code)
 	}
-	if errors.As(err, new(usageError)) {
+	if errors.As(err, new(usageError)) || errors.As(err, new(keyring.Error)) {
 		os.Exit(exitUsage)
 	}
 	os.Exit(exitFailure)
@@ -67,6 +68,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand())
 	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand(), benchCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
+	cmd.AddCommand(encryptionCommand())
 	cmd.AddCommand(versionCommand(), preStopCommand(), ctlCommand())
 	acceptCommonForms(cmd)
 	return cmd

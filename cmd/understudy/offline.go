@@ -5,16 +5,15 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -24,7 +23,9 @@ func dataFlag(cmd *cobra.Command) *string {
 }
 
 // opener is what the verbs open data folders with.
-func opener() datadir.Program { return datadir.Program{Version: version(), Level: entry.Level} }
+func opener(keys keyring.Source) datadir.Program {
+	return datadir.Program{Version: version(), Level: entry.Level, Keys: keys}
+}
 
 func dumpLogCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -32,12 +33,13 @@ func dumpLogCommand() *cobra.Command {
 		Short: "Print a stopped node's log, one record per line",
 		Args:  arguments(cobra.NoArgs),
 	}
-	data := dataFlag(cmd)
+	data, keys := dataFlag(cmd), keyring.Source{}
+	keyFlags(cmd, &keys)
 	asJSON := cmd.Flags().Bool("json", false, "print one JSON object per record, with the commands in full")
 	sums := cmd.Flags().Bool("sums", false, "print one JSON object per record, with checksums instead of commands, to compare logs")
 	only := cmd.Flags().Int64("group", -1, "print only this Raft group")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		folder, err := datadir.OpenUsed(nil, *data, opener())
+		folder, err := datadir.OpenUsed(nil, *data, opener(keys))
 		if err != nil {
 			return err
 		}
@@ -46,7 +48,7 @@ func dumpLogCommand() *cobra.Command {
 		if *only > int64(groups) {
 			return usageError{fmt.Errorf("--group: %d is out of range: this node has the Raft groups 0 to %d", *only, groups)}
 		}
-		return log.Dump(vfs.Default, filepath.Join(*data, datadir.LogDir), func(r log.Record) error {
+		return log.Dump(folder.FS(), folder.Path(datadir.LogDir), func(r log.Record) error {
 			if *only >= 0 && r.Group != uint64(*only) {
 				return nil
 			}

@@ -64,7 +64,7 @@ func keepPipedFlags(cmd *cobra.Command) (err error) {
 	p := pipes{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		names := func(suffix string) bool { return strings.HasSuffix(f.Name, suffix) }
-		if path := f.Value.String(); slices.ContainsFunc([]string{"token-file", "tls-cert", "tls-key", "-ca"}, names) {
+		if path := f.Value.String(); slices.ContainsFunc([]string{"token-file", "key-file", "tls-cert", "tls-key", "-ca"}, names) {
 			if err = errors.Join(err, p.keep(&path)); path != f.Value.String() {
 				err = errors.Join(err, f.Value.Set(path))
 			}

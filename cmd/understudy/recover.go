@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 )
@@ -26,7 +27,8 @@ node, and can keep messages that were never confirmed. Never start the other nod
 again; join them with empty data directories.`,
 		Args: arguments(cobra.NoArgs),
 	}
-	data := dataFlag(cmd)
+	data, keys := dataFlag(cmd), keyring.Source{}
+	keyFlags(cmd, &keys)
 	peer := cmd.Flags().String("peer", config.Default().Peer, "address at which other nodes will reach this one")
 	force := cmd.Flags().Bool("force-new-cluster", false, "accept the possible loss of messages")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
@@ -40,6 +42,7 @@ again; join them with empty data directories.`,
 		}
 		cfg := config.Default()
 		cfg.Data, cfg.Peer = *data, *peer
+		cfg.EncryptionKeyFile, cfg.EncryptionKeyCommand = keys.File, keys.Command
 		done := working(cmd, "replaying the log")
 		r, err := node.ForceNewCluster(cmd.Context(), node.Options{Config: cfg, Version: version(), Logger: logger, Fatal: fatal(logger)})
 		if done(); err != nil {

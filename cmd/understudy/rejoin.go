@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -29,6 +30,7 @@ type rejoin struct {
 	data, token string
 	sources     []string
 	tls         certs.Files
+	keys        keyring.Source
 	seed, json  bool
 }
 
@@ -67,6 +69,7 @@ are printed. If it is interrupted, run it again.`,
 	f.StringVar(&j.tls.Cert, "link-tls-cert", "", "client certificate (PEM)")
 	f.StringVar(&j.tls.Key, "link-tls-key", "", "private key of --link-tls-cert (PEM)")
 	f.BoolVar(&j.seed, "seed", false, "do not rewind the node; start from an initial snapshot of the new primary")
+	keyFlags(cmd, &j.keys)
 	c := &client{}
 	c.flags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -116,7 +119,7 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	if err := j.complete(next); err != nil {
 		return err
 	}
-	folder, err := datadir.OpenUsed(nil, j.data, opener()) // nobody runs on it
+	folder, err := datadir.OpenUsed(nil, j.data, opener(j.keys)) // nobody runs on it
 	if errors.Is(err, datadir.ErrNoData) {
 		return fmt.Errorf("%w (--data): a node without data needs no rejoin; start it with --link-seed", err)
 	}
@@ -128,13 +131,16 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	if r.Rewound, err = j.rewind(ctx, folder, next); errors.Is(err, standby.ErrNoRewind) {
 		r.Way, r.Reason, err = "seed", err.Error(), nil
 	}
+	if err == nil && r.Way == "rewind" {
+		err = folder.ShareKeys(next)
+	}
 	if err = errors.Join(err, folder.Close()); err != nil {
 		return fmt.Errorf("%w (nothing was changed; --seed skips the rewind)", err)
 	}
 	if r.Former, err = j.exchange(next, r.Way == "rewind"); err != nil {
 		return err
 	}
-	if err := j.keepKeys(r.Former); err != nil {
+	if err := j.keepKeys(folder, r.Former); err != nil {
 		return err
 	}
 	r.Seconds = time.Since(began).Seconds()
@@ -182,12 +188,12 @@ func hasKeys(data string) bool {
 }
 
 // keepKeys moves a paired node's keys from its old data directory into the new one.
-func (j *rejoin) keepKeys(former string) error {
+func (j *rejoin) keepKeys(folder *datadir.Dir, former string) error {
 	if !hasKeys(former) {
 		return nil
 	}
 	from := filepath.Join(former, pairing.Dir)
-	if err := errors.Join(durable.MakeDir(vfs.Default, j.data, 0o700), durable.Rename(vfs.Default, from, filepath.Join(j.data, pairing.Dir))); err != nil {
+	if err := errors.Join(durable.MakeDir(vfs.Default, j.data, 0o700), folder.ShareKeys(j.data), durable.Rename(vfs.Default, from, filepath.Join(j.data, pairing.Dir))); err != nil {
 		return fmt.Errorf("keep the node's link keys: %w; move %s into %s before you start the node", err, from, j.data)
 	}
 	return nil
@@ -217,11 +223,12 @@ func (j *rejoin) commands(id uint64, former string) []string {
 	if j.token != "" || !hasKeys(j.data) {
 		follow += " --link-token-file FILE"
 	}
+	follow += keyArguments(j.keys)
 	return []string{
 		fmt.Sprintf("understudy serve --data %s --node-id %d --link-seed %d %s", j.data, id, id, follow),
 		fmt.Sprintf("understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS %s", follow),
 		"understudy members promote N --admin-url http://ADMIN-ADDRESS",
-		fmt.Sprintf("understudy link lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY", former),
+		fmt.Sprintf("understudy link lost-tail --data %s --admin-url URL-OF-THE-NEW-PRIMARY%s", former, keyArguments(j.keys)),
 	}
 }
 

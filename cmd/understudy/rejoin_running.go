@@ -58,7 +58,7 @@ func (c *client) rejoinRunning(ctx context.Context) error {
 
 // exportLostTail implements rejoin.Export, in the format of lost-tail.
 func exportLostTail(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) error {
-	t := tail{data: former.Path(), stores: former.Stores(), cuts: cuts}
+	t := tail{fs: former.FS(), data: former.Path(), stores: former.Stores(), cuts: cuts}
 	publishes := false
 	err := t.each(cuts, func(r *log.Record) error {
 		return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error {

@@ -10,13 +10,14 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 )
 
 // formerNode is the data folder of a node of some cluster.
 func formerNode(t *testing.T) string {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
-	f, err := datadir.Open(nil, data, opener())
+	f, err := datadir.Open(nil, data, opener(keyring.Source{}))
 	if err != nil {
 		t.Fatal(err)
 	}

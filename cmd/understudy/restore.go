@@ -9,10 +9,12 @@ import (
 	"os"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -28,6 +30,9 @@ latest recovery point. "understudy backup list" shows the available times. Then 
 directory; any number of nodes can join it with empty directories. Run this command as the user that
 the node will run as.
 
+An encrypted backup needs --identity-file. With --encryption-key-file or --encryption-key-command the new
+directory is encrypted; any key will do.
+
 The original cluster is not changed. If it is still running, both serve clients: point them at one.`,
 		Args: arguments(cobra.NoArgs),
 	}
@@ -38,6 +43,8 @@ The original cluster is not changed. If it is still running, both serve clients:
 	f.StringVar(&cfg.Peer, "peer", cfg.Peer, "address at which other nodes will reach this one")
 	at := f.String("at", "", `point in time to restore, such as 2027-03-01T11:59:59Z, "2027-03-01 11:59" (local time) or "10m ago" (default: the latest)`)
 	id := f.String("backup", "", "ID of the backup to restore (default: the newest that covers --at)")
+	identities, keys := identityFlag(cmd), keyring.Source{}
+	keyFlags(cmd, &keys)
 	asJSON := f.Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var when time.Time
@@ -50,6 +57,11 @@ The original cluster is not changed. If it is still running, both serve clients:
 		if cfg.NodeID == 0 {
 			return usageError{errors.New("--node-id: must be 1 or more")}
 		}
+		ids, err := identities()
+		if err != nil {
+			return err
+		}
+		cfg.EncryptionKeyFile, cfg.EncryptionKeyCommand = keys.File, keys.Command
 		ctx, stop := interruptible(cmd)
 		defer stop()
 		p, list, err := from(ctx)
@@ -60,7 +72,13 @@ The original cluster is not changed. If it is still running, both serve clients:
 		if err != nil {
 			return fmt.Errorf("%s: %w", p, err)
 		}
-		r, err := restore(ctx, past, cfg)
+		if err := b.Unlock(ids); err != nil {
+			return usageError{err}
+		}
+		if len(b.EncryptedTo) > 0 && keys.IsZero() {
+			warn(cmd.ErrOrStderr(), []string{"the backup is encrypted, but the data directory will not be: that needs --encryption-key-file"})
+		}
+		r, err := restore(ctx, past, cfg, nil)
 		if err != nil {
 			return err
 		}
@@ -69,15 +87,14 @@ The original cluster is not changed. If it is still running, both serve clients:
 	return cmd
 }
 
-func restore(ctx context.Context, past *backup.Past, cfg config.Config) (standby.Restored, error) {
+// restore writes through fs, or without one to the operating system's files.
+func restore(ctx context.Context, past *backup.Past, cfg config.Config, fs vfs.FS) (standby.Restored, error) {
 	logger, err := telemetry.NewLogger(os.Stderr, "warn", "text")
 	if err != nil {
 		return standby.Restored{}, err
 	}
-	full := config.Default()
-	full.Data, full.NodeID, full.Peer = cfg.Data, cfg.NodeID, cfg.Peer
 	return node.Restore(ctx, node.RestoreOptions{
-		Options: node.Options{Config: full, Version: version(), Logger: logger, Fatal: fatal(logger)}, Past: past,
+		Options: node.Options{Config: cfg, FS: fs, Version: version(), Logger: logger, Fatal: fatal(logger)}, Past: past,
 	})
 }
 
@@ -97,12 +114,12 @@ func tellRestored(out io.Writer, b *backup.Backup, r standby.Restored, cfg confi
 Check the host's clock: at its first start the node expires everything that is due. Start it with its
 final addresses and certificates. It records its --peer address as long as it is the only voter:
 
-  understudy serve --data %s --node-id %d --peer %s
+  understudy serve --data %s --node-id %d --peer %s%s
 
 Join each further node with an empty data directory:
 
   understudy serve --data DIR --node-id N --join http://ADMIN-ADDRESS --peer ADDRESS
   understudy members promote N --admin-url http://ADMIN-ADDRESS
-`, cfg.Data, cfg.NodeID, cfg.Peer)
+`, cfg.Data, cfg.NodeID, cfg.Peer, keyArguments(cfg.EncryptionKeys()))
 	return err
 }

@@ -184,10 +184,10 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	if err != nil {
 		return nil, err
 	}
-	unkept := keepCrashes(fs, cfg.Data, logger)
+	var unkept error
 	n, err := node.Start(ctx, withFaults(node.Options{
 		Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
-		DrillChild: drillChild,
+		DrillChild: drillChild, Opened: func() { unkept = keepCrashes(fs, cfg.Data, logger) },
 	}))
 	if err == nil && unkept != nil { // otherwise err reports the directory's fault
 		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)

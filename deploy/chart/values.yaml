@@ -40,6 +40,10 @@ replication:
   witness: "" # for automatic failover, such as etcd://HOST:2379/mq
   witnessSecret: "" # a Secret with the witness's credentials under the key `token`
 
+# Encryption at rest. A changed Secret rotates the key without a restart.
+encryption:
+  secret: "" # an existing Secret with the output of `understudy encryption generate-key` under the key `keys`
+
 # A continuous backup. It requires tls.nodeSecret.
 backup:
   to: "" # s3://BUCKET/PATH, or /backup with a claim; empty disables the backup
@@ -47,6 +51,7 @@ backup:
   envSecret: "" # a Secret with AWS_ACCESS_KEY_ID and the other AWS variables
   claim: "" # a PersistentVolumeClaim, mounted at /backup
   keep: 4
+  encryptTo: [] # age public keys, such as [age1...]; empty leaves the backup unencrypted
 
 # More existing Secrets for the nodes, each mounted at /etc/understudy/NAME. For example, with
 # {ldap: my-secret} the settings can name /etc/understudy/ldap/password and /etc/understudy/ldap/ca.crt.

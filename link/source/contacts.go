@@ -22,6 +22,15 @@ type Contacts struct {
 	// may only read.
 	Unfenced string
 	Alerts   []wire.Alert // of the standbys' nodes, by node
+	// Plain and Encrypting name the readers by how they store the log. A standby whose nodes differ
+	// is in both.
+	Plain, Encrypting []string
+}
+
+// storage is how a reader stores the log.
+type storage struct {
+	reader    string
+	encrypted bool
 }
 
 type dated[T any] struct {
@@ -40,6 +49,7 @@ type contacts struct {
 	mu                sync.Mutex
 	refused, unfenced dated[string]
 	alerts            map[string]dated[*wire.Alert] // by node and reader
+	storages          map[storage]time.Time
 }
 
 func (c *contacts) noteRefusal(now time.Time, r *http.Request, status int) {
@@ -69,6 +79,18 @@ func (c *contacts) noteAlert(now time.Time, q *wire.Beat) {
 	}
 }
 
+func (c *contacts) noteStorage(now time.Time, q *wire.Beat) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.storages == nil {
+		c.storages = map[storage]time.Time{}
+	}
+	maps.DeleteFunc(c.storages, func(_ storage, at time.Time) bool { return now.Sub(at) > contactLasts })
+	if len(c.storages) < 2*readersMax && len(q.Positions) > 0 {
+		c.storages[storage{q.Reader, q.Encrypted}] = now
+	}
+}
+
 func (c *contacts) at(now time.Time) Contacts {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,6 +100,17 @@ func (c *contacts) at(now time.Time) Contacts {
 			all.Alerts = append(all.Alerts, *a)
 		}
 	}
+	for s, at := range c.storages {
+		switch {
+		case now.Sub(at) > contactLasts:
+		case s.encrypted:
+			all.Encrypting = append(all.Encrypting, s.reader)
+		default:
+			all.Plain = append(all.Plain, s.reader)
+		}
+	}
+	slices.Sort(all.Plain)
+	slices.Sort(all.Encrypting)
 	return all
 }
 

@@ -186,6 +186,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	} else if q.Cluster == "" || q.Cluster == id.Cluster {
 		s.note(q.Reader, q.Standby, q.Level, q.Positions)
 		s.contacts.noteAlert(time.Now(), &q)
+		s.contacts.noteStorage(time.Now(), &q)
 		proven = s.prove(r.Context(), q)
 	}
 	a := wire.BeatAnswer{Cluster: id.Cluster, Generation: id.Generation, Node: s.o.Node, Role: id.Role, Fenced: id.Fenced, Hold: s.o.Notes.Held(q.Reader),

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -36,12 +37,13 @@ type Exporter interface {
 	Export(ctx context.Context) (*replication.Export, error)
 }
 
-// Seeds are snapshots of the whole cluster that wait for their standbys, as files of this node. They are not synced, and past the
-// node's vfs.FS: no start takes them up, and a standby whose download a power cut broke off begins with another seed.
+// Seeds are snapshots of the whole cluster that wait for their standbys, as files of this node. They are not synced: no start
+// takes them up, and a standby whose download a power cut broke off begins with another seed.
 type Seeds struct {
 	// Room says why there is no room for another seed on this node's disk, nil if there is. Nil is not asked.
 	Room func() error
 
+	fs     vfs.FS
 	dir    string
 	groups map[uint64]Exporter
 	logger *slog.Logger
@@ -62,10 +64,15 @@ type spool struct {
 
 // OpenSeeds makes the place for snapshots at dir; what an earlier process left there goes.
 func OpenSeeds(dir string, groups map[uint64]Exporter, logger *slog.Logger) (*Seeds, error) {
-	if err := os.RemoveAll(dir); err != nil {
+	return OpenSeedsOn(vfs.Default, dir, groups, logger)
+}
+
+// OpenSeedsOn is OpenSeeds on the file system of a data directory, which may encrypt the files.
+func OpenSeedsOn(fs vfs.FS, dir string, groups map[uint64]Exporter, logger *slog.Logger) (*Seeds, error) {
+	if err := fs.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("directory of initial snapshots: %w", err)
 	}
-	return &Seeds{dir: dir, groups: groups, logger: logger, now: time.Now, seeds: map[string]*spool{}}, nil
+	return &Seeds{fs: fs, dir: dir, groups: groups, logger: logger, now: time.Now, seeds: map[string]*spool{}}, nil
 }
 
 var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again in 10 minutes, or use another node")
@@ -99,7 +106,7 @@ func (s *Seeds) expire() {
 		}
 		if p.err != nil || s.now().Sub(p.used) > seedIdle {
 			delete(s.seeds, reader)
-			_ = os.RemoveAll(p.dir)
+			_ = s.fs.RemoveAll(p.dir)
 		}
 	}
 }
@@ -124,7 +131,7 @@ func (s *Seeds) make(p *spool) {
 			return
 		}
 	}
-	if p.err = os.MkdirAll(p.dir, 0o700); p.err != nil {
+	if p.err = s.fs.MkdirAll(p.dir, 0o700); p.err != nil {
 		return
 	}
 	for _, g := range slices.Sorted(maps.Keys(s.groups)) {
@@ -145,19 +152,19 @@ func (s *Seeds) write(p *spool, group uint64) (f wire.SeedFile, err error) {
 		return f, err
 	}
 	defer func() { err = errors.Join(err, cut.Close()) }()
-	out, err := os.Create(filepath.Join(p.dir, strconv.FormatUint(group, 10)))
+	out, err := s.fs.Create(filepath.Join(p.dir, strconv.FormatUint(group, 10)), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return f, err
 	}
 	sum := sha256.New()
-	f.Bytes, err = cut.WriteTo(io.MultiWriter(out, sum))
+	f.Bytes, err = cut.WriteTo(io.MultiWriter(sum, out))
 	f.Position = wire.Position{Group: group, Position: entry.Position{Index: cut.Index(), Term: cut.Term(), Hash: cut.Hash}}
 	f.Stamp, f.Fingerprint, f.SHA256 = cut.Stamp, cut.Fingerprint, hex.EncodeToString(sum.Sum(nil))
 	return f, errors.Join(err, out.Close())
 }
 
 // open finds a file of a seed that is ready.
-func (s *Seeds) open(id, group string) (*os.File, error) {
+func (s *Seeds) open(id, group string) (vfs.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.seeds {
@@ -169,7 +176,7 @@ func (s *Seeds) open(id, group string) (*os.File, error) {
 		if err != nil || s.groups[g] == nil {
 			return nil, os.ErrNotExist
 		}
-		return os.Open(filepath.Join(p.dir, strconv.FormatUint(g, 10)))
+		return s.fs.Open(filepath.Join(p.dir, strconv.FormatUint(g, 10)))
 	}
 	return nil, os.ErrNotExist
 }
@@ -239,6 +246,11 @@ func (s *Server) seedFile(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		s.refuse(w, r, http.StatusServiceUnavailable, "this node cannot read that initial snapshot")
+		return
+	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	http.ServeContent(w, r, "", time.Time{}, f)
+	http.ServeContent(w, r, "", time.Time{}, io.NewSectionReader(f, 0, info.Size()))
 }

@@ -69,6 +69,8 @@ type Beat struct {
 	Done bool `json:"done,omitempty"`
 	// Restorable is the moment (Unix ms) up to which a whole backup of Cluster can be restored.
 	Restorable int64 `json:"restorable,omitempty"`
+	// Encrypted says that the reader encrypts what it stores.
+	Encrypted bool `json:"encrypted,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
 	// Failover is the note of automatic failover, which this package does not interpret.

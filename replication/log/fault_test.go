@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/understudy-mq/understudy/cmd/pagecache"
@@ -47,6 +48,7 @@ type walkRig struct {
 	t    *testing.T
 	name string
 	disk *pagecache.Disk
+	wrap func(vfs.FS) vfs.FS // for each process
 	log  *Log
 	full chan error
 	dead chan error
@@ -57,7 +59,7 @@ type walkRig struct {
 // start is a process's: the log is opened, and whatever it shows others may be told.
 func (r *walkRig) start() error {
 	r.full, r.dead = make(chan error, 100), make(chan error, 1)
-	o := testOptions(r.t, r.disk)
+	o := testOptions(r.t, r.wrap(r.disk))
 	o.TailBytes = 1
 	o.Fatal = func(err error) { r.dead <- err }
 	o.Full = func(err error) { r.full <- err }
@@ -205,10 +207,10 @@ func failOnce(kind errorfs.OpKind, n int64, err error) (f func(errorfs.Op) error
 	}, failed
 }
 
-func countCalls(t *testing.T) map[errorfs.OpKind]int64 {
+func countCalls(t *testing.T, wrap func(vfs.FS) vfs.FS) map[errorfs.OpKind]int64 {
 	var mu sync.Mutex
 	calls := map[errorfs.OpKind]int64{}
-	r := &walkRig{t: t, name: "no fault", disk: pagecache.New(1)}
+	r := &walkRig{t: t, name: "no fault", disk: pagecache.New(1), wrap: wrap}
 	r.disk.FailWith(func(op errorfs.Op) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -224,16 +226,21 @@ func countCalls(t *testing.T) map[errorfs.OpKind]int64 {
 }
 
 func TestNoFailedCallTakesBackWhatTheLogHasSaid(t *testing.T) {
+	failEachCall(t, len(ways[errorfs.OpCreate]), func() func(vfs.FS) vfs.FS { return func(fs vfs.FS) vfs.FS { return fs } })
+}
+
+// failEachCall fails each call in its first few ways. newWrap returns the file system of one case.
+func failEachCall(t *testing.T, few int, newWrap func() func(vfs.FS) vfs.FS) {
 	cases, calls := 0, int64(0)
-	counted := countCalls(t)
+	counted := countCalls(t, newWrap())
 	for _, kind := range slices.Sorted(maps.Keys(counted)) {
 		if ways[kind] == nil {
 			t.Errorf("calls of kind %d are made, and no way is known for them to fail", kind)
 		}
 		calls += counted[kind]
 		for n := range counted[kind] {
-			for i, err := range ways[kind] {
-				r := &walkRig{t: t, disk: pagecache.New(uint64(n))}
+			for i, err := range ways[kind][:min(few, len(ways[kind]))] {
+				r := &walkRig{t: t, disk: pagecache.New(uint64(n)), wrap: newWrap()}
 				r.name = fmt.Sprintf("call %d of kind %d fails with %v", n+1, kind, err)
 				r.disk.Keep = 50 * (i % 2)
 				f, failed := failOnce(kind, n+1, err)

@@ -36,6 +36,7 @@ func (l *Log) keepSpare() {
 			now := l.stats.bytes.Load()
 			l.fitSpares(int64(now - written))
 			written = now
+			l.followKey()
 			if l.isWaiting() {
 				l.refill()
 			}

@@ -136,7 +136,7 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 	name := l.sparePath(l.spareNext)
 	f, err := l.o.FS.Create(name, category)
 	if err == nil {
-		if err = reserve(f, size); err == nil {
+		if err = allocate(f, size); err == nil {
 			err = f.Sync()
 		}
 		if err == nil {
@@ -239,7 +239,7 @@ func (l *Log) remove(s *segment) error {
 func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
-	again := s.own && s.end <= l.o.SegmentBytes && len(l.spares) < sparesMax+l.surplus
+	again := s.own && s.end <= l.o.SegmentBytes && len(l.spares) < sparesMax+l.surplus && !stale(s.file)
 	if again {
 		l.spareNext++
 		err = l.o.FS.Rename(l.segmentPath(s.id), l.sparePath(l.spareNext))

@@ -7,6 +7,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
 // Every confirm waits for one write and one sync. On the real file system both may bypass vfs. Any
@@ -17,6 +19,9 @@ const piecesMax = 1024
 
 // writeAt writes pieces consecutively, and consumes the list.
 func writeAt(fs vfs.FS, f vfs.File, pieces [][]byte, offset int64) error {
+	if f, ok := f.(*atrest.File); ok {
+		return f.WritePieces(pieces, offset)
+	}
 	if fs != vfs.Default {
 		_, err := f.WriteAt(bytes.Join(pieces, nil), offset)
 		return err
@@ -49,6 +54,9 @@ func writeAll(pieces [][]byte, offset int64, write func([][]byte, int64) (int, e
 
 // syncData makes a file's data durable. With handOver, it releases the processor meanwhile.
 func syncData(fs vfs.FS, f vfs.File, handOver bool) error {
+	if f, ok := f.(*atrest.File); ok {
+		return f.SyncWith(func(raw vfs.File) error { return syncData(fs.Unwrap(), raw, handOver) })
+	}
 	if fs != vfs.Default || !handOver {
 		return f.SyncData()
 	}

@@ -28,6 +28,7 @@ type op struct {
 	bytes    int // approximate size of the entries' records
 	sync     bool
 	wake     bool // false if the op may wait for another
+	rekey    bool // without a group: leave the segment if its encryption key is outdated
 	done     func()
 	result   chan<- error // of a flush
 }
@@ -162,6 +163,9 @@ func (w *writer) markDurable(ops []op) {
 // encode appends an op's records to the buffer, and starts a new segment if the current one is
 // full.
 func (w *writer) encode(o *op) error {
+	if o.rekey {
+		return w.rekey()
+	}
 	if o.group == nil {
 		return nil
 	}
@@ -315,6 +319,7 @@ func (w *writer) end() error {
 	w.log.segmentsMu.Lock()
 	w.current.chain = w.chain
 	w.log.segmentsMu.Unlock()
+	defer complete(w.current.file)
 	return w.sync()
 }
 
@@ -330,6 +335,7 @@ func (w *writer) begin(s spare) error {
 		}
 	}
 	b := h.encode()
+	recycle(s.file)
 	if err := w.log.patiently("writing the header of", h.id, func() error {
 		_, err := s.file.WriteAt(b, 0)
 		return err

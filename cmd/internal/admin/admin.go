@@ -77,6 +77,7 @@ type Options struct {
 	Rejoins     Rejoins
 	Pairing     Pairing
 	Drills      Drills
+	Encryption  Encryption
 	Messages    Messages
 	Definitions Definitions
 	Bridges     Bridges
@@ -109,7 +110,7 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	secured, open, debug := h.authenticated(h.replicated(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes()))), h.openRoutes(), loopbackOnly(profiles())
+	secured, open, debug := h.authenticated(h.replicated(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()))), h.openRoutes(), loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case path == loginPath:

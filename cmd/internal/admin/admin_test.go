@@ -170,6 +170,9 @@ func (f *fake) called(format string, args ...any) error {
 func (f *fake) Upgrade(context.Context) api.Upgrade { return api.Upgrade{} }
 func (f *fake) FinishUpgrade(context.Context) error { return f.called("finishes the upgrade") }
 
+func (f *fake) Encryption(context.Context) api.Encryption           { return api.Encryption{} }
+func (f *fake) BeginRewrite(context.Context, string) api.Encryption { return api.Encryption{} }
+
 func (f *fake) MayUse(string, string, string) []string { return []string{"read"} }
 func (f *fake) MayEnter(_, vhost string) bool          { return vhost == f.vhost }
 func (f *fake) Users() []api.User {
@@ -222,7 +225,7 @@ func (f *fake) login(user, password string, peer net.Addr) (api.Whoami, error) {
 
 func (f *fake) handler() *Handler {
 	return New(Options{
-		State: f, Cluster: f, Connections: f, Accounts: f, Policies: f, Objects: f, Vhosts: f, Messages: f, Definitions: f, Bridges: f, Sessions: f, Upgrades: f, Login: f.login, Logins: f, Nobody: f.nobody, Health: f,
+		State: f, Cluster: f, Connections: f, Accounts: f, Policies: f, Objects: f, Vhosts: f, Messages: f, Definitions: f, Bridges: f, Sessions: f, Upgrades: f, Encryption: f, Login: f.login, Logins: f, Nobody: f.nobody, Health: f,
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "metrics") }),
 		Version: "v", Logger: slog.New(slog.DiscardHandler),
 	})

@@ -32,6 +32,8 @@ var told = map[string]string{
 	"/api/status":                       "the [verdict](monitoring.md): role, quorum, node states, replication lag and problems",
 	"/api/upgrade":                      "each node's version, and the deadline for a downgrade",
 	"/api/link/rejoin":                  "makes the former primary a standby, and reports how far it is",
+	"/api/encryption":                   "each member's encrypted and plain bytes, and its keys' ids",
+	"/api/encryption/rewrite":           "starts the rewrite of outdated files on every member",
 	"/api/upgrade/finish":               "finalizes the upgrade",
 	"/api/sessions":                     "named sessions",
 	"/api/sessions/{vhost}":             "a vhost's named sessions",
@@ -98,7 +100,7 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 	h.o.Link = nil // a route that is let in to it shows by what it says
 	open := h.openRoutes()
 	own, known := map[string][]route{}, map[string][]route{}
-	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes()) {
+	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()) {
 		switch {
 		case strings.HasPrefix(r.path, "/static/"): // what the web page consists of
 		case inRabbitMQ(t, r.path):
@@ -182,7 +184,7 @@ var (
 
 func TestTheManualInventsNoRoute(t *testing.T) {
 	h := (&fake{}).handler()
-	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), referenceRoutes(t))
+	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes(), referenceRoutes(t))
 	for page, text := range manual.Pages(t) {
 		for _, m := range routeInText.FindAllStringSubmatch(text, -1) {
 			segments, _ := segmentsOf(variable.ReplaceAllString(placeholder.ReplaceAllString(m[1], "/x"), "x"))

@@ -81,6 +81,8 @@ func TestTagsSayWhatACallerMayDo(t *testing.T) {
 		{"GET", "/api/upgrade", []string{api.TagMonitoring}},
 		{"POST", "/api/link/rejoin", nil},
 		{"POST", "/api/upgrade/finish", nil},
+		{"GET", "/api/encryption", []string{api.TagMonitoring}},
+		{"POST", "/api/encryption/rewrite", nil},
 		{"GET", "/api/users", nil},
 		{"GET", "/api/permissions", nil},
 		{"DELETE", "/api/users/idle", nil},

@@ -225,7 +225,7 @@ func (l *Log) write(lines []byte) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	if l.file == nil { // a sync, or making room, has failed
+	if l.file == nil { // a write, a sync or a rotation has failed
 		if err := l.open(); err != nil {
 			return err
 		}
@@ -239,17 +239,22 @@ func (l *Log) write(lines []byte) error {
 			continue
 		}
 		if _, err := l.file.WriteAt(lines[:n], l.size); err != nil {
-			return err
+			return l.abandon(err) // an encrypted file cannot be written at the same offset again
 		}
 		l.size += int64(n)
 		lines = lines[n:]
 	}
 	if err := l.file.Sync(); err != nil {
-		err = errors.Join(err, l.file.Close())
-		l.file = nil
-		return err
+		return l.abandon(err)
 	}
 	return nil
+}
+
+// abandon closes the file after an error, so that the next write renews it.
+func (l *Log) abandon(err error) error {
+	err = errors.Join(err, l.file.Close())
+	l.file = nil
+	return err
 }
 
 // fitting is how many bytes of whole lines the current file has room for; an empty one takes a line of any length.

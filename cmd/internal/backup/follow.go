@@ -191,7 +191,7 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 		return nil, err
 	}
 	for _, b := range slices.Backward(list) {
-		if b.State != Whole || b.Cluster != cluster || r.old(b.Began) {
+		if b.State != Whole || b.Cluster != cluster || r.old(b.Began) || !slices.Equal(b.EncryptedTo, r.o.EncryptTo.names) {
 			continue
 		}
 		h, err := b.end(ctx)

@@ -18,8 +18,12 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// format is the form of a backup that this code writes and the newest that it reads.
-const format = 1
+// format is the newest form of a backup that this code reads. It writes that only with encryption.
+const (
+	format          = formatEncrypted
+	formatPlain     = 1
+	formatEncrypted = 2
+)
 
 // Bounds of what is read into memory.
 const (
@@ -35,6 +39,8 @@ type manifest struct {
 	// Former is the cluster in whose place the source was promoted.
 	Former string    `json:"former,omitempty"`
 	Seed   wire.Seed `json:"seed"` // as the source told of it
+	// Encryption is nil in a plain backup.
+	Encryption *encryption `json:"encryption,omitempty"`
 }
 
 // pieceHead begins a piece of log, in a line of JSON. The groups' entries follow, each group's as an answer of the link (wire.Writer).

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -41,11 +43,15 @@ type Backup struct {
 	State State     `json:"state"`
 	// Fault says more of a State that is not Whole.
 	Fault string `json:"trouble,omitempty"`
+	// EncryptedTo are the public keys of an encrypted backup.
+	EncryptedTo []string `json:"encrypted_to,omitempty"`
 
 	in       Place
 	manifest manifest
 	seeds    []File
 	pieces   []pieceFile
+
+	identities []age.Identity // set by Unlock
 }
 
 // place is where the backup stands among others: by its source's clock, as far as that is known.
@@ -134,7 +140,7 @@ func (b *Backup) read(ctx context.Context, name string, bytesMax int64) ([]byte,
 // validate says what the backup is good for.
 func (b *Backup) validate() {
 	m := &b.manifest
-	b.Cluster, b.Version = m.Seed.Cluster, m.Version
+	b.Cluster, b.Version, b.EncryptedTo = m.Seed.Cluster, m.Version, m.recipients()
 	switch {
 	case b.State == Damaged:
 		return
@@ -144,6 +150,9 @@ func (b *Backup) validate() {
 	case m.Format > format:
 		b.State = Newer
 		b.Fault = fmt.Sprintf("it was written by %s (format %d); this version reads up to %d: use %s or later", m.Version, m.Format, format, m.Version)
+		return
+	case m.Encryption != nil && len(m.Encryption.Snapshots) != len(m.Seed.Files):
+		b.State, b.Fault = Damaged, "its manifest does not list its encrypted snapshots"
 		return
 	}
 	b.State, b.From = Whole, time.UnixMilli(m.from()).UTC()
@@ -184,7 +193,7 @@ func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 func (t *taking) describe() *Backup {
 	return &Backup{
 		ID: t.id, Cluster: t.m.Seed.Cluster, Version: t.m.Version, Began: time.UnixMilli(t.m.Began).UTC(), From: time.UnixMilli(t.m.from()).UTC(),
-		Until: t.until.UTC(), Bytes: t.bytes, Files: t.number + len(t.m.Seed.Files) + 1,
+		Until: t.until.UTC(), Bytes: t.bytes, Files: t.number + len(t.m.Seed.Files) + 1, EncryptedTo: t.m.recipients(),
 	}
 }
 

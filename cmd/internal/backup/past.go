@@ -105,6 +105,9 @@ func (p *Past) Seed() wire.Seed { return p.b.manifest.Seed }
 
 // Fetch implements standby.Past.
 func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
+	if p.b.Locked() {
+		return p.b.errLocked()
+	}
 	if err := fs.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -120,7 +123,7 @@ func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
 	return nil
 }
 
-// snapshot copies a group's snapshot. Errors: damaged, among others.
+// snapshot copies a group's snapshot, or the ciphertext of a locked one. Errors: damaged, among others.
 func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 	name, f := snapshotName(b.ID, i), b.manifest.Seed.Files[i]
 	in, err := b.in.Open(ctx, name)
@@ -131,12 +134,18 @@ func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 		return err
 	}
 	defer in.Close()
+	from, want := io.Reader(reading{ctx, in}), stored{f.Bytes, f.SHA256}
+	if e := b.manifest.Encryption; b.Locked() {
+		want = e.Snapshots[i]
+	} else if e != nil {
+		from = &decrypter{name: name, keys: b.identities, from: from}
+	}
 	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(to, sum), reading{ctx, in})
+	n, err := io.Copy(io.MultiWriter(sum, to), from)
 	if err != nil {
 		return err
 	}
-	if n != f.Bytes || hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
+	if n != want.Bytes || hex.EncodeToString(sum.Sum(nil)) != want.SHA256 {
 		return damaged{name, "the file is corrupt"}
 	}
 	return nil

@@ -18,6 +18,7 @@ type fetched struct {
 }
 
 // readPieces yields the contents of pieces in order, while it fetches the following ones in parallel.
+// Those of a locked backup stay encrypted.
 func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[pieceFile, fetched] {
 	return func(yield func(pieceFile, fetched) bool) {
 		var fetching sync.WaitGroup
@@ -35,6 +36,9 @@ func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[p
 				ahead, bytes = append(ahead, done), bytes+next.Bytes
 				fetching.Go(func() {
 					text, err := b.read(ctx, next.Name, pieceBytesMax)
+					if err == nil && !b.Locked() {
+						text, err = b.decryptPiece(next.Name, text)
+					}
 					done <- fetched{text, err}
 				})
 			}

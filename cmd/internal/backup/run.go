@@ -18,6 +18,7 @@ type RunOptions struct {
 	TokenFile string
 	TLS       *tls.Config // nil is plain
 	To        Place
+	EncryptTo Recipients
 	Follow    bool
 	Keep      int // whole backups that are kept; 0 keeps all
 	Version   string
@@ -102,6 +103,7 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 func (r *run) taking(id string) *taking {
 	t := &taking{o: &r.o, id: id, tap: link.NewTap(id, r.o.TokenFile, r.o.TLS)}
 	t.watch = newWatch(t.tap, r.o.Sources)
+	t.watch.encrypted = len(r.o.EncryptTo.keys) > 0
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); t.watch.run(ctx) }()

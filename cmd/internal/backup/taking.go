@@ -64,7 +64,10 @@ func (t *taking) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.m = manifest{Format: format, Version: t.o.Version, Began: time.Now().UnixMilli(), Former: source.Former}
+	t.m = manifest{Format: formatPlain, Version: t.o.Version, Began: time.Now().UnixMilli(), Former: source.Former}
+	if names := t.o.EncryptTo.names; len(names) > 0 {
+		t.m.Format, t.m.Encryption = formatEncrypted, &encryption{Recipients: names}
+	}
 	at, _ := t.watch.serving(source.Cluster)
 	for i, a := range at {
 		if t.m.Seed, err = t.tap.Seed(ctx, t.o.Sources[a]); err == nil {
@@ -148,7 +151,7 @@ func (t *taking) snapshot(ctx context.Context, address string, i int, progress f
 		came <- err
 		_ = in.CloseWithError(err)
 	}()
-	err := t.o.To.Put(ctx, snapshotName(t.id, i), out, f.Bytes)
+	err := t.putSnapshot(ctx, snapshotName(t.id, i), out, f.Bytes)
 	_ = out.CloseWithError(err)
 	cancel()
 	if err != nil {
@@ -242,6 +245,9 @@ func (t *taking) write(ctx context.Context) error {
 		t.until = latest(c, time.UnixMilli(t.newest))
 	}
 	b, err := t.piece.encode(&t.m, t.at)
+	if err == nil {
+		b, err = t.o.EncryptTo.encryptPiece(b)
+	}
 	if err != nil {
 		return err
 	}

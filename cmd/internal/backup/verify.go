@@ -16,6 +16,7 @@ type Fault struct {
 }
 
 // Verify reads all that a backup has, and compares it with what was written; it answers the faults. Errors: the place cannot be read.
+// Of a locked backup it checks the ciphertext.
 func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (faults []Fault, err error) {
 	note := func(err error) error {
 		var d damaged
@@ -36,6 +37,15 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 		if err := note(b.snapshot(ctx, i, m)); err != nil {
 			return faults, fmt.Errorf("%s: %w", snapshotName(b.ID, i), err)
 		}
+	}
+	if b.Locked() {
+		for x, read := range b.readPieces(ctx, b.pieces) {
+			if err := note(read.err); err != nil {
+				return faults, fmt.Errorf("%s: %w", x.Name, err)
+			}
+			_, _ = m.Write(read.text)
+		}
+		return faults, nil
 	}
 	known := len(faults)
 	err = note(b.log(ctx, func(pieceFile) bool { return true }, func(uint64, wire.Item) error { return nil }, m))

@@ -24,6 +24,7 @@ const (
 type watch struct {
 	tap       *link.Tap
 	addresses []string
+	encrypted bool // the backup is
 	now       func() time.Time
 
 	mu      sync.Mutex
@@ -68,7 +69,7 @@ func (w *watch) run(ctx context.Context) {
 }
 
 func (w *watch) beat(ctx context.Context, i int) {
-	var b wire.Beat
+	b := wire.Beat{Encrypted: w.encrypted}
 	w.mu.Lock()
 	if n := w.nodes[i]; n.Backups && n.Cluster == w.cluster && len(w.kept) > 0 {
 		b.Cluster, b.Positions, b.Restorable = w.cluster, w.kept, w.until

@@ -85,6 +85,9 @@ type Config struct {
 	WitnessTLSKey    string `yaml:"witness-tls-key" as:"path"`
 	WitnessTLSCA     string `yaml:"witness-tls-ca" as:"path"`
 
+	EncryptionKeyFile    string `yaml:"encryption-key-file" as:"path"`
+	EncryptionKeyCommand string `yaml:"encryption-key-command"`
+
 	DefaultUser     string `yaml:"default-user"`
 	DefaultPass     string `yaml:"default-pass"` // "" is none, which only guest may have
 	DefaultPassFile string `yaml:"default-pass-file" as:"path"`
@@ -208,6 +211,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.WitnessTLSCert, "witness-tls-cert", c.WitnessTLSCert, "client certificate for the witness (PEM)")
 	f.StringVar(&c.WitnessTLSKey, "witness-tls-key", c.WitnessTLSKey, "private key of --witness-tls-cert (PEM)")
 	f.StringVar(&c.WitnessTLSCA, "witness-tls-ca", c.WitnessTLSCA, "CA that verifies the witness (PEM; default: the system's CAs)")
+	f.StringVar(&c.EncryptionKeyFile, "encryption-key-file", c.EncryptionKeyFile, "file with the keys that encrypt the data directory, one per line, the current one first (reloaded when it changes)")
+	f.StringVar(&c.EncryptionKeyCommand, keyCommandKey, c.EncryptionKeyCommand, "shell command that prints those keys instead, as from Vault or a KMS (run at the start, and every minute)")
 	f.StringVar(&c.DefaultUser, "default-user", c.DefaultUser, "administrator created with a new cluster; any name but guest requires a password")
 	f.StringVar(&c.DefaultPass, passKey, c.DefaultPass, "password of --default-user; as a flag it is visible to other users of this host (default: guest for guest)")
 	f.StringVar(&c.DefaultPassFile, "default-pass-file", c.DefaultPassFile, "file with the password of --default-user")
@@ -237,7 +242,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 // Files returns the settings that name files to read.
 func (c *Config) Files() []*string {
 	return []*string{
-		&c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey, &c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
+		&c.EncryptionKeyFile, &c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey, &c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
 		&c.PairFile,

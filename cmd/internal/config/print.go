@@ -21,8 +21,8 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 		switch {
 		case key.Value == passKey && c.DefaultPass == "":
 			continue
-		case key.Value == passKey && !secrets:
-			note = "# " + passKey + " is set but hidden: --show-secrets prints it"
+		case !secrets && (key.Value == passKey || key.Value == keyCommandKey && value.Value != ""):
+			note = "# " + key.Value + " is set but hidden: --show-secrets prints it"
 			continue
 		case !secrets:
 			value.Value = safetext.Redact(value.Value)

@@ -57,6 +57,7 @@ func (c Config) faults() (f Faults) {
 	c.checkLink(&f)
 	c.checkLimits(&f)
 	c.checkTracing(&f)
+	c.checkEncryption(&f)
 	return f
 }
 

@@ -88,5 +88,10 @@ func (d *Dir) discard(name string) error {
 
 // OpenAside opens a subdirectory that SetAside has filled.
 func (d *Dir) OpenAside(subdirectory string) (*Dir, error) {
-	return OpenUsed(d.fs, d.Path(subdirectory), d.program)
+	aside := d.At(d.Path(subdirectory))
+	if _, err := d.fs.Stat(aside.Path(IdentityFile)); err != nil {
+		return nil, fmt.Errorf("%s is %w", aside.path, ErrNoData)
+	}
+	aside.program = d.program
+	return aside.open(func() error { return nil }) // it has this directory's file system
 }

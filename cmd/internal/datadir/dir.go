@@ -12,11 +12,16 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
+	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// Format is the layout that this version writes, and the newest that it reads.
-const Format = 1
+// The layouts that this version reads and writes. Older versions refuse FormatEncrypted.
+const (
+	Format          = 1
+	FormatEncrypted = 2
+)
 
 // FileBytesMax limits ReadFile. No file that a node writes with Replace is longer.
 const FileBytesMax = 64 << 20
@@ -46,22 +51,38 @@ type Identity struct {
 	Made string `json:"made,omitempty"`
 }
 
-// Program is the binary that opens a directory: its version, and the feature level that it reads.
+// Program is the process that opens a directory: its version, the feature level that it reads, and
+// its master keys.
 type Program struct {
 	Version string
 	Level   uint64
+	Keys    keyring.Source
 }
 
 // Dir is a locked data directory.
 type Dir struct {
-	fs        vfs.FS
+	fs        vfs.FS     // crypt, or else raw
+	raw       vfs.FS     // without encryption
+	crypt     *atrest.FS // nil unless keys are configured
 	path      string
 	lock      *os.File
 	program   Program
 	fresh     bool // there was no identity
 	listening bool // it has a socket
-	changing  sync.Mutex
-	identity  Identity
+
+	changing      sync.Mutex // guards the following fields
+	identity      Identity
+	masters       keyring.Masters
+	ring          keyring.Ring
+	ringUncertain bool // the file may differ from ring, after a failed write
+	staleKeyring  bool // the file cannot be opened, and nothing needs it
+}
+
+func newDir(fs vfs.FS, path string, by Program) *Dir {
+	if fs == nil {
+		fs = vfs.Default
+	}
+	return &Dir{fs: fs, raw: fs, path: path, program: by}
 }
 
 // ErrNoData is returned for a directory that no node has used.
@@ -83,13 +104,28 @@ func OpenUsed(fs vfs.FS, path string, by Program) (*Dir, error) {
 
 // Open creates the directory if necessary, locks it and reads its identity. A fresh directory has
 // no identity until Claim. A nil fs is the operating system's. Errors: in use by another process;
-// written by a newer version; damaged.
+// written by a newer version; damaged; keyring.Error.
 func Open(fs vfs.FS, path string, by Program) (*Dir, error) {
-	d, err := lockDir(fs, path, by)
-	if err != nil {
+	d := newDir(fs, path, by)
+	if err := d.loadMasters(); err != nil {
 		return nil, err
 	}
-	if err := d.read(); err != nil {
+	return d.open(d.unlock)
+}
+
+// open locks and reads the directory. unlock sets up its file system.
+func (d *Dir) open(unlock func() error) (*Dir, error) {
+	if err := d.lockDir(); err != nil {
+		return nil, err
+	}
+	err := d.read()
+	if err == nil {
+		err = unlock()
+	}
+	if err == nil && !d.fresh {
+		err = d.readable()
+	}
+	if err != nil {
 		_ = d.Close()
 		return nil, err
 	}
@@ -97,25 +133,24 @@ func Open(fs vfs.FS, path string, by Program) (*Dir, error) {
 }
 
 // lockDir creates the directory if necessary and locks it.
-func lockDir(fs vfs.FS, path string, by Program) (*Dir, error) {
-	if fs == nil {
-		fs = vfs.Default
-	}
-	if err := durable.MakeDir(fs, path, 0o755); err != nil {
-		return nil, unusable(path, err)
+func (d *Dir) lockDir() error {
+	path := d.path
+	if err := durable.MakeDir(d.raw, path, 0o755); err != nil {
+		return unusable(path, err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
-		return nil, unusable(path, err)
+		return unusable(path, err)
 	}
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = lock.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data directory %s is in use by another process: stop it, or give this process its own --data", path)
+			return fmt.Errorf("data directory %s is in use by another process: stop it, or give this process its own --data", path)
 		}
-		return nil, fmt.Errorf("lock data directory %s: %w", path, err)
+		return fmt.Errorf("lock data directory %s: %w", path, err)
 	}
-	return &Dir{fs: fs, path: path, lock: lock, program: by}, nil
+	d.lock = lock
+	return nil
 }
 
 // unusable adds the remedy to an error of the file system.
@@ -145,7 +180,7 @@ func (d *Dir) read() error {
 	if d.identity.Format < 1 {
 		return fmt.Errorf("%s is damaged: it names no format; restore it, or replace this member with an empty --data", name)
 	}
-	return d.readable()
+	return d.identityReadable()
 }
 
 // refuseForeign refuses a log or a store without an identity: a second node could vote with them.
@@ -173,6 +208,9 @@ func (d *Dir) Fresh() bool { return d.fresh }
 func (d *Dir) Claim(want Identity) error {
 	if d.fresh {
 		want.Format, want.Version, want.Made = Format, d.program.Version, d.program.Version
+		if !d.ring.IsZero() {
+			want.Format = FormatEncrypted
+		}
 		return d.write(want)
 	}
 	if d.identity.NodeID != want.NodeID {
@@ -232,7 +270,7 @@ func (d *Dir) write(next Identity) error {
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if err := d.Replace(IdentityFile, append(b, '\n')); err != nil {
+	if err := durable.Replace(d.raw, d.Path(IdentityFile), append(b, '\n')); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
 	d.identity, d.fresh = next, false
@@ -270,7 +308,7 @@ func (d *Dir) FS() vfs.FS { return d.fs }
 func (d *Dir) Path(name ...string) string { return filepath.Join(d.path, filepath.Join(name...)) }
 
 // At returns another directory on the same file system, without a lock or an identity.
-func (d *Dir) At(path string) *Dir { return &Dir{fs: d.fs, path: path} }
+func (d *Dir) At(path string) *Dir { return &Dir{fs: d.fs, raw: d.raw, path: path} }
 
 // Stores returns the directories that contain states: the store and its images.
 func (d *Dir) Stores() []string {

@@ -156,7 +156,7 @@ func TestAFolderThatCannotBeWrittenIsNamedWithWhatHelps(t *testing.T) {
 func TestAFolderTellsWhichVersionBeganOnItLast(t *testing.T) {
 	path := claimed(t, "")
 	for _, version := range []string{"0.4.0", "0.3.0"} {
-		d, err := Open(nil, path, Program{version, entry.Level})
+		d, err := Open(nil, path, Program{Version: version, Level: entry.Level})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -171,9 +171,9 @@ func TestAFolderTellsWhichVersionBeganOnItLast(t *testing.T) {
 		}
 	}
 	patchIdentity(t, path, "version", "")
-	patchIdentity(t, path, "format", 2)
+	patchIdentity(t, path, "format", 3)
 	_, err := Open(nil, path, tested)
-	wantError(t, err, "written by a newer version (format 2)", "start the version that wrote it")
+	wantError(t, err, "written by a newer version (format 3)", "start the version that wrote it")
 }
 
 // patchIdentity sets a field of the identity file.

@@ -9,14 +9,19 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// readable refuses a directory with data that only a newer version can read. It changes nothing.
-func (d *Dir) readable() error {
-	if d.identity.Format > Format {
-		return d.newer("", "format", uint64(d.identity.Format), Format)
+// identityReadable refuses a directory whose identity says that only a newer version can read it.
+func (d *Dir) identityReadable() error {
+	if d.identity.Format > FormatEncrypted {
+		return d.newer("", "format", uint64(d.identity.Format), FormatEncrypted)
 	}
 	if d.identity.Level > d.program.Level {
 		return d.newer("", "feature level", d.identity.Level, d.program.Level)
 	}
+	return nil
+}
+
+// readable refuses a directory with data that only a newer version can read. It changes nothing.
+func (d *Dir) readable() error {
 	var groups []uint64
 	for g := range uint64(d.identity.Groups) + 1 {
 		groups = append(groups, g)

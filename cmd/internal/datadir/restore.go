@@ -15,11 +15,15 @@ const restoringFile = "restoring"
 
 // OpenToRestore opens a directory that is empty or has an unfinished restore, and marks it.
 func OpenToRestore(fs vfs.FS, path string, by Program) (*Dir, error) {
-	d, err := lockDir(fs, path, by)
-	if err != nil {
+	d := newDir(fs, path, by)
+	if err := d.loadMasters(); err != nil {
 		return nil, err
 	}
-	if _, err = d.fs.Stat(filepath.Join(d.path, restoringFile)); err == nil {
+	if err := d.lockDir(); err != nil {
+		return nil, err
+	}
+	_, err := d.fs.Stat(filepath.Join(d.path, restoringFile))
+	if err == nil {
 		err = d.UndoRestore()
 	} else if errors.Is(err, os.ErrNotExist) {
 		err = d.refuseOccupied()
@@ -27,6 +31,12 @@ func OpenToRestore(fs vfs.FS, path string, by Program) (*Dir, error) {
 	if err == nil {
 		d.fresh = true
 		err = d.Replace(restoringFile, nil)
+	}
+	if err == nil {
+		err = d.unlock()
+	}
+	if err == nil {
+		err = d.PrepareToWrite()
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.Close())

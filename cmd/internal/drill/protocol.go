@@ -4,7 +4,10 @@ import (
 	"errors"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -12,6 +15,16 @@ import (
 type Plan struct {
 	Dir  string    `json:"dir"`  // has the snapshots, named by link.SeedPath
 	Seed wire.Seed `json:"seed"` // describes them
+	// Key encrypts the copy if the node encrypts its files. It is never stored.
+	Key *[atrest.KeyBytes]byte `json:"key,omitempty"`
+}
+
+// FS returns the file system of the copy.
+func (p *Plan) FS() vfs.FS {
+	if p.Key == nil {
+		return vfs.Default
+	}
+	return atrest.New(vfs.Default, atrest.KeyOf(*p.Key))
 }
 
 // Event is a line of the child's standard output.

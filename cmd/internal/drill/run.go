@@ -14,9 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/atrest"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -123,7 +126,10 @@ func (d *run) witness(ctx context.Context) (string, error) {
 func (d *run) snapshot(ctx context.Context) (string, error) {
 	d.plan = Plan{Dir: d.s.o.Dir.Path(scratchDir), Seed: wire.Seed{ID: d.report.ID, Cluster: d.report.Cluster}}
 	d.plan.Seed.Generation = d.s.o.Groups.Link(groups.System).SourceGeneration
-	if err := os.MkdirAll(d.plan.Dir, 0o700); err != nil {
+	if d.s.o.Dir.Encrypting() != nil {
+		d.plan.Key = (*[atrest.KeyBytes]byte)(atrest.NewKey().Secret())
+	}
+	if err := d.plan.FS().MkdirAll(d.plan.Dir, 0o700); err != nil {
 		return "", err
 	}
 	for _, r := range d.s.o.Groups.Locals() {
@@ -140,12 +146,12 @@ func (d *run) export(ctx context.Context, r *groups.Replica) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cut.Close()) }()
-	out, err := os.Create(link.SeedPath(d.plan.Dir, r.ID))
+	out, err := d.plan.FS().Create(link.SeedPath(d.plan.Dir, r.ID), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
 	sum := sha256.New()
-	size, err := cut.WriteTo(io.MultiWriter(&meter{ctx: ctx, s: d.s}, out, sum))
+	size, err := cut.WriteTo(io.MultiWriter(&meter{ctx: ctx, s: d.s}, sum, out))
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ type cluster struct {
 	disks map[uint64]*disk
 	nodes map[uint64]*node
 	size  uint64 // of the first members, 1 and up
+	// wrap puts encryption over a disk. May be nil.
+	wrap func(vfs.FS) vfs.FS
 
 	mu        sync.Mutex        // guards nodes where a crew runs beside, and
 	addresses map[uint64]string // where each listens now
@@ -69,6 +71,9 @@ func (c *cluster) start() error {
 func (c *cluster) boot(id uint64) error {
 	d := c.disks[id]
 	s := settings{id: id, cluster: c.id, fs: d.fs(), ended: d.freeze}
+	if c.wrap != nil {
+		s.fs = c.wrap(s.fs)
+	}
 	if c.size > 1 {
 		s.addr, s.peers = c.address, map[uint64]string{}
 		for p := range c.first() {

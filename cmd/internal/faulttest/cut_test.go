@@ -16,6 +16,7 @@ type image struct {
 	name    string
 	disks   map[uint64]*vfs.MemFS
 	clients []bounds
+	wrap    func(vfs.FS) vfs.FS // of its cluster
 }
 
 // pace says at which syncs to cut: one in so many. The store syncs less often than the log.
@@ -93,7 +94,7 @@ func (k *cutter) atSync(file string) {
 // cut takes an image of all disks in one instant.
 func (k *cutter) cut(name string) image {
 	c, keep := k.cluster, keeps[len(k.images)%len(keeps)]
-	img := image{name: fmt.Sprintf("%s, %d %% of unsynced bytes kept", name, keep), disks: map[uint64]*vfs.MemFS{}}
+	img := image{name: fmt.Sprintf("%s, %d %% of unsynced bytes kept", name, keep), disks: map[uint64]*vfs.MemFS{}, wrap: c.wrap}
 	c.power.Lock()
 	defer c.power.Unlock()
 	promised := make([]int, len(k.ledgers))

@@ -62,7 +62,10 @@ func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough
 
 // cutRun loads a new cluster and answers what cuts left of it.
 func cutRun(t *testing.T, ctx context.Context, size int, seed uint64, p pace, cuts int, moved *atomic.Int64) ([]image, error) {
-	c := newCluster(t, size, nil)
+	return newCluster(t, size, nil).cutRun(ctx, seed, p, cuts, moved)
+}
+
+func (c *cluster) cutRun(ctx context.Context, seed uint64, p pace, cuts int, moved *atomic.Int64) ([]image, error) {
 	k := watch(c, seed, p, cuts)
 	if err := c.start(); err != nil {
 		return nil, err
@@ -106,6 +109,7 @@ func expectMoved(t *testing.T) *atomic.Int64 {
 // survives boots a cluster from an image and judges what it holds. With again, power is lost once more during the boot.
 func survives(t *testing.T, ctx context.Context, img image, again uint64) error {
 	c := newCluster(t, len(img.disks), img.disks)
+	c.wrap = img.wrap
 	k := watch(c, again, pace{2, 2}, int(min(again, 1)))
 	k.clients = img.clients
 	if err := c.start(); err != nil {

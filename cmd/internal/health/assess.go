@@ -24,6 +24,7 @@ var rules = []func(*Facts) []api.Problem{
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups,
+	unencryptedCopies, unusableKeys,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, blockedRejoin, lostTailFiles,
 }
 
@@ -201,6 +202,7 @@ func unknowns(f *Facts, nodes []api.NodeStatus, pending []api.Problem) []string 
 // Report returns what the node tells the other members about an assessment that is age old.
 func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duration) *Report {
 	r := &Report{At: now.UnixMilli(), Age: age.Seconds(), Version: c.Version, NotReady: c.NotReady, Findings: findings, Silence: map[uint64]float64{}}
+	r.Encrypted = c.Encrypted
 	for _, m := range c.Members {
 		if m.ID != c.Self {
 			r.Silence[m.ID] = m.Silence.Seconds()

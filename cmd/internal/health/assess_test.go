@@ -111,6 +111,7 @@ func on(id uint64, changes ...func(*Facts)) func(*Facts) {
 		theirs.Self = id
 		report := f.Members[id-1].Report
 		report.Findings, report.NotReady = Assess(changed(theirs, changes)).Findings, theirs.NotReady
+		report.Encrypted = theirs.Encrypted
 	}
 }
 
@@ -201,6 +202,12 @@ var states = []struct {
 	{"guest", "users delete guest", changes{func(f *Facts) { f.Guest = true }}},
 	{"port-without-tls", "on understudy@1, understudy@2 and understudy@3", changes{openPort, on(2, openPort), on(3, openPort)}},
 	{"port-without-tls", "--peer-tls-cert", changes{func(f *Facts) { f.Port.IP = "" }}},
+	{"not-encrypted", "understudy@1 still has unencrypted files", changes{encrypted, on(2, encrypted), on(3, encrypted), func(f *Facts) { f.PlainBytes = 1 }}},
+	{"not-encrypted", "same messages as understudy@2", changes{on(2, encrypted), on(3, encrypted)}},
+	{"not-encrypted", "same messages as the standby s", changes{func(f *Facts) { f.Link.EncryptingReaders = []string{"backup-b", "s"} }}},
+	{"not-encrypted", "The standby s does not", changes{encrypted, func(f *Facts) { f.Link.PlainReaders = []string{"s"} }}},
+	{"not-encrypted", "--encrypt-to", changes{encrypted, func(f *Facts) { f.Link.PlainReaders = []string{"backup-b"} }}},
+	{"encryption-key", "no such file", changes{on(2, func(f *Facts) { f.KeyError = "no such file" })}},
 	{"bridge-down", "no route to it", changes{on(2, shovelDown)}},
 	{"bridge-waiting", "full", changes{func(f *Facts) { f.Bridges = []bridge.Status{{State: bridge.Waiting, Reason: "full"}} }}},
 	{"bridge-set-aside", "(2)", changes{func(f *Facts) { f.Bridges = make([]bridge.Status, 1); f.Bridges[0].Aside.Messages = 2 }}},
@@ -542,3 +549,5 @@ func TestTheLagOfAStandbyIsNeverUnderestimatedAndItsRecordIsBounded(t *testing.T
 		t.Errorf("%d marks, and %d after catching up", len(p), len(caughtUp))
 	}
 }
+
+func encrypted(f *Facts) { f.Encrypted = true }

@@ -31,7 +31,9 @@ type Facts struct {
 	Clocks       Clocks
 	Port         PeerPort
 	Certificates []api.Expiring
-	Guest        bool // the user guest has its default password, on more than a trial node
+	Guest        bool   // the user guest has its default password, on more than a trial node
+	PlainBytes   int64  // of files that are not encrypted
+	KeyError     string // why the configured encryption keys cannot be used
 	Bridges      []bridge.Status
 	LostMessages map[string]uint64 // by stream: messages that no node has
 	BackupAge    *float64          // in seconds; nil if no backup is known
@@ -50,6 +52,8 @@ type Cluster struct {
 	Fence    core.Fence // of the system group
 	Members  []Member   // with this node, unless it has been removed or has not joined yet
 	Groups   []Group
+	// Encrypted is true if this node encrypts new files.
+	Encrypted bool
 }
 
 // Member is a voter or learner. Silence, Failed and Report are unused for the node itself.
@@ -108,6 +112,8 @@ type Link struct {
 	Readers   []Reader
 	Retention time.Duration // for how long the log is kept for a silent reader
 	Refused   string        // the host whose token was just refused
+	// PlainReaders and EncryptingReaders name the readers by how they store the log.
+	PlainReaders, EncryptingReaders []string
 	// Unreplicated counts the publishes of a fenced cluster that the promoted one lacks.
 	Unreplicated uint64
 	// Failover is set if this cluster was promoted without a switchover.
@@ -159,6 +165,8 @@ type Report struct {
 	NotReady string             `json:"not_ready,omitempty"`
 	Silence  map[uint64]float64 `json:"silence_seconds,omitempty"` // Member.Silence, by node
 	Findings []api.Problem      `json:"findings,omitempty"`
+	// Encrypted is true if the sender encrypts new files.
+	Encrypted bool `json:"encrypted,omitempty"`
 	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader
 	// hears that, and the next leader must not suspect a split brain.
 	Fenced []string `json:"fenced,omitempty"`

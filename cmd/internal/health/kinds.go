@@ -71,6 +71,9 @@ var kinds = map[string]kind{
 	api.ProblemGuest:       {ownView: true, canWait: true, acceptable: true},
 	api.ProblemPlainPort:   {common: true, canWait: true, acceptable: true},
 
+	api.ProblemNotEncrypted:  {delay: settle, acceptable: true},
+	api.ProblemEncryptionKey: {delay: settle},
+
 	api.ProblemStandbyAbsent:      {delay: settle},
 	api.ProblemPrimaryUnreachable: {delay: settle, common: true, criticalOnAll: true, explainsOnNode: []string{api.ProblemStandbyLagging}},
 	api.ProblemLinkRefused:        {delay: settle, common: true, explains: unreplicated},

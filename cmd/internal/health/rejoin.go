@@ -20,10 +20,14 @@ func lostTailFiles(f *Facts) []api.Problem {
 	if len(f.LostTails) == 0 {
 		return nil
 	}
+	review := "Review them"
+	if f.Encrypted {
+		review += " with understudy encryption decrypt"
+	}
 	return []api.Problem{{
 		ID: api.ProblemLostTailFile, Severity: api.Warning, Node: api.NodeName(f.Self),
 		What:   api.NodeName(f.Self) + " saved unreplicated messages when it rejoined",
 		Why:    "They are in " + strings.Join(f.LostTails, ", ") + ". They may never have been confirmed.",
-		Remedy: "Review them, replay them with understudy link lost-tail if necessary, and then move the files away on every node.",
+		Remedy: review + ", replay them with understudy link lost-tail if necessary, and then move the files away on every node.",
 	}}
 }

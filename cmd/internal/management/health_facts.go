@@ -51,6 +51,8 @@ func (c *Cluster) facts() *health.Facts {
 	if full, why := c.raft.ReadOnly(); full {
 		f.ReadOnly = why
 	}
+	encryption := c.o.Encryption.Last()
+	f.PlainBytes, f.KeyError = encryption.PlainBytes, encryption.KeyError
 	if c.o.Rejoin != nil {
 		f.Rejoin, f.LostTails = c.o.Rejoin()
 	}
@@ -65,7 +67,7 @@ func (c *Cluster) facts() *health.Facts {
 
 func (c *Cluster) clusterFacts() health.Cluster {
 	system := c.groups.Status(groups.System)
-	f := health.Cluster{Self: c.cfg.NodeID, Version: c.o.Version, Standby: system.Standby}
+	f := health.Cluster{Self: c.cfg.NodeID, Version: c.o.Version, Standby: system.Standby, Encrypted: c.o.Encryption.Encrypts()}
 	if err := c.o.Ready(); err != nil {
 		f.NotReady = err.Error()
 	}

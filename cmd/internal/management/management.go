@@ -54,6 +54,7 @@ type Options struct {
 	ClientsMax func() int // that may be connected
 	Draining   func() bool
 	Link       Link
+	Encryption Encryption
 }
 
 // Protocols of listeners, as RabbitMQ names them.

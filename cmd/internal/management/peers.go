@@ -60,6 +60,9 @@ var wants = map[string]func(*Cluster, question) any{
 		c.clients.CloseConnectionsOf(q.Name, q.Reason)
 		return true
 	},
+
+	"encryption":         func(c *Cluster, _ question) any { return c.o.Encryption.Status() },
+	"encryption-rewrite": func(c *Cluster, _ question) any { return c.o.Encryption.BeginRewrite() },
 }
 
 // Answer answers another node. What it does not know, as a newer one might ask, gets no answer but null.

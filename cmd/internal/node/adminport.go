@@ -23,7 +23,7 @@ func (n *Node) serveAdmin() error {
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
-	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics),
+	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics), n.metrics.WatchEncryption(n.encryption.Last),
 		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchDrills(n.drills.Passed), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
@@ -35,7 +35,7 @@ func (n *Node) serveAdmin() error {
 	page := admin.New(admin.Options{
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
 		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
-		Pairing: n.pairing, Drills: n.drills,
+		Pairing: n.pairing, Drills: n.drills, Encryption: m,
 		Rejoins: n.rejoin, Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())
@@ -48,7 +48,7 @@ func (n *Node) manage() {
 		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, Groups: n.groups, Broker: n.broker,
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.site.ReadOnly, Listeners: n.Listeners,
 		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site,
-		AwaitStandby: n.gate.Await, BackupAge: n.backedUp.age, Limits: n.limits,
+		AwaitStandby: n.gate.Await, BackupAge: n.backedUp.age, Limits: n.limits, Encryption: n.encryption,
 		Rejoin: func() (api.Rejoin, []string) { return n.rejoin.Status(), n.rejoin.LostTails() },
 	})
 }

@@ -53,6 +53,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// FS is the file system of the data directory; nil is the operating system's.
 	FS vfs.FS
+	// Opened is called once the data directory is locked and its keys are accepted. May be nil.
+	Opened func()
 	// Gauges measure memory and disk; nil measures the host.
 	Gauges alarm.Gauges
 	// Fatal ends the process, for example after a failed fsync.
@@ -76,7 +78,7 @@ type Options struct {
 
 // program describes this binary to the data directory.
 func (o *Options) program() datadir.Program {
-	return datadir.Program{Version: o.Version, Level: entry.Level + o.Newer}
+	return datadir.Program{Version: o.Version, Level: entry.Level + o.Newer, Keys: o.Config.EncryptionKeys()}
 }
 
 // Node is a running node.
@@ -145,6 +147,12 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
 	if err != nil {
 		return nil, err
+	}
+	if err := dir.PrepareToWrite(); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	if o.Opened != nil {
+		o.Opened()
 	}
 	if err := rejoin.Prepare(ctx, dir, &o.Config, o.Export, o.Logger); err != nil {
 		return nil, errors.Join(err, dir.Close())

@@ -30,6 +30,9 @@ func ForceNewCluster(ctx context.Context, o Options) (Recovered, error) {
 	if err != nil {
 		return Recovered{}, err
 	}
+	if err := dir.PrepareToWrite(); err != nil {
+		return Recovered{}, errors.Join(err, dir.Close())
+	}
 	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
 	n := newNode(o, dir)
 	r, err := n.recover(ctx)

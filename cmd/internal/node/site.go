@@ -29,8 +29,9 @@ func (n *Node) openSite() {
 		Ready: n.Ready, Served: n.served.Load, Stopping: n.draining.Load, Promoted: n.serveAsPromoted,
 		Levels: n.levels.status, MembersLevel: n.levels.membersLevel, Readable: n.levels.readable, RoomForSeed: n.alarms.roomForSeed,
 		BackedUp: n.backedUp.note, Spawn: n.spawn,
-		Alert: func() *wire.Alert { return n.management.Alert() },
-		Audit: func(e audit.Event) { n.audit.Keep(e) },
+		Encrypts: n.encryption.Encrypts,
+		Alert:    func() *wire.Alert { return n.management.Alert() },
+		Audit:    func(e audit.Event) { n.audit.Keep(e) },
 		CloseClients: func(reason string) {
 			if n.clients != nil {
 				n.clients.CloseAll(reason)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/encryption"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -12,6 +13,7 @@ type tasks struct {
 	alarms     *alarms
 	announcer  *announcer
 	backedUp   *lastBackup
+	encryption *encryption.Service
 	letters    *letterReader
 	levels     *leveler
 	reconciler *reconciler
@@ -33,6 +35,7 @@ func (n *Node) newTasks() {
 			met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
 		},
 	}
+	n.encryption = encryption.New(encryption.Options{Node: n.Name(), Dir: n.dir, Keys: n.cfg.EncryptionKeys(), Spare: n.alarms.spareBytes, Logger: log})
 	if n.alarms.gauges == nil {
 		n.alarms.gauges = alarm.System(n.cfg.Data)
 	}
@@ -44,6 +47,7 @@ func (n *Node) runTasks(ctx context.Context) {
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
 		n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings,
+		n.encryption.WatchKeys, n.encryption.Run,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}

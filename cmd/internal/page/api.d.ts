@@ -592,6 +592,28 @@ declare namespace api {
     seconds: number;
     detail: string;
   }
+  interface Encryption {
+    nodes: NodeEncryption[];
+  }
+  interface NodeEncryption {
+    node: string;
+    state: string;
+    key: string;
+    encrypted_bytes: number;
+    plain_bytes: number;
+    pending_bytes: number;
+    keys: EncryptionKey[];
+    rewriting: boolean;
+    rewritten_bytes: number;
+    rewrite_error?: string;
+    key_error?: string;
+    error?: string;
+  }
+  interface EncryptionKey {
+    id: string;
+    bytes: number;
+    needed: boolean;
+  }
   interface Failover {
     enabled: boolean;
     protected: boolean;

@@ -23,7 +23,7 @@ import (
 
 const (
 	// formerDir has one directory for each cluster that the node has left.
-	formerDir = "former"
+	formerDir = datadir.FormerDir
 	// formerKept is how long such a directory stays after its export.
 	formerKept = 7 * 24 * time.Hour
 	// exportedFile marks a directory in formerDir whose unreplicated messages are exported.

@@ -31,6 +31,7 @@ func (s *Site) Facts() health.Link {
 	if s.source != nil {
 		contacts := s.source.Contacts()
 		l.Refused, l.Alerts = contacts.Refused, contacts.Alerts
+		l.PlainReaders, l.EncryptingReaders = contacts.Plain, contacts.Encrypting
 	}
 	if p, promoted := s.Promotion(); promoted && !p.NothingCanMissing && p.At != 0 {
 		l.Failover = &p

@@ -26,7 +26,7 @@ func (s *Site) serveLink() error {
 	for _, r := range s.groups.Locals() {
 		o.Logs[r.ID], exports[r.ID] = r.Raft(), r.Raft()
 	}
-	if o.Seeds, err = source.OpenSeeds(s.dir.Path(SeedsDir), exports, s.log); err != nil {
+	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), exports, s.log); err != nil {
 		return err
 	}
 	o.Seeds.Room = s.o.RoomForSeed

@@ -53,6 +53,7 @@ type Options struct {
 	Readable     func(data []byte) error // an error if a member cannot read this entry
 	RoomForSeed  func() error            // an error if the disk has no room for a snapshot
 
+	Encrypts     func() bool        // reports whether this node encrypts its files; may be nil
 	Alert        func() *wire.Alert // this node's worst problem, for the other cluster
 	Audit        func(audit.Event)
 	BackedUp     func(until int64) // a backup contains everything up to this time, in Unix ms
@@ -142,7 +143,7 @@ func (s *Site) Start(work context.Context) error {
 		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
 		Groups: s.groups.All(), Replicas: replicas, Active: s.groups.IsStandby,
 		Failover: s.failover.Note, Heard: s.failover.Heard,
-		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert, Compress: s.cfg.LinkCompress,
+		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert, Compress: s.cfg.LinkCompress, Encrypts: s.o.Encrypts,
 	})
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
 	s.recallReport()

@@ -25,6 +25,9 @@ func allMetrics(t *testing.T) *Metrics {
 	if err := m.WatchDrills(func() float64 { return 0 }); err != nil {
 		t.Fatal(err)
 	}
+	if err := m.WatchEncryption(func() (x api.NodeEncryption) { return }); err != nil {
+		t.Fatal(err)
+	}
 	if err := m.WatchBackup(func() *float64 { return nil }); err != nil {
 		t.Fatal(err)
 	}

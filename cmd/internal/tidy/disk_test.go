@@ -22,17 +22,18 @@ var pastVFS = map[string]string{
 	"deploy":                      "a release, which is made anew where it is broken off",
 	"interop":                     "tests",
 	"link/simtest":                "tests",
-	"link/source":                 "a seed's files, which the next start throws away",
 }
 
 // plain are the folders whose code renames, or syncs a folder, without replication/durable, and why.
 var plain = map[string]string{
-	"replication/durable": "it is the place for it",
-	"core/store":          "it only syncs the folder that Pebble writes in",
-	"replication/log":     "it keeps its folder open, and places its syncs among its other steps",
-	"cmd/internal/drill":  "a copy, which the next start throws away",
-	"cmd/internal/audit":  "several files move on and one sync serves them all",
-	"cmd/powercut":        "it is a file system",
+	"replication/durable":        "it is the place for it",
+	"core/store":                 "it only syncs the folder that Pebble writes in",
+	"replication/log":            "it keeps its folder open, and places its syncs among its other steps",
+	"cmd/internal/drill":         "a copy, which the next start throws away",
+	"cmd/internal/audit":         "several files move on and one sync serves them all",
+	"cmd/powercut":               "it is a file system",
+	"internal/atrest":            "it is a file system, below replication/durable",
+	"interop/internal/encrypted": "tests replace a key file",
 }
 
 // writes are package os's functions that change files or their names, but for Rename.

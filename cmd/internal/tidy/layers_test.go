@@ -37,12 +37,14 @@ var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powe
 
 // exceptions are imports beyond a row, each with its reason.
 var exceptions = map[[2]string]string{
-	{"interop/faults/sessions", "session/resume"}:      "it is a client library, made for applications",
-	{"interop/faults/sessions", "amqp/v10/wire"}:       "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
-	{"interop/faults/sessions", "core/message/amqp10"}: "it is the values of that codec",
-	{"interop/bench", "internal/loadgen"}:              "it is a client, which `understudy bench` uses too",
-	{"core/store", "internal/panics"}:                  "it runs the machine, and reports a panic of it",
-	{"core/store", "replication/durable"}:              "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
+	{"interop/faults/sessions", "session/resume"}:        "it is a client library, made for applications",
+	{"interop/faults/sessions", "amqp/v10/wire"}:         "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
+	{"interop/faults/sessions", "core/message/amqp10"}:   "it is the values of that codec",
+	{"interop/bench", "internal/loadgen"}:                "it is a client, which `understudy bench` uses too",
+	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
+	{"core/store/streams", "internal/atrest"}:            "it starts a new file where encryption cannot continue one",
+	{"core/store/streams", "internal/atrest/atresttest"}: "its tests look for a reused keystream",
+	{"core/store", "replication/durable"}:                "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
 }
 
 func TestImportsPointDownwards(t *testing.T) {

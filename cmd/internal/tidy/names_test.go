@@ -107,7 +107,7 @@ func TestInteropIsSortedByKind(t *testing.T) {
 			got = append(got, e.Name())
 		}
 	}
-	want := strings.Fields("bench checker clients differential faults harness load product programs rabbitmq rawclient rawlink upgrade")
+	want := strings.Fields("bench checker clients differential faults harness internal load product programs rabbitmq rawclient rawlink upgrade")
 	if !slices.Equal(got, want) {
 		t.Errorf("directories of interop: %v, want %v", got, want)
 	}

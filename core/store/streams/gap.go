@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
 // A node may lack messages that its streams have: it has come by a snapshot, which carries no files, or a file is damaged or gone. Another node
@@ -201,7 +203,16 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	x.mu.Lock()
 	from := f.bytes
 	x.mu.Unlock()
-	if err := x.write(f, blocks, from); err != nil {
+	err := x.write(f, blocks, from)
+	switch {
+	case errors.Is(err, atrest.ErrOverwrite) && from > 0:
+		return x.putBehind(f, blocks, b)
+	case errors.Is(err, atrest.ErrOverwrite): // an earlier file of that name
+		if err = x.set.fs.Remove(x.path(f)); err == nil {
+			err = x.write(f, blocks, from)
+		}
+	}
+	if err != nil {
 		return err
 	}
 	x.mu.Lock()
@@ -217,12 +228,27 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	return nil
 }
 
+// putBehind is put into a new file after f, which encryption does not allow to be continued.
+func (x *Stream) putBehind(f *file, blocks []byte, b *brought) error {
+	next := b.file()
+	x.mu.Lock()
+	at := slices.Index(x.files, f)
+	if at >= 0 {
+		x.files = slices.Insert(x.files, at+1, next)
+	}
+	x.mu.Unlock()
+	if at < 0 { // it was cut meanwhile, or has gone
+		return nil
+	}
+	return x.put(next, blocks, b)
+}
+
 func (x *Stream) write(f *file, blocks []byte, at int64) error {
 	fs := x.set.fs
 	if err := fs.MkdirAll(x.dir, 0o777); err != nil {
 		return err
 	}
-	to, err := fs.OpenReadWrite(x.path(f), category)
+	to, err := fs.OpenReadWrite(x.path(f), category, atrest.NoRewrite)
 	if err != nil {
 		return err
 	}

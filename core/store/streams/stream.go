@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
 // category is what file systems count our writes as.
@@ -169,12 +171,30 @@ func (x *Stream) flush() error {
 		if err := x.openTail(f); err != nil {
 			return err
 		}
-		if _, err := x.tail.WriteAt(x.buf, at); err != nil {
+		_, err := x.tail.WriteAt(x.buf, at)
+		if err == nil {
+			x.written(f, at, h.first)
+		} else if errors.Is(err, atrest.ErrOverwrite) {
+			err = x.leaveEncrypted(f, at, h)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", x.path(f), err)
 		}
-		x.written(f, at, h.first)
 	}
 	return nil
+}
+
+// leaveEncrypted makes the block with head h start a file, because f cannot be continued at that
+// offset: an earlier process wrote it, or its encryption key is outdated.
+func (x *Stream) leaveEncrypted(f *file, at int64, h head) error {
+	if err := x.leaveTail(); err != nil {
+		return err
+	}
+	if at > 0 {
+		x.roll(h.first, h.stamp)
+		return nil
+	}
+	return x.set.fs.Remove(x.path(f)) // an earlier file of that name
 }
 
 // written says that the buffer lies in a file at a place, unless that was cut while it was written.
@@ -229,7 +249,7 @@ func (x *Stream) openTail(f *file) (err error) {
 			return err
 		}
 	}
-	if x.tail, err = x.set.fs.OpenReadWrite(x.path(f), category); err == nil {
+	if x.tail, err = x.set.fs.OpenReadWrite(x.path(f), category, atrest.NoRewrite); err == nil {
 		x.tailOf = f
 	}
 	return err

@@ -25,6 +25,9 @@ spec:
             - --keep={{ include "understudy.text" .Values.backup.keep }}
             - {{ printf "--to=%s" .Values.backup.to | quote }}
             - --source={{ range $i := until (int .Values.nodes) }}{{ if $i }},{{ end }}{{ $name }}-{{ add1 $i }}.{{ $domain }}:7500{{ end }}
+            {{- with .Values.backup.encryptTo }}
+            - {{ printf "--encrypt-to=%s" (join "," .) | quote }}
+            {{- end }}
             - --link-token-file=/etc/understudy/token/token
             - --link-tls-ca=/etc/understudy/node/ca.crt
             {{- $certified := (.Values.replication | default dict).otherSite }}

@@ -7,7 +7,8 @@
 {{- $_ := required "replication.tokenSecret: name a Secret with the sites' common token under the key token" $pair.tokenSecret }}
 {{- $_ := required "tls.nodeSecret: name a Secret with the nodes' certificate, because the sites connect over TLS" .Values.tls.nodeSecret }}
 {{- end }}
-{{- $secrets := dict "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
+{{- $keys := (.Values.encryption | default dict).secret }}
+{{- $secrets := dict "encryption" $keys "password" $password "client" .Values.tls.clientSecret "node" .Values.tls.nodeSecret "admin" .Values.tls.adminSecret "token" .Values.backup.tokenSecret "pair" $pair.tokenSecret "witness" $pair.witnessSecret }}
 {{- range $volume, $secret := .Values.extraSecrets }}
 {{- if or (hasKey $secrets $volume) (eq $volume "data") (not (regexMatch "^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$" $volume)) }}
 {{- fail (printf "extraSecrets: %s is used by the chart or is no volume name; choose another, such as ldap" $volume) }}
@@ -84,6 +85,9 @@ spec:
             - --link-fence-token-file=/etc/understudy/pair/token
             - --link-token-file=/etc/understudy/pair/token
             - {{ printf "--link-source=%s" (join "," $pair.otherSite) | quote }}
+            {{- end }}
+            {{- if $keys }}
+            - --encryption-key-file=/etc/understudy/encryption/keys
             {{- end }}
             {{- if $pair.standby }}
             - --link-seed=1

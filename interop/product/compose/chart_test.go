@@ -91,6 +91,25 @@ func TestExtraSecretsAreMountedForTheSettingsThatNameThem(t *testing.T) {
 	}
 }
 
+func TestTheChartEncryptsVolumesAndBackupsOnRequest(t *testing.T) {
+	text, err := render(t, needed(map[string]any{
+		"encryption": map[string]any{"secret": "master"}, "tls": map[string]any{"nodeSecret": "node"},
+		"backup": map[string]any{"to": "s3://b/p", "tokenSecret": "token", "encryptTo": []string{"age1a", "age1b"}},
+	}))
+	must(t, err)
+	for _, want := range []string{
+		"--encryption-key-file=/etc/understudy/encryption/keys", "mountPath: /etc/understudy/encryption,",
+		`{name: encryption, secret: {secretName: "master"`, "--encrypt-to=age1a,age1b",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+	if text, err := render(t, needed(map[string]any{"encryption": nil})); err != nil || strings.Contains(text, "encrypt") {
+		t.Errorf("with the values of an older chart: %v\n%s", err, text)
+	}
+}
+
 func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
 	for besides, more := range map[string]map[string]any{"": nil, "Deployment\n": everything} {

@@ -52,7 +52,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o node.Options) error
 	c := config.Default()
 	c.Data, c.Groups = filepath.Join(r.plan.Dir, "data"), len(r.plan.Seed.Files)-1
 	c.AMQP, c.Peer, c.Admin, c.MemoryHigh, c.DiskFreeMin = anyLoopback, anyLoopback, "", 0, "0"
-	r.o.Config, r.o.NoBridges = c, true
+	r.o.Config, r.o.FS, r.o.NoBridges = c, r.plan.FS(), true
 	emit := func(e drill.Event) { _ = json.NewEncoder(out).Encode(e) } // a parent that is gone ends ctx
 	for _, step := range []struct {
 		name string
@@ -69,7 +69,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o node.Options) error
 
 func (r *rehearsal) verify(context.Context) (string, error) {
 	for _, f := range r.plan.Seed.Files {
-		file, err := os.Open(link.SeedPath(r.plan.Dir, f.Position.Group))
+		file, err := r.o.FS.Open(link.SeedPath(r.plan.Dir, f.Position.Group))
 		if err != nil {
 			return "", err
 		}

@@ -8,7 +8,7 @@ import { Action } from "./actions.js";
 import { Problem, tones, Verdict } from "./status.js";
 
 const parameter = "global-parameters/accepted-warnings";
-const acceptable = ["port-without-tls", "guest"]; // the server ignores other ids in the parameter
+const acceptable = ["port-without-tls", "guest", "not-encrypted"]; // the server ignores other ids in the parameter
 
 /** Adds a problem's id to the accepted warnings, or removes it.
  * @param {string} id @param {boolean} accepted */

@@ -1,0 +1,276 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"filippo.io/age"
+)
+
+const (
+	// recipientsMax keeps the manifest and the headers of files small.
+	recipientsMax = 20
+	// keyFileBytes is the most that is read of a file with age keys.
+	keyFileBytes = 1 << 20
+	// An age file's payload has an authentication tag for each chunk.
+	ageChunkBytes = 64 << 10
+	ageTagBytes   = 16
+	secretPrefix  = "AGE-SECRET-KEY-"
+)
+
+// Recipients are the age public keys to which a backup is encrypted. The zero value has none.
+type Recipients struct {
+	keys  []age.Recipient
+	names []string // sorted
+}
+
+// ParseRecipients takes public keys, and the paths of files that list some.
+func ParseRecipients(values []string) (r Recipients, err error) {
+	for _, value := range values {
+		text := value
+		if _, missing := os.Stat(value); !isSecret(value) && (missing == nil || !strings.HasPrefix(value, "age1")) {
+			if text, err = readKeys(value); err != nil {
+				return r, fmt.Errorf("expected a public key (age1...) or a file with some: %w", err)
+			}
+		}
+		if isSecret(text) {
+			return r, errors.New("a private key was given: only its public key (age1...) belongs on the host that takes backups")
+		}
+		keys, err := age.ParseRecipients(strings.NewReader(text))
+		if err != nil { // it may quote the text
+			return r, errors.New("a value is not an age public key (age1...), or a file with one a line: create one with understudy backup generate-key")
+		}
+		for _, k := range keys {
+			if name := fmt.Sprint(k); !slices.Contains(r.names, name) {
+				r.keys, r.names = append(r.keys, k), append(r.names, name)
+			}
+		}
+	}
+	if slices.Sort(r.names); len(r.keys) > recipientsMax {
+		return r, fmt.Errorf("%d public keys were given, and at most %d are allowed", len(r.keys), recipientsMax)
+	}
+	if len(r.keys) > 0 {
+		_, err = age.Encrypt(io.Discard, r.keys...) // post-quantum keys do not mix with others
+	}
+	return r, err
+}
+
+func isSecret(text string) bool { return strings.Contains(strings.ToUpper(text), secretPrefix) }
+
+func readKeys(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, keyFileBytes))
+	return string(b), err
+}
+
+// Identities are age private keys.
+type Identities struct{ keys []age.Identity }
+
+// ReadIdentities reads a file with private keys, as age-keygen writes it. "" has none.
+func ReadIdentities(path string) (ids Identities, err error) {
+	if path == "" {
+		return ids, nil
+	}
+	if isSecret(path) {
+		return ids, errors.New("the value is a private key: put it into a file, and name that file")
+	}
+	text, err := readKeys(path)
+	if err != nil {
+		return ids, err
+	}
+	if ids.keys, err = age.ParseIdentities(strings.NewReader(text)); err != nil { // it may quote the text
+		return ids, fmt.Errorf("%s is not a list of age private keys (%s...)", path, secretPrefix)
+	}
+	return ids, nil
+}
+
+// GenerateKey returns a new age key pair.
+func GenerateKey() (public, private string, err error) {
+	id, err := age.GenerateX25519Identity()
+	if err != nil {
+		return "", "", err
+	}
+	return id.Recipient().String(), id.String(), nil
+}
+
+// encryption is the part of a manifest that describes the ciphertext.
+type encryption struct {
+	Recipients []string `json:"recipients"`
+	Snapshots  []stored `json:"snapshots"`
+}
+
+// stored describes a file as it is in the place.
+type stored struct {
+	Bytes  int64  `json:"bytes"`
+	SHA256 string `json:"sha256"`
+}
+
+// recipients returns the public keys of an encrypted backup, or nil.
+func (m *manifest) recipients() []string {
+	if m.Encryption == nil {
+		return nil
+	}
+	return m.Encryption.Recipients
+}
+
+// encrypt returns a reader of the ciphertext of size bytes, and its length, which S3 needs first.
+func (r Recipients) encrypt(plain io.Reader, size int64) (io.Reader, int64, error) {
+	e := &encrypter{plain: plain}
+	var err error
+	if e.cipher, err = age.Encrypt(&e.ready, r.keys...); err != nil {
+		return nil, 0, err
+	}
+	chunks := max(1, (size+ageChunkBytes-1)/ageChunkBytes)
+	return e, int64(e.ready.Len()) + size + chunks*ageTagBytes, nil // the header is written by now
+}
+
+// encrypter turns age's writer into a reader.
+type encrypter struct {
+	plain  io.Reader
+	cipher io.WriteCloser
+	ready  bytes.Buffer
+	err    error // io.EOF after the last chunk
+}
+
+func (e *encrypter) Read(b []byte) (int, error) {
+	for e.ready.Len() == 0 && e.err == nil {
+		if _, e.err = io.CopyN(e.cipher, e.plain, ageChunkBytes); e.err == io.EOF {
+			e.err = cmp.Or(e.cipher.Close(), io.EOF)
+		}
+	}
+	if e.ready.Len() == 0 {
+		return 0, e.err
+	}
+	return e.ready.Read(b)
+}
+
+// putSnapshot stores a snapshot, encrypted if there are recipients.
+func (t *taking) putSnapshot(ctx context.Context, name string, from io.Reader, size int64) error {
+	e := t.m.Encryption
+	if e == nil {
+		return t.o.To.Put(ctx, name, from, size)
+	}
+	from, size, err := t.o.EncryptTo.encrypt(from, size)
+	if err != nil {
+		return err
+	}
+	sum := sha256.New()
+	err = t.o.To.Put(ctx, name, io.TeeReader(from, sum), size)
+	e.Snapshots = append(e.Snapshots, stored{size, hex.EncodeToString(sum.Sum(nil))})
+	return err
+}
+
+// encryptPiece leaves the first line plain. It has only positions, which a run needs to resume
+// without a private key.
+func (r Recipients) encryptPiece(piece []byte) ([]byte, error) {
+	if len(r.keys) == 0 {
+		return piece, nil
+	}
+	line := bytes.IndexByte(piece, '\n') + 1
+	body, size, err := r.encrypt(bytes.NewReader(piece[line:]), int64(len(piece)-line))
+	if err != nil {
+		return nil, err
+	}
+	out := bytes.NewBuffer(append(make([]byte, 0, int64(line)+size+bytes.MinRead), piece[:line]...))
+	_, err = out.ReadFrom(body)
+	return out.Bytes(), err
+}
+
+// ErrLocked means that a backup is encrypted, and none of its private keys was given.
+var ErrLocked = errors.New("a private key is missing")
+
+// Locked reports whether the backup is encrypted and Unlock has not succeeded.
+func (b *Backup) Locked() bool { return b.manifest.Encryption != nil && b.identities == nil }
+
+// Unlock makes an encrypted backup readable. Errors: ErrLocked, with the public keys.
+func (b *Backup) Unlock(ids Identities) error {
+	if !b.Locked() {
+		return nil
+	}
+	for _, id := range ids.keys {
+		var public string
+		switch id := id.(type) {
+		case *age.X25519Identity:
+			public = id.Recipient().String()
+		case *age.HybridIdentity:
+			public = id.Recipient().String()
+		}
+		if slices.Contains(b.EncryptedTo, public) {
+			b.identities = ids.keys
+			return nil
+		}
+	}
+	return b.errLocked()
+}
+
+func (b *Backup) errLocked() error {
+	names := slices.Clone(b.EncryptedTo)
+	for i, name := range names {
+		if shown := 80; len(name) > shown { // a post-quantum key has 2,000 characters
+			names[i] = name[:shown] + "..."
+		}
+	}
+	return fmt.Errorf("%w: backup %s is encrypted to %s; name a file with the private key in --identity-file", ErrLocked, b.ID, strings.Join(names, ", "))
+}
+
+// decryptPiece undoes encryptPiece, if the backup is encrypted.
+func (b *Backup) decryptPiece(name string, piece []byte) ([]byte, error) {
+	if b.manifest.Encryption == nil {
+		return piece, nil
+	}
+	line := bytes.IndexByte(piece, '\n') + 1
+	out := bytes.NewBuffer(append(make([]byte, 0, len(piece)+bytes.MinRead), piece[:line]...))
+	body, err := age.Decrypt(bytes.NewReader(piece[line:]), b.identities...)
+	if err == nil {
+		_, err = out.ReadFrom(body)
+	}
+	if err != nil {
+		return nil, damaged{name, "it cannot be decrypted"}
+	}
+	return out.Bytes(), nil
+}
+
+// decrypter reads a snapshot's plain text. It tells damage from a failure of the place.
+type decrypter struct {
+	name   string
+	keys   []age.Identity
+	from   io.Reader
+	failed error // of from
+	plain  io.Reader
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+func (d *decrypter) Read(b []byte) (n int, err error) {
+	if d.plain == nil {
+		d.plain, err = age.Decrypt(readerFunc(func(b []byte) (int, error) {
+			n, err := d.from.Read(b)
+			if err != nil && err != io.EOF {
+				d.failed = err
+			}
+			return n, err
+		}), d.keys...)
+	}
+	if err == nil {
+		n, err = d.plain.Read(b)
+	}
+	if err != nil && err != io.EOF {
+		err = cmp.Or[error](d.failed, damaged{d.name, "the file is corrupt"})
+	}
+	return n, err
+}

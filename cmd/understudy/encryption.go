@@ -1,0 +1,211 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/keyring"
+	"github.com/understudy-mq/understudy/internal/atrest"
+)
+
+// rewritePoll is the interval at which rewrite asks for the progress.
+const rewritePoll = 500 * time.Millisecond
+
+func encryptionCommand() *cobra.Command {
+	return group("encryption", "Manage encryption at rest", generateKeyCommand(),
+		verb("status", "Show each node's encrypted and plain bytes, and the keys that it needs", cobra.NoArgs, encryptionStatus),
+		rewriteCommand(), decryptCommand())
+}
+
+// keyFlags adds the settings for master keys to a command that opens a data directory.
+func keyFlags(cmd *cobra.Command, keys *keyring.Source) {
+	cmd.Flags().StringVar(&keys.File, "encryption-key-file", "", "file with the node's encryption keys")
+	cmd.Flags().StringVar(&keys.Command, "encryption-key-command", "", "command that prints them")
+}
+
+// keyArguments returns the flag that a printed command line needs. It does not repeat a command.
+func keyArguments(keys keyring.Source) string {
+	switch {
+	case keys.Command != "":
+		return " --encryption-key-command COMMAND"
+	case keys.File != "":
+		return " --encryption-key-file FILE"
+	}
+	return ""
+}
+
+func generateKeyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "generate-key", Short: "Print a new key for --encryption-key-file", Args: arguments(cobra.NoArgs),
+		Long: `Print a random 256-bit key as a line of a key file, with its ID as a comment. Keep the file outside the
+data directory, readable only by the node's user, and keep a copy: without it the data is lost.`,
+	}
+	asJSON := cmd.Flags().Bool("json", false, "print JSON")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		k := atrest.NewKey()
+		if *asJSON {
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"id": k.ID.String(), "key": keyring.Encode(k)})
+		}
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s # id %s\n", keyring.Encode(k), k.ID)
+		return err
+	}
+	return cmd
+}
+
+func encryptionStatus(c *client, _ []string) error {
+	var e api.Encryption
+	printed, err := c.get("/api/encryption", &e)
+	if err != nil || printed {
+		return err
+	}
+	return printEncryption(c.out, e)
+}
+
+func printEncryption(out io.Writer, e api.Encryption) error {
+	var nodes, keys [][]any
+	var notes []string
+	for _, n := range e.Nodes {
+		row := []any{n.Node, n.State, inBytes(n.EncryptedBytes), inBytes(n.PlainBytes), inBytes(n.PendingBytes)}
+		if n.Error != "" {
+			row = append(row[:2], "?", "?", "?")
+		}
+		nodes = append(nodes, row)
+		for _, k := range n.Keys {
+			use := "can be removed"
+			if k.ID == n.Key {
+				use = "current"
+			} else if k.Needed {
+				use = "needed"
+			}
+			keys = append(keys, []any{n.Node, k.ID, inBytes(k.Bytes), use})
+		}
+		for _, note := range []string{n.Error, n.KeyError, n.RewriteError} {
+			if note != "" {
+				notes = append(notes, n.Node+": "+note)
+			}
+		}
+		if n.Rewriting {
+			notes = append(notes, fmt.Sprintf("%s: a rewrite is running, and has copied %s", n.Node, inBytes(n.RewrittenBytes)))
+		}
+		if n.State == api.EncryptionUnknown {
+			notes = append(notes, n.Node+" may still need any of its keys")
+		}
+	}
+	err := table(out, []string{"NODE", "ENCRYPTION", "ENCRYPTED", "PLAIN", "TO REWRITE"}, nodes)
+	if len(keys) > 0 {
+		fmt.Fprintln(out)
+		err = errors.Join(err, table(out, []string{"NODE", "KEY", "WRITTEN UNDER IT", "USE"}, keys))
+	}
+	if len(notes) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, note := range slices.Compact(notes) {
+		fmt.Fprintln(out, cell(note))
+	}
+	return err
+}
+
+func rewriteCommand() *cobra.Command {
+	var detach bool
+	cmd := verb("rewrite", "Rewrite all files that are plain or have an old key, while the nodes run", cobra.NoArgs, func(c *client, _ []string) error {
+		var e api.Encryption
+		text, err := c.do(http.MethodPost, "/api/encryption/rewrite", nil)
+		if err == nil {
+			err = json.Unmarshal(text, &e)
+		}
+		if err == nil && !detach {
+			e, err = awaitRewrite(c)
+		}
+		if err != nil {
+			return err
+		}
+		if c.json {
+			err = json.NewEncoder(c.out).Encode(e)
+		} else {
+			err = printEncryption(c.out, e)
+		}
+		return errors.Join(err, unfinished(e, detach))
+	})
+	cmd.Long = `Make every node of this cluster rewrite the files that do not have its current key, and wait for that.
+If the first line of a node's keys is "none", its files are decrypted. Clients are served meanwhile. A
+node needs free space for its largest file. Interrupting this command does not stop the nodes; after a
+node's restart, run it again. The exit code is 1 unless every member has finished.`
+	cmd.Flags().BoolVar(&detach, "detach", false, "start the rewrite, and return")
+	return cmd
+}
+
+// awaitRewrite returns once no member that answers is rewriting.
+func awaitRewrite(c *client) (api.Encryption, error) {
+	var activity atomic.Pointer[string]
+	activity.Store(new("rewriting"))
+	defer c.status.start(func() string { return *activity.Load() })()
+	for {
+		asked := time.Now()
+		text, err := c.ask(context.Background(), http.MethodGet, "/api/encryption", nil)
+		var e api.Encryption
+		if err == nil {
+			err = json.Unmarshal(text, &e)
+		}
+		if err != nil {
+			return e, fmt.Errorf("%w; the rewrite may still be running: see understudy encryption status", err)
+		}
+		var done, left int64
+		for _, n := range e.Nodes {
+			done, left = done+n.RewrittenBytes, left+n.PendingBytes
+		}
+		if !slices.ContainsFunc(e.Nodes, func(n api.NodeEncryption) bool { return n.Rewriting }) {
+			return e, nil
+		}
+		activity.Store(new(fmt.Sprintf("rewriting: %s copied, %s left", inBytes(done), inBytes(left))))
+		time.Sleep(max(rewritePoll, 4*time.Since(asked))) // each answer costs a count of all files
+	}
+}
+
+// unfinished returns an error unless every member has finished, or with detach has started.
+func unfinished(e api.Encryption, detach bool) error {
+	var nodes []string
+	for _, n := range e.Nodes {
+		if n.Error != "" || !detach && (n.RewriteError != "" || n.PendingBytes > 0) {
+			nodes = append(nodes, n.Node)
+		}
+	}
+	if len(nodes) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the rewrite is incomplete on %s: fix the cause, and run it again", strings.Join(nodes, ", "))
+}
+
+func decryptCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "decrypt FILE", Short: "Print an encrypted file of a data directory, such as the audit log", Args: arguments(cobra.ExactArgs(1)),
+		Long: "Print a file of a data directory in plain text, such as lost-tail-ID.jsonl or audit.jsonl. The node may be running.",
+	}
+	var keys keyring.Source
+	keyFlags(cmd, &keys)
+	data := cmd.Flags().String("data", "", "data directory in which the file was written (default: the file's directory)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *data == "" {
+			*data = filepath.Dir(args[0])
+		}
+		f, err := datadir.OpenFile(*data, keys, args[0])
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(forBodies(cmd.OutOrStdout()), f)
+		return errors.Join(err, f.Close())
+	}
+	return cmd
+}

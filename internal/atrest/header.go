@@ -1,0 +1,114 @@
+package atrest
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// An encrypted file starts with a header. The numbers are little endian:
+//
+//	0 magic   8 version   12 id of the data key   20 salt   52 zero   60 CRC-32C of the bytes before
+const (
+	HeaderBytes   = 64
+	headerMagic   = "\x89USTDENC"
+	headerVersion = 1
+	saltBytes     = 32
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// header is the start of an encrypted file. The zero header stands for a plain file.
+type header struct {
+	key  KeyID
+	salt [saltBytes]byte
+}
+
+func (h header) plain() bool { return h.key == KeyID{} }
+
+// bytes returns the offset at which the file's content starts.
+func (h header) bytes() int64 {
+	if h.plain() {
+		return 0
+	}
+	return HeaderBytes
+}
+
+func (h header) encode() []byte {
+	b := binary.LittleEndian.AppendUint32([]byte(headerMagic), headerVersion)
+	b = append(append(b, h.key[:]...), h.salt[:]...)
+	b = binary.LittleEndian.AppendUint64(b, 0)
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// readHeader returns the zero header unless the file starts with an intact one. A damaged header
+// thus reads as damaged content, which every caller detects and handles already.
+func readHeader(f io.ReaderAt) (h header, empty bool, err error) {
+	var b [HeaderBytes]byte
+	n, err := f.ReadAt(b[:], 0)
+	if n < len(b) {
+		if errors.Is(err, io.EOF) {
+			err = nil
+		}
+		return h, n == 0, err
+	}
+	if string(b[:8]) != headerMagic || crc32.Checksum(b[:60], castagnoli) != binary.LittleEndian.Uint32(b[60:]) {
+		return h, false, nil
+	}
+	if v := binary.LittleEndian.Uint32(b[8:]); v != headerVersion {
+		return h, false, fmt.Errorf("it has encryption format %d, and this version reads %d", v, headerVersion)
+	}
+	return header{KeyID(b[12:20]), [saltBytes]byte(b[20:52])}, false, nil
+}
+
+// Inspect returns the id of a file's data key, which is zero for a plain file. It needs no key. fs
+// is the file system below any encryption. The file must not be one that the process has locked.
+func Inspect(fs vfs.FS, name string) (KeyID, error) {
+	f, err := fs.Open(name)
+	if err != nil {
+		return KeyID{}, err
+	}
+	defer f.Close()
+	h, _, err := readHeader(f)
+	if err != nil {
+		return KeyID{}, fmt.Errorf("%s: %w", name, err)
+	}
+	return h.key, nil
+}
+
+// codec encrypts and decrypts one file.
+type codec struct {
+	header
+	block cipher.Block // nil for a plain file
+}
+
+func codecOf(k Key, h header) *codec {
+	return &codec{h, k.Cipher(h.salt[:], "understudy file")}
+}
+
+// newCodec returns a codec that has never been used.
+func newCodec(k Key) *codec {
+	if k.IsZero() {
+		return &codec{}
+	}
+	h := header{key: k.ID}
+	rand.Read(h.salt[:]) //nolint:errcheck // it never fails
+	return codecOf(k, h)
+}
+
+// streamAt returns the keystream from an offset on. The counter is the number of the block.
+func (c *codec) streamAt(offset int64) cipher.Stream {
+	var counter [aes.BlockSize]byte
+	binary.BigEndian.PutUint64(counter[8:], uint64(offset/aes.BlockSize))
+	s := cipher.NewCTR(c.block, counter[:])
+	skipped := counter[:offset%aes.BlockSize]
+	s.XORKeyStream(skipped, skipped)
+	return s
+}

@@ -1,0 +1,88 @@
+package log
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/atrest"
+)
+
+// On an atrest.FS the log's format is unchanged, and the file system encrypts it. That file system
+// only appends, so the log tells it about preallocated and recycled files. The log also leaves the
+// files that it still writes when the key changes. A rewrite handles the sealed segments.
+
+// allocate reserves a new spare file's space.
+func allocate(f vfs.File, size int64) error {
+	if f, ok := f.(*atrest.File); ok {
+		return f.Reserve(size, reserve)
+	}
+	return reserve(f, size)
+}
+
+// recycle prepares a spare file to be written from its start.
+func recycle(f vfs.File) {
+	if f, ok := f.(*atrest.File); ok {
+		f.Recycle()
+	}
+}
+
+// complete declares that a segment's file gets no more writes.
+func complete(f vfs.File) {
+	if f, ok := f.(*atrest.File); ok {
+		f.Seal()
+	}
+}
+
+// stale reports whether a file has another key than a new one would get.
+func stale(f vfs.File) bool {
+	encrypted, ok := f.(*atrest.File)
+	return ok && encrypted.Stale()
+}
+
+// followKey replaces the stale spare files, and then has the writer leave a stale segment.
+func (l *Log) followKey() {
+	if _, ok := l.o.FS.(*atrest.FS); !ok {
+		return
+	}
+	if err := l.replaceStaleSpares(); err != nil {
+		l.o.Logger.Warn("cannot start a log segment under the new encryption key yet", "error", err)
+		return
+	}
+	l.segmentsMu.RLock()
+	outdated := stale(l.segments[len(l.segments)-1].file) // the newest segment is never dropped
+	l.segmentsMu.RUnlock()
+	if outdated && !l.isWaiting() {
+		l.enqueue(op{rekey: true, wake: true})
+	}
+}
+
+// replaceStaleSpares keeps a spare file in stock throughout, in case the disk is full.
+func (l *Log) replaceStaleSpares() (err error) {
+	l.sparesMu.Lock()
+	defer l.sparesMu.Unlock()
+	if !slices.ContainsFunc(l.spares, func(s spare) bool { return stale(s.file) }) {
+		return nil
+	}
+	fresh, err := l.makeSpare(l.o.SegmentBytes)
+	if err != nil {
+		return err
+	}
+	for _, s := range l.spares {
+		err = errors.Join(err, l.o.FS.Remove(l.sparePath(s.number)), s.file.Close())
+	}
+	l.spares = []spare{fresh}
+	return err
+}
+
+// rekey leaves a stale segment. Without room for another one, followKey asks again.
+func (w *writer) rekey() error {
+	if !stale(w.current.file) {
+		return nil
+	}
+	if err := w.roll(); !waits(err) {
+		return err
+	}
+	return nil
+}
