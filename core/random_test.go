@@ -374,9 +374,12 @@ func (f *features) arguments() []byte {
 }
 
 func (w *walk) restart(*modelChannel) {
-	if w.pick("restart", 2) == 0 {
+	switch n := w.pick("restart", 5); n {
+	case 0:
 		w.d.Checkpoint()
-	} else {
+	case 1, 2:
+		w.d.CheckpointSome(n * n)
+	default:
 		w.d.Restart()
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -95,8 +96,14 @@ func (m *Machine) Changed() int { return len(m.dirty) }
 // delete, to be written in this order in one batch. Slices are valid during the call only. Keys begin with a table octet
 // and are meant to be loaded in order; what a row holds is this package's business.
 func (m *Machine) Checkpoint(put func(key, value []byte), del func(key []byte)) {
-	c := checkpoint{m: m, put: put, del: del}
-	for _, o := range m.dirty {
+	m.CheckpointSome(len(m.dirty), put, del)
+}
+
+// CheckpointSome is Checkpoint for the n objects that changed first. Its rows are no state by
+// themselves: they must begin the batch of the next Checkpoint. Entries may be applied in between.
+func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(key []byte)) {
+	c, n := checkpoint{m: m, put: put, del: del}, min(n, len(m.dirty))
+	for _, o := range m.dirty[:n] {
 		c.row(o)
 		switch x := o.(type) {
 		case *queue:
@@ -108,8 +115,7 @@ func (m *Machine) Checkpoint(put func(key, value []byte), del func(key []byte)) 
 			c.pendingPurge(x)
 		}
 	}
-	clear(m.dirty)
-	m.dirty = m.dirty[:0]
+	m.dirty = slices.Delete(m.dirty, 0, n)
 }
 
 // Exact has the next Checkpoint leave no row that refers to a message which is gone: consuming the head of a queue changes no chunk, so the row

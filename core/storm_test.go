@@ -228,7 +228,7 @@ func (x *storm) wait() {
 
 func (x *storm) restart() {
 	if x.coin(3) {
-		x.d.Checkpoint()
+		x.d.CheckpointSome(x.d.Machine.Changed() >> (len(x.log) % 3)) // all, half or a quarter
 		return
 	}
 	x.log = append(x.log, "restart")

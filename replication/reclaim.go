@@ -324,15 +324,25 @@ func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 	return true
 }
 
+// checkpointPreparer is an optional interface of Machine.
+type checkpointPreparer interface {
+	// PrepareCheckpoint does a short part of the next Checkpoint's work, or returns false.
+	PrepareCheckpoint() bool
+}
+
 // checkpoint has every machine write what has changed, and waits for it.
 func (n *Node) checkpoint(ctx context.Context) {
 	for _, g := range n.groups {
 		done := make(chan error, 1)
-		g.apply.put(work{task: func(m Machine) {
-			if m == nil || !m.Checkpoint(func(err error) { done <- err }) {
+		var task func(Machine)
+		task = func(m Machine) {
+			if p, ok := m.(checkpointPreparer); ok && p.PrepareCheckpoint() {
+				g.apply.put(work{task: task}) // behind the entries that have come meanwhile
+			} else if m == nil || !m.Checkpoint(func(err error) { done <- err }) {
 				done <- nil
 			}
-		}})
+		}
+		g.apply.put(work{task: task})
 		select {
 		case err := <-done:
 			if err != nil {

@@ -241,7 +241,12 @@ func (d *Driver) check() {
 
 // Checkpoint writes the rows that changed.
 func (d *Driver) Checkpoint() (puts, dels int) {
-	d.Machine.Checkpoint(
+	return d.CheckpointSome(d.Machine.Changed())
+}
+
+// CheckpointSome writes the rows of n changed objects. They are a state only after a Checkpoint.
+func (d *Driver) CheckpointSome(n int) (puts, dels int) {
+	d.Machine.CheckpointSome(n,
 		func(k, v []byte) { d.rows[string(k)] = slices.Clone(v); puts++ },
 		func(k []byte) { delete(d.rows, string(k)); dels++ })
 	return puts, dels

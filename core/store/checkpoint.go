@@ -28,9 +28,15 @@ type job struct {
 // done is called, from the store's goroutine, when it is on disk or has failed. False, without effect, while one is
 // under way, and after Apply has failed.
 func (g *Group) Checkpoint(done func(error)) bool {
-	if g.partial {
+	if !g.mayCheckpoint() {
 		return false
 	}
+	g.settle()
+	g.begin(done)
+	return true
+}
+
+func (g *Group) mayCheckpoint() bool {
 	if g.job != nil {
 		select {
 		case <-g.job.finished:
@@ -38,8 +44,38 @@ func (g *Group) Checkpoint(done func(error)) bool {
 			return false
 		}
 	}
-	g.settle()
-	g.begin(done)
+	return !g.partial
+}
+
+const (
+	// sliceObjects changed objects are collected at a time, in about a millisecond.
+	sliceObjects = 2 << 10
+	// preparedSlices end the preparation, in case objects change faster than they are collected.
+	preparedSlices = 2 * changedMax / sliceObjects
+)
+
+// prepared is the beginning of the next checkpoint's batch.
+type prepared struct {
+	batch  *pebble.Batch // nil if there is none
+	slices int
+	due    bool // many objects have changed, so Round continues unasked
+}
+
+// PrepareCheckpoint collects a slice of the changed objects for the next checkpoint, so that entries
+// can be applied between the slices. It returns false, having done nothing, once Checkpoint should
+// collect the rest. It belongs to the apply goroutine.
+func (g *Group) PrepareCheckpoint() bool {
+	p := &g.prepared
+	if g.m.Changed() <= sliceObjects || p.slices >= preparedSlices || !g.mayCheckpoint() {
+		return false
+	}
+	if p.batch == nil {
+		p.batch = g.db.p.NewBatch()
+	}
+	p.slices++
+	g.machineMu.Lock()
+	defer g.machineMu.Unlock()
+	g.collectRows(p.batch, sliceObjects)
 	return true
 }
 
@@ -70,21 +106,29 @@ func (g *Group) awaitCommit() {
 // collect is one batch with all that has changed since the last one: it takes the state on disk from the last batch's
 // applied index to this one's. gone is where it deletes much, nil if nowhere; files are to be on disk before it is.
 func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsaved) {
-	b = g.db.p.NewBatch()
+	if b, g.prepared = g.prepared.batch, (prepared{}); b == nil {
+		b = g.db.p.NewBatch()
+	}
 	generation := g.where.Load().generation
-	prefix := rowPrefix(g.id, generation)
-	g.collectRows(b, prefix)
+	g.collectState(b)
 	gone = g.collectDeletions(b, generation)
 	state := stateMeta{generation: generation, index: g.applied.index, term: g.applied.term, hash: g.applied.hash, conf: g.conf}
 	b.Set(metaKey(g.id, metaState), state.encode(), nil)
 	return b, gone, g.collectFiles(b)
 }
 
-// collectRows puts the machine's changed rows into the batch.
-func (g *Group) collectRows(b *pebble.Batch, prefix []byte) {
+// collectState puts all changed rows into the batch, and takes over the changes of references.
+func (g *Group) collectState(b *pebble.Batch) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
-	g.m.Checkpoint(
+	g.collectRows(b, g.m.Changed())
+	g.m.TakeReferences(g.refs.add, g.refs.drop)
+}
+
+// collectRows puts the rows of n changed objects into the batch. machineMu is held.
+func (g *Group) collectRows(b *pebble.Batch, n int) {
+	prefix := rowPrefix(g.id, g.where.Load().generation)
+	g.m.CheckpointSome(n,
 		func(key, value []byte) {
 			op := b.SetDeferred(len(prefix)+len(key), len(value))
 			copy(op.Key[copy(op.Key, prefix):], key)
@@ -96,7 +140,6 @@ func (g *Group) collectRows(b *pebble.Batch, prefix []byte) {
 			copy(op.Key[copy(op.Key, prefix):], key)
 			op.Finish()
 		})
-	g.m.TakeReferences(g.refs.add, g.refs.drop)
 }
 
 // collectDeletions puts the contents that lost their last reference into the batch whose state has none.

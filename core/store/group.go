@@ -68,12 +68,13 @@ type Group struct {
 	stuckAt   atomic.Uint64 // the last entry that TryView gave up on
 
 	// The rest belongs to the apply goroutine.
-	partial bool // an entry was applied in part
-	fx      core.Effects
-	job     *job // the newest checkpoint, finished or running
-	refs    references
-	kept    keeper
-	evac    *evacuation // running, or finished but not yet settled; nil if none
+	partial  bool // an entry was applied in part
+	fx       core.Effects
+	job      *job // the newest checkpoint, finished or running
+	prepared prepared
+	refs     references
+	kept     keeper
+	evac     *evacuation // running, or finished but not yet settled; nil if none
 }
 
 // Group opens a group and loads its newest checkpoint. It fails if the group is already open, if
@@ -195,19 +196,19 @@ func (g *Group) ApplyConf(index, term uint64, conf []byte) error {
 // effectsKept limits the capacity of the effect list that is reused between rounds.
 const effectsKept = 16 << 10
 
-// changedMax is the number of changed objects that starts a checkpoint. It limits the pause in
-// which a checkpoint collects them, and their memory.
+// changedMax is the number of changed objects that starts a checkpoint. It limits their memory.
 const changedMax = 32 << 10
 
-// Round ends a series of Apply calls. It passes their effects to OnEffects, and starts a checkpoint
-// if many objects have changed.
+// Round ends a series of Apply calls. It passes their effects to OnEffects, and works towards a
+// checkpoint if many objects have changed.
 func (g *Group) Round() {
 	if g.partial {
 		return
 	}
 	g.emit()
 	g.settle()
-	if g.m.Changed() >= changedMax {
+	g.prepared.due = g.prepared.due || g.m.Changed() >= changedMax
+	if g.prepared.due && !g.PrepareCheckpoint() {
 		g.Checkpoint(nil)
 	}
 }

@@ -181,9 +181,36 @@ func TestACheckpointBeginsByItselfWhereMuchHasChanged(t *testing.T) {
 			r.g.Round()
 		}
 	}
+	for r.g.job == nil {
+		before := r.g.m.Changed()
+		if r.g.Round(); before-r.g.m.Changed() != sliceObjects {
+			t.Fatalf("a round collected %d objects, want a slice of %d", before-r.g.m.Changed(), sliceObjects)
+		}
+	}
 	r.g.awaitJob()
 	applied, _ := r.g.Applied()
 	if durable, _ := r.g.Durable(); durable != applied {
 		t.Errorf("on disk is entry %d, applied %d", durable, applied)
 	}
+	sum := r.g.Fingerprint()
+	if r.reopen(); r.g.Fingerprint() != sum {
+		t.Error("the checkpoint lacks the rows of some slices")
+	}
+}
+
+func TestACheckpointBeginsThoughObjectsChangeFasterThanTheyAreCollected(t *testing.T) {
+	r := newRig(t, vfs.NewMem(), 1)
+	keys := make([]uint16, 128)
+	for k := 0; r.g.job == nil; k++ {
+		if keys[k%128] = uint16(k % changedMax); k%128 == 127 {
+			r.apply(put(nil, keys...))
+		}
+		if k%(2*sliceObjects) == 0 {
+			r.g.Round()
+		}
+		if k > 8*changedMax {
+			t.Fatal("no checkpoint has begun")
+		}
+	}
+	r.g.awaitJob()
 }

@@ -337,7 +337,7 @@ func (g *Group) become(m machine, state stateMeta) {
 	if err := g.expectStreams(); err != nil {
 		g.db.fail(err)
 	}
-	g.evac = nil
+	g.evac, g.prepared = nil, prepared{}
 	g.fx.List, g.fx.Linked, g.fx.Steps, g.fx.Events, g.fx.Taps = nil, false, nil, nil, nil
 	g.where.Store(&place{generation: state.generation, floor: floor})
 	g.marks.Lock()

@@ -16,7 +16,7 @@ type machine interface {
 
 	Changed() int
 	Exact()
-	Checkpoint(put func(key, value []byte), del func(key []byte))
+	CheckpointSome(n int, put func(key, value []byte), del func(key []byte))
 	Load(key, value []byte) error
 	Loaded() error
 

@@ -123,8 +123,9 @@ func (t *toy) Exact() {} // its rows are
 func (t *toy) Kept() []core.Kept                 { return nil } // it has no streams
 func (t *toy) Streams(func(uint64, [][2]uint64)) {}
 
-func (t *toy) Checkpoint(put func(key, value []byte), del func(key []byte)) {
-	for _, k := range slices.Sorted(maps.Keys(t.changed)) {
+func (t *toy) CheckpointSome(n int, put func(key, value []byte), del func(key []byte)) {
+	for _, k := range slices.Sorted(maps.Keys(t.changed))[:min(n, len(t.changed))] {
+		delete(t.changed, k)
 		key := binary.BigEndian.AppendUint16(nil, k)
 		i, ok := t.items[k]
 		if !ok {
@@ -135,7 +136,6 @@ func (t *toy) Checkpoint(put func(key, value []byte), del func(key []byte)) {
 		v = binary.BigEndian.AppendUint32(v, i.size)
 		put(key, binary.BigEndian.AppendUint64(v, i.hash))
 	}
-	clear(t.changed)
 }
 
 func (t *toy) Load(key, value []byte) error {

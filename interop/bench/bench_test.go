@@ -52,6 +52,7 @@ var loads = []load{
 	{name: "5000-clients-3", nodes: 3, queues: 2500, bytes: 256, window: 10, prefetch: 100, ackEvery: 1, rate: 2},
 	{name: "10000-queues", nodes: 1, queues: 10_000, share: 500, bytes: 256, window: 100, prefetch: 100, ackEvery: 1, rate: 500},
 	{name: "10000-queues-3", nodes: 3, queues: 10_000, share: 500, bytes: 256, window: 100, prefetch: 100, ackEvery: 1, rate: 500},
+	{name: "100000-queues", nodes: 1, queues: 100_000, share: 5000, bytes: 256, window: 100, prefetch: 100, ackEvery: 1, rate: 250},
 	{name: "fan-out", nodes: 1, queues: 1000, share: 250, fanout: true, bytes: 256, window: 2, prefetch: 100, ackEvery: 1},
 	{name: "fan-out-3", nodes: 3, queues: 1000, share: 250, fanout: true, bytes: 256, window: 2, prefetch: 100, ackEvery: 1},
 	{name: "half", nodes: 1, queues: 1, halved: true, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
