@@ -288,8 +288,8 @@ func (a *audit) sessionsOf(v *vhost) {
 		}
 		if n++; s.named() {
 			detached += count(!s.attached())
-			named[s.User]++
-			a.must(v.byKey[sessionKey{s.User, s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
+			named[s.principal()]++
+			a.must(v.byKey[sessionKey{s.principal(), s.Key}] == s || v.tearingDown(), "session %d is not found by its key", s.ID)
 		}
 		owned, generated := []*queue(nil), []*queue(nil)
 		for _, q := range v.queues {

@@ -208,8 +208,10 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.vhost[x.Vhost], policyLine
 	case *entry.AttachClient:
 		return m.lineOf(&x.Attach)
+	case *entry.AttachOwned:
+		return m.lineOfAttach(&x.Attach, x.Owner)
 	case *entry.Attach:
-		return m.lineOfAttach(x)
+		return m.lineOfAttach(x, "")
 	case interface{ Sender() *entry.Ref }:
 		s = m.sessionOf(x.Sender())
 	}
@@ -221,11 +223,11 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 
 // lineOfAttach is lineOf for an attach. It must not overtake the commands of the session's previous
 // connection, nor a task, which may still end sessions or free their client ids.
-func (m *Machine) lineOfAttach(x *entry.Attach) (v *vhost, line uint64) {
+func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line uint64) {
 	if v = m.vhost[x.Vhost]; v == nil || m.batch.Incarnation == 0 {
 		return nil, 0
 	}
-	if s := v.byKey[sessionKey{x.User, x.Key}]; s != nil {
+	if s := v.byKey[sessionKey{principal(x.User, owner), x.Key}]; s != nil {
 		return v, s.ID
 	}
 	if _, othersWait := v.searchLine(attachLine); othersWait || v.tearingDown() {

@@ -205,6 +205,8 @@ func (m *Machine) applyFenced(b []byte) (rest []byte, err error) {
 		m.refuseAttach(x, CodeConnectionForced, m.fence.Reason())
 	} else if x, ok := cmd.(*entry.AttachClient); ok && m.fence != &m.muted {
 		m.refuseAttach(&x.Attach, CodeConnectionForced, m.fence.Reason())
+	} else if x, ok := cmd.(*entry.AttachOwned); ok && m.fence != &m.muted {
+		m.refuseAttach(&x.Attach, CodeConnectionForced, m.fence.Reason())
 	}
 	return rest, nil
 }

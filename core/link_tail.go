@@ -57,7 +57,7 @@ func (m *Machine) HasPublish(former *SessionInfo, x *entry.Publish) (has, known 
 	if v == nil {
 		return false, false
 	}
-	s := v.byKey[sessionKey{former.User, former.Key}]
+	s := v.byKey[sessionKey{principal(former.User, former.Owner), former.Key}]
 	if s == nil {
 		return false, false
 	}

@@ -328,9 +328,11 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.PolicyDelete:
 		m.applyPolicyChange(x.Vhost, x)
 	case *entry.Attach:
-		m.applyAttach(x, client{})
+		m.applyAttach(&entry.AttachOwned{AttachClient: entry.AttachClient{Attach: *x}})
 	case *entry.AttachClient:
-		m.applyAttach(&x.Attach, client{x.ClientID, x.Sole, x.Parent})
+		m.applyAttach(&entry.AttachOwned{AttachClient: *x})
+	case *entry.AttachOwned:
+		m.applyAttach(x)
 	case *entry.Detach:
 		m.applyDetach(x)
 	case *entry.End:

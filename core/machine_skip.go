@@ -50,6 +50,10 @@ func (m *Machine) Interrupted() (id CommandID, name, vhost, user string, ok bool
 	switch x := cmd.(type) {
 	case *entry.Attach:
 		vhost, user = x.Vhost, x.User
+	case *entry.AttachClient:
+		vhost, user = x.Vhost, x.User
+	case *entry.AttachOwned:
+		vhost, user = x.Vhost, x.User
 	case *entry.PolicySet:
 		vhost = x.Vhost
 	case *entry.PolicyDelete:

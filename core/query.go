@@ -123,10 +123,12 @@ type SessionInfo struct {
 	Expiry       uint32 // seconds
 	KeepInFlight bool
 	ExpiresAt    int64 // Unix ms, 0 while attached
+	// Owner identifies an external user; it is "" for a local one.
+	Owner string
 }
 
 func (s *session) info() SessionInfo {
-	x := SessionInfo{ID: s.ID, Epoch: s.Epoch, Vhost: s.vhost.Name, User: s.User, Key: s.Key, Connection: s.Connection,
+	x := SessionInfo{ID: s.ID, Epoch: s.Epoch, Vhost: s.vhost.Name, User: s.User, Owner: s.Owner, Key: s.Key, Connection: s.Connection,
 		Node: s.Node, Incarnation: s.Incarnation, InFlight: s.inFlight(), Attached: s.attached(),
 		Process: s.Process, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight}
 	for _, h := range s.channels {

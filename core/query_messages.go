@@ -61,6 +61,7 @@ type DeliveryInfo struct {
 	Since                     int64  // Unix ms, to the second
 	Size                      uint64 // that the message is kept in, properties and all
 	Redelivered               bool
+	Owner                     string // as in SessionInfo
 }
 
 // Held says which deliveries are asked for. The zero Held is all.
@@ -141,7 +142,7 @@ func (h *channel) delivery(tag uint64, queue string) (DeliveryInfo, bool) {
 	if r.Flags&flagNoAck != 0 || q == nil || queue != "" && q.Name != queue {
 		return DeliveryInfo{}, false
 	}
-	x := DeliveryInfo{User: s.User, Connection: s.Connection, Session: s.Key, Node: s.Node, Channel: h.Number, Tag: tag, Queue: q.Name,
+	x := DeliveryInfo{User: s.User, Owner: s.Owner, Connection: s.Connection, Session: s.Key, Node: s.Node, Channel: h.Number, Tag: tag, Queue: q.Name,
 		Number: r.Number, Size: s.vhost.sizeOf(&r.Ref), Redelivered: r.Flags&flagRedelivered != 0}
 	if c := s.vhost.consumer[r.Consumer]; c != nil {
 		x.Consumer = c.Tag

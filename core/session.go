@@ -7,6 +7,7 @@ type sessionRow struct {
 	Node        uint64
 	Incarnation uint64
 	User        string
+	Owner       string // of an external user
 	Key         string
 	Connection  string
 	Failed      bool // a command was refused with a hard code

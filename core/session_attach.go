@@ -9,7 +9,8 @@ import (
 
 // applyAttach opens a session for a connection. Without a key the session is anonymous and ends
 // with the connection. With a key it resumes the named session, or creates it.
-func (m *Machine) applyAttach(x *entry.Attach, c client) {
+func (m *Machine) applyAttach(full *entry.AttachOwned) {
+	x, c := &full.Attach, client{full.ClientID, full.Sole, full.Parent}
 	if m.batch.Incarnation == 0 {
 		return // only a registered node can hold a session
 	}
@@ -21,9 +22,9 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 	m.payer = v
 	var s *session
 	if x.Key != "" {
-		s = v.byKey[sessionKey{x.User, x.Key}]
+		s = v.byKey[sessionKey{principal(x.User, full.Owner), x.Key}]
 	}
-	if code, text := m.validateAttach(v, s, x); code != CodeOK {
+	if code, text := m.validateAttach(v, s, full); code != CodeOK {
 		m.refuseAttach(x, code, text)
 		return
 	}
@@ -32,9 +33,9 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 		return
 	}
 	if s != nil && x.Expect != entry.ExpectNew {
-		m.resume(s, x)
+		m.resume(s, full)
 	} else {
-		s = m.newSession(v, s, x)
+		s = m.newSession(v, s, full)
 	}
 	s.setClient(c)
 	m.counts.Attached++
@@ -47,7 +48,7 @@ func (m *Machine) applyAttach(x *entry.Attach, c client) {
 
 // validateAttach returns the refusal of an attach, or CodeOK. s is the session with its key, or
 // nil.
-func (m *Machine) validateAttach(v *vhost, s *session, x *entry.Attach) (Code, string) {
+func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Code, string) {
 	switch {
 	case len(x.Key) > keyBytesMax || len(x.Process) > keyBytesMax || len(x.Address) > keyBytesMax:
 		return CodeNotAllowed, fmt.Sprintf("session id or incarnation is longer than %d bytes", keyBytesMax)
@@ -59,7 +60,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.Attach) (Code, s
 		return CodeOK, ""
 	case x.Key != "" && x.Expect == entry.ExpectResume:
 		return CodeNotFound, "session not found: it has expired or never existed"
-	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[x.User] >= x.SessionsMax:
+	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[principal(x.User, x.Owner)] >= x.SessionsMax:
 		return CodeNotAllowed, fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached", v.Name, x.User, x.SessionsMax)
 	}
 	if text := v.checkConnectionLimit(x.User); text != "" {
@@ -77,14 +78,14 @@ func (m *Machine) refuseAttach(x *entry.Attach, code Code, text string) {
 
 // newSession creates a session. It replaces old, which may be nil, and inherits the processes that
 // old refuses.
-func (m *Machine) newSession(v *vhost, old *session, x *entry.Attach) *session {
+func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *session {
 	m.header.Sessions++
 	m.touch(&m.header)
 	s := &session{vhost: v, sessionRow: sessionRow{ID: m.header.Sessions, Epoch: m.header.Generation<<epochCounterBits + 1,
-		Vhost: v.Vhost, Node: m.batch.Node, Incarnation: m.batch.Incarnation, User: x.User, Key: x.Key, Connection: x.Connection}}
+		Vhost: v.Vhost, Node: m.batch.Node, Incarnation: m.batch.Incarnation, User: x.User, Owner: x.Owner, Key: x.Key, Connection: x.Connection}}
 	if s.named() {
 		s.Process = x.Process
-		m.agree(s, x)
+		m.agree(s, &x.Attach)
 	}
 	if old != nil {
 		s.Former = old.Former
@@ -110,8 +111,8 @@ func (m *Machine) addSession(s *session) {
 		v.reporting++
 	}
 	if s.named() {
-		v.byKey[sessionKey{s.User, s.Key}] = s
-		v.namedOf[s.User]++
+		v.byKey[sessionKey{s.principal(), s.Key}] = s
+		v.namedOf[s.principal()]++
 		if !s.attached() {
 			v.detached++
 		}
@@ -216,14 +217,14 @@ func (m *Machine) end(s *session, how ending) {
 		v.reporting--
 	}
 	if s.named() {
-		if key := (sessionKey{s.User, s.Key}); v.byKey[key] == s { // else a new session has replaced s
+		if key := (sessionKey{s.principal(), s.Key}); v.byKey[key] == s { // else a new session has replaced s
 			delete(v.byKey, key)
 		}
 		if !s.attached() {
 			v.detached--
 		}
-		if v.namedOf[s.User]--; v.namedOf[s.User] == 0 {
-			delete(v.namedOf, s.User)
+		if v.namedOf[s.principal()]--; v.namedOf[s.principal()] == 0 {
+			delete(v.namedOf, s.principal())
 		}
 	}
 	if m.lastUsed == s {

@@ -18,9 +18,10 @@ type client struct {
 	Parent   uint64
 }
 
-// codeClient writes nothing for a session without a client, as feature level 2 has the row.
+// codeClient writes nothing for a session without a client or an owner, as feature level 2 has the
+// row.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	if c.encoding && s.client == (client{}) || !c.encoding && len(c.buf) == 0 {
+	if c.encoding && s.client == (client{}) && s.Owner == "" || !c.encoding && len(c.buf) == 0 {
 		return
 	}
 	if c.encoding && s.Key != "" && !s.Crashed {
@@ -29,6 +30,9 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	c.str(&s.ClientID)
 	c.boolean(&s.Sole)
 	c.u64(&s.Parent)
+	if c.encoding && s.Owner != "" || !c.encoding && len(c.buf) > 0 {
+		c.str(&s.Owner)
+	}
 }
 
 // isConnection reports whether the session counts as a connection with its client id.

@@ -6,7 +6,8 @@ import (
 )
 
 // A named session outlives its connection. While it is detached its channels are parked: their deliveries, consumers and
-// prefetch stay, and nothing new is assigned to them. The sessions of a machine are found by (vhost, user, key).
+// prefetch stay, and nothing new is assigned to them. The sessions of a machine are found by
+// (vhost, user, owner, key).
 
 // Times of a named session, in milliseconds.
 const (
@@ -86,7 +87,7 @@ func (t *terms) ending() ending {
 }
 
 // sessionKey finds a named session in its vhost.
-type sessionKey struct{ user, key string }
+type sessionKey struct{ principal, key string }
 
 func (s *session) named() bool { return s.Key != "" }
 

@@ -85,7 +85,7 @@ func (m *Machine) park(h *channel) {
 }
 
 // resume attaches a session that is there.
-func (m *Machine) resume(s *session, x *entry.Attach) {
+func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 	s.State = StateResumed
 	changed := s.Process != x.Process
 	if s.attached() {
@@ -104,7 +104,8 @@ func (m *Machine) resume(s *session, x *entry.Attach) {
 		s.follow(s.Process)
 		s.Process = x.Process
 	}
-	m.agree(s, x)
+	m.returnUnreadable(s, x)
+	m.agree(s, &x.Attach)
 	s.Epoch++
 	s.Node, s.Incarnation, s.Failed, s.Crashed, s.Left, s.Adopt, s.Released = m.batch.Node, m.batch.Incarnation, false, false, 0, 0, 0
 	for _, h := range s.channels {

@@ -32,6 +32,8 @@ type Attach struct {
 	Part *Part
 	// Client registers ClientID in the state machine; may be nil.
 	Client *Client
+	// Lease has the rights of an external user, whose name is User. It is nil for a local user.
+	Lease *auth.Lease
 }
 
 // Part is a part of a connection that outlives it.
@@ -108,6 +110,11 @@ type Options struct {
 	// IsTopic reports whether an exchange is a topic exchange or is unknown on this node; nil means
 	// always. Topic permissions apply to no other exchange. Safe from any goroutine.
 	IsTopic func(vhost, exchange string) bool
+	// ExchangeType returns the type of an exchange, for the topic permissions of external users.
+	// May be nil. Safe from any goroutine.
+	ExchangeType func(vhost, exchange string) (kind string, known bool)
+	// HeldFrom is core.Machine.HeldFrom. May be nil. Safe from any goroutine.
+	HeldFrom func(vhost, user, owner, key string) []string
 	// Denied receives refusals, except consecutive repeats within a session. May be nil. Safe from
 	// any goroutine.
 	Denied func(user, vhost, text string)
@@ -155,6 +162,9 @@ type Broker struct {
 	trace   func(string, uint64, *message.Record) []byte
 	reports Reports
 	Stats   Stats
+
+	exchangeType func(vhost, exchange string) (string, bool)
+	heldFrom     func(vhost, user, owner, key string) []string
 }
 
 // Stats are counters since the node's start. The state machines have their own (core.Counters).
@@ -191,6 +201,7 @@ type attempt struct {
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere), groups: map[uint64]*group{}}
 	b.level, b.trace, b.log, b.reports = o.Level, o.Trace, o.Logger, o.Reports
+	b.exchangeType, b.heldFrom = o.ExchangeType, o.HeldFrom
 	b.admit, b.policy, b.bounds.expiry, b.bounds.sessions = o.Admit, o.Policy, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
@@ -234,11 +245,17 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		return nil, err
 	}
 	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level, reports: b.reports}
+	if a.Lease != nil {
+		if err := b.useLease(ctx, s, a.Lease); err != nil {
+			return nil, err
+		}
+	}
 	if !a.Own {
 		if err := b.enter(s, a.Part != nil); err != nil {
 			return nil, err
 		}
 	}
+	s.watchLease(b.log)
 	attached := false
 	defer func() {
 		if !attached { // also after a panic
@@ -247,7 +264,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	}()
 	cmd, err := b.ask(a, s)
 	if err == nil {
-		err = g.attach(ctx, s.identify(a, cmd), s)
+		err = g.attach(ctx, &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: b.unreadable(s, cmd.Key)}, s)
 	}
 	if err == nil {
 		if why := s.outlawed(); why != nil { // revoked meanwhile; Reauthorize may have missed it
@@ -305,7 +322,12 @@ func (b *Broker) enter(s *Session, part bool) error {
 	}
 	var refusal *Error
 	var ok bool
-	if s.access, ok = b.access.Enter(s.user, s.vhost, func(exchange string) bool { return b.topics(s.vhost, exchange) }); !ok {
+	if x := s.external; x != nil {
+		s.access, ok = b.access.EnterWith(x.lease, s.vhost, x.isTopic)
+	} else {
+		s.access, ok = b.access.Enter(s.user, s.vhost, func(exchange string) bool { return b.topics(s.vhost, exchange) })
+	}
+	if !ok {
 		refusal = &Error{Code: core.CodeNotAllowed, Text: noEntry(s.user, s.vhost)}
 	} else if part {
 		return nil
@@ -317,7 +339,7 @@ func (b *Broker) enter(s *Session, part bool) error {
 }
 
 // attach proposes the attachment and waits until it is applied.
-func (g *group) attach(ctx context.Context, cmd *entry.AttachClient, s *Session) error {
+func (g *group) attach(ctx context.Context, cmd *entry.AttachOwned, s *Session) error {
 	request, try, err := g.attempt(s)
 	if err != nil {
 		return err

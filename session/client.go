@@ -37,9 +37,12 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 }
 
 // encodeAttach encodes a plain Attach, which every feature level reads, unless x says more.
-func encodeAttach(x *entry.AttachClient) []byte {
-	if x.ClientID == "" && x.Parent == 0 {
-		return entry.Append(nil, &x.Attach)
+func encodeAttach(x *entry.AttachOwned) []byte {
+	switch {
+	case x.Owner != "" || x.Unreadable != "":
+		return entry.Append(nil, x)
+	case x.ClientID != "" || x.Parent != 0:
+		return entry.Append(nil, &x.AttachClient)
 	}
-	return entry.Append(nil, x)
+	return entry.Append(nil, &x.Attach)
 }

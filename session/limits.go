@@ -80,6 +80,9 @@ func (s *Session) takeConnection(u *usage) *Error {
 
 // release gives back all that the session counts for, once.
 func (s *Session) release() {
+	if s.external != nil {
+		s.external.unwatch()
+	}
 	x := &s.share
 	if x.usage == nil {
 		return

@@ -39,7 +39,14 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	if _, declares := cmd.(*entry.ExchangeDeclare); declares || s.access == nil {
 		return nil
 	}
-	if why := s.reports.Forbidden(s.user, s.vhost, name); why != "" {
+	local := s.user
+	if s.external != nil {
+		if s.access.Tagged("monitoring") || s.access.Tagged("administrator") {
+			return nil
+		}
+		local = "" // the local user of that name lends no tag
+	}
+	if why := s.reports.Forbidden(local, s.vhost, name); why != "" {
 		return &Error{Code: core.CodeAccessRefused, Text: "read access to exchange '" + name + "' in vhost '" + s.vhost + "' refused for user '" + s.user + "': " + why}
 	}
 	return nil

@@ -67,6 +67,11 @@ func (s *Session) outlawed() *Error {
 	if home, ok := s.homeOf(s.vhost); !ok || home != s.home {
 		return &Error{Code: core.CodeConnectionForced, Text: fmt.Sprintf("vhost '%s' is deleted", s.vhost)}
 	}
+	if s.external != nil {
+		if err := s.external.lease.Check(); err != nil {
+			return ended(err)
+		}
+	}
 	switch s.access.Standing() {
 	case auth.Gone:
 		return &Error{Code: core.CodeConnectionForced, Text: fmt.Sprintf("user '%s' was deleted", s.user)}
@@ -97,18 +102,23 @@ func (g *group) reauthorize() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range g.sessions {
-		if s.cut {
-			continue
-		}
-		why := s.outlawed()
-		if why == nil {
-			continue
-		}
-		s.cut = true
-		s.endpoint.Closed(why)
-		detach := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
-		go g.submitter.Submit(detach, 1) //nolint:errcheck // unregistered: ended with the node
+		g.reauthorizeSession(s)
 	}
+}
+
+// reauthorizeSession closes a session if it may not go on. The caller holds g.mu.
+func (g *group) reauthorizeSession(s *Session) {
+	if s.cut {
+		return
+	}
+	why := s.outlawed()
+	if why == nil {
+		return
+	}
+	s.cut = true
+	s.endpoint.Closed(why)
+	detach := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
+	go g.submitter.Submit(detach, 1) //nolint:errcheck // unregistered: ended with the node
 }
 
 // closed tells the endpoint that the attachment is over, unless it knows. The caller holds group.mu.

@@ -36,6 +36,8 @@ type Error struct {
 	Named bool
 	// Taken is set if another connection has taken the session over.
 	Taken bool
+	// Credential is set if an external user's credential has expired or was withdrawn.
+	Credential bool
 }
 
 func (e *Error) Error() string { return e.Text }
@@ -55,6 +57,7 @@ type Session struct {
 	group      *group
 	endpoint   Endpoint
 	access     *auth.Access // nil allows everything
+	external   *external    // nil for a local user
 	reading    reading
 	share      share
 	reports    Reports // may be nil
@@ -117,8 +120,11 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 			return
 		}
 		if text := s.checkAccess(cmd); text != "" {
-			s.refuse(channelOf(cmd), cmd.Kind(), core.CodeAccessRefused, text)
+			s.refuseAccess(channelOf(cmd), cmd.Kind(), auth.Read, sourceOf(cmd), text)
 			return
+		}
+		if s.external != nil {
+			s.external.note(cmd)
 		}
 	}
 	if x, closes := cmd.(*entry.ChannelClose); closes {
@@ -171,7 +177,7 @@ func (s *Session) allows(channel uint16, rec *message.Record) bool {
 	}
 	text := MayPublish(s.access, rec)
 	if text != "" {
-		s.refuse(channel, entry.KindPublish, core.CodeAccessRefused, text)
+		s.refuseAccess(channel, entry.KindPublish, auth.Write, string(rec.Exchange), text)
 	}
 	return text == ""
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 var errLogin = errors.New("malformed login")
@@ -33,6 +34,11 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	name, err, begun := "", errLogin, time.Now()
 	if with.External {
 		name, err = c.opts.Certified(c.certificate(), c.nc.RemoteAddr())
+	} else if c.opts.Identify != nil && with.Mechanism != "" {
+		var who *auth.Identity
+		if who, err = c.opts.Identify(with.User, with.Password, c.nc.RemoteAddr()); err == nil {
+			name, c.lease = who.User, auth.NewLease(who)
+		}
 	} else if with.User != "" {
 		name, err = c.opts.Authenticate(with.User, with.Password, c.nc.RemoteAddr())
 	}
@@ -49,8 +55,17 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	return name, err
 }
 
+// Refresh takes a new secret of the attached client. After an error, whose text is for the client,
+// the caller must close the connection. Only the reading goroutine may call it.
+func (c *Conn) Refresh(secret string) error {
+	if c.opts.Refresh == nil {
+		return nil
+	}
+	return c.opts.Refresh(c.User(), c.lease, secret, c.nc.RemoteAddr())
+}
+
 func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoint) (Session, error) {
-	a.Connection = c.name
+	a.Connection, a.Lease = c.name, c.lease
 	s, err := c.opts.Attach(ctx, a, e)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = &session.Error{Code: core.CodeConnectionForced, Text: "vhost " + a.Vhost + " is unavailable: its Raft leader does not respond; retry or connect to another node"}
@@ -83,5 +98,8 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	defer c.mu.Unlock()
 	c.session, c.info = s, about
 	c.info.User, c.info.Vhost, c.info.Mechanism = a.User, a.Vhost, c.mechanism
+	if c.lease != nil {
+		c.info.Owner = c.lease.Identity().Owner
+	}
 	return s, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/internal/pacing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Protocol is what a Conn speaks with its client: two machines without a socket, a clock or goroutines.
@@ -90,6 +91,7 @@ type Conn struct {
 	due       time.Time     // until then the client must be attached; the reader's
 	attached  bool          // the reader's
 	mechanism string        // of the login; the reader's
+	lease     *auth.Lease   // of an external user; the reader's
 	in        socket        // the reader's
 	clock     pace          // the writer's
 	written   chan struct{} // closed when nothing is written any more

@@ -24,6 +24,7 @@ type Info struct {
 	Since          time.Time
 	Received, Sent uint64 // octets
 
+	Owner     string               // of an external user: auth.Identity.Owner
 	Mechanism string               // of SASL
 	TLS       *tls.ConnectionState // only for a Watcher; nil without TLS
 }

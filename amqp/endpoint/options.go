@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Session is what an endpoint needs of an attached session; *session.Session is one.
@@ -86,6 +87,12 @@ type Options struct {
 	// nobody can be judged now; the client is told that when it opens a vhost, since a close before would look like a
 	// wrong password.
 	Authenticate func(user, password string, peer net.Addr) (name string, err error)
+	// Identify replaces Authenticate if it is set. It also admits external users, and an empty user
+	// name. Errors are as Authenticate's.
+	Identify func(user, password string, peer net.Addr) (*auth.Identity, error)
+	// Refresh checks the new secret of a connected user, and renews the lease, which is nil for a
+	// local user. Its error is for the client. A nil Refresh accepts every secret.
+	Refresh func(user string, lease *auth.Lease, secret string, peer net.Addr) error
 	// Certified logs a client in by its certificate, which was found good; errors are as Authenticate's. Without it
 	// EXTERNAL is not offered.
 	Certified func(cert *x509.Certificate, peer net.Addr) (name string, err error)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/sasl"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Watcher is told of logins and connections. Its methods must not block.
@@ -42,7 +43,7 @@ func (c *Conn) reportLogin(with sasl.Credentials, name string, err error) {
 	x := c.watched()
 	x.Mechanism = with.Mechanism
 	if x.User = name; err != nil {
-		x.User = with.User
+		x.User = auth.Loggable(with.User)
 	}
 	c.opts.Watcher.LoggedIn(x, err)
 }

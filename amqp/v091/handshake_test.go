@@ -104,7 +104,7 @@ func TestHandshakeFaultsCloseTheConnection(t *testing.T) {
 		in   []byte
 		want string
 	}{
-		{"05 frame before tune above 8192", []byte{1, 0, 0, 0, 0, 0x20, 1}, `ReplyCode=501 ReplyText="FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,8193,8192}"`},
+		{"05 frame before tune above 64 KiB", []byte{1, 0, 0, 0, 1, 0, 1}, `ReplyCode=501 ReplyText="FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,65537,65536}"`},
 		{"06 frame length of 4 GiB", []byte{1, 0, 0, 0xff, 0xff, 0xff, 0xff}, "ReplyCode=501"},
 		{"08 unknown frame type", raw(0, 0, nil), "ReplyCode=501"},
 		{"09 frame_max 1", slices.Concat(toTune, tuneOk(0, 1, 0)), `ReplyCode=530 ReplyText="NOT_ALLOWED - negotiated frame_max = 1 is lower than the minimum allowed value (4096)" ClassID=10 MethodID=31`},

@@ -30,12 +30,13 @@ func (p phase) String() string {
 	return [...]string{"starting", "tuning", "opening", "running", "closing", "closed"}[p]
 }
 
-// earlyFrameMax bounds a frame before tune: 8 KiB and what a frame has around it, as clients count both ways.
-const earlyFrameMax = 8192
+// earlyFrameMax bounds the payload of a frame before tune. It leaves room for a large token.
+const earlyFrameMax = 64 << 10
 
 // world is what the receiver needs done outside of itself; *endpoint.Conn does it.
 type world interface {
 	endpoint.Opener
+	Refresh(secret string) error
 	Call(f func())
 	Await(limit time.Duration, wait func(context.Context), then func()) (stop func())
 }
@@ -306,6 +307,9 @@ func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 			ch.waits.hurry()
 		}
 	case *wire.ConnectionUpdateSecret:
+		if err := r.world.Refresh(string(m.NewSecret)); err != nil {
+			return refuse(core.CodeNotAllowed, id, "%v", err)
+		}
 		r.out.Notify(&wire.ConnectionUpdateSecretOk{})
 	case *wire.ConnectionCloseOk:
 		return refuse(core.CodeCommandInvalid, id, "connection.close-ok without a connection.close")

@@ -190,6 +190,8 @@ func (g *rig) told(queue string, properties, body []byte) {
 
 func (g *rig) Certified() bool { return g.cert != "" }
 
+func (g *rig) Refresh(string) error { return nil }
+
 func (g *rig) Login(with sasl.Credentials) (string, error) {
 	switch {
 	case with.External:

@@ -29,6 +29,7 @@ func (silentSession) Progress(uint16, string, uint64)                    {}
 func (silentSession) Written(uint16, uint64) error                       { return nil }
 func (silentSession) Grant() session.Grant                               { return session.Grant{} }
 func (silentSession) Certified() bool                                    { return false }
+func (silentSession) Refresh(string) error                               { return nil }
 func (silentSession) Login(sasl.Credentials) (string, error)             { return "guest", nil }
 func (silentSession) Attach(session.Attach, endpoint.Info) (endpoint.Session, error) {
 	return silentSession{}, nil

@@ -70,6 +70,9 @@ func malformed(err error) *fault { return refuse(decodeError, "%v", err) }
 func refusal(err error) *fault {
 	var e *session.Error
 	if errors.As(err, &e) {
+		if e.Credential {
+			return refuse(unauthorized, "%s", e.Text)
+		}
 		return refused(e.Code, e.Text)
 	}
 	return refuse(internalError, "%v", err)

@@ -24,6 +24,7 @@ const (
 // world is what has to be done outside; *endpoint.Conn does it.
 type world interface {
 	endpoint.Opener
+	Refresh(secret string) error
 	Join(session.Attach, session.Endpoint) (endpoint.Session, error)
 }
 

@@ -47,7 +47,8 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 	if id == nil {
 		return refuse(invalidField, "a request needs a message-id")
 	}
-	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look}
+	var badToken error
+	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look, SetToken: func(token string) { badToken = r.world.Refresh(token) }}
 	in.Path, _ = textOf(path)
 	in.Method, _ = textOf(method)
 	q := &request{link: l.link, to: to.link}
@@ -57,7 +58,9 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 		in.Body = x.Value
 	}
 	l.unsettled.add(l.message.id, l.message.settled)
-	if response, step := management.Begin(in); step != nil {
+	if response, step := management.Begin(in); badToken != nil {
+		r.refuse(refuse(unauthorized, "%v", badToken)) // the connection ends, not only the link
+	} else if step != nil {
 		r.step(q, step)
 	} else {
 		r.out.Notify(responseNotice{q, response})

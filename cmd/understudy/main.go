@@ -65,7 +65,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), linkCommand(), upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
 	cmd.AddCommand(listCommands()...)
 	cmd.AddCommand(accountCommands()...)
-	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand())
+	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand(), authCommand())
 	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand(), benchCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
 	cmd.AddCommand(encryptionCommand())

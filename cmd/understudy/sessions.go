@@ -54,18 +54,27 @@ func closeSession() *cobra.Command {
 
 // sessionVerb returns a subcommand for one session, identified by vhost, ID and optionally user.
 func sessionVerb(use, short string, run func(c *client, path string) error) *cobra.Command {
-	var vhost, of string
-	cmd := verb(use, short, cobra.ExactArgs(1), func(c *client, args []string) error {
+	var vhost, of, owner string
+	var cmd *cobra.Command
+	cmd = verb(use, short, cobra.ExactArgs(1), func(c *client, args []string) error {
 		if err := named(args[0]); err != nil {
 			return err
 		}
 		path := "/api/sessions/" + url.PathEscape(vhost) + "/" + url.PathEscape(args[0])
+		query := url.Values{}
 		if of != "" {
-			path += "?user=" + url.QueryEscape(of)
+			query.Set("user", of)
+		}
+		if cmd.Flags().Changed("owner") {
+			query.Set("owner", owner)
+		}
+		if len(query) > 0 {
+			path += "?" + query.Encode()
 		}
 		return run(c, path)
 	})
 	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
-	cmd.Flags().StringVar(&of, "of", "", "owner of the session, if several users have a session with this ID")
+	cmd.Flags().StringVar(&of, "of", "", "user of the session, if several users have a session with this ID")
+	cmd.Flags().StringVar(&owner, "owner", "", "the session's owner in --json, if users share a name; empty for the local user")
 	return cmd
 }

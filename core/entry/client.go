@@ -24,3 +24,26 @@ func (x *AttachClient) code(c *coder) {
 	c.boolean(&x.Sole)
 	c.u64(&x.Parent)
 }
+
+// KindAttachOwned is of feature level 3.
+const KindAttachOwned = KindAttachClient + 1
+
+// AttachOwned is an AttachClient that says more about its user.
+type AttachOwned struct {
+	AttachClient
+	// Owner identifies an external user, whose named sessions no user of the same name can resume.
+	// It is "" for a local user.
+	Owner string
+	// Unreadable names queues that the user may no longer read, each followed by a line feed. The
+	// deliveries that a resumed session holds from them are requeued.
+	Unreadable string
+}
+
+// Kind implements Command.
+func (*AttachOwned) Kind() Kind { return KindAttachOwned }
+
+func (x *AttachOwned) code(c *coder) {
+	x.AttachClient.code(c)
+	c.str(&x.Owner)
+	c.str(&x.Unreadable)
+}

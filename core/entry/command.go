@@ -364,6 +364,8 @@ func maker(k Kind) func() Command {
 		return func() Command { return new(NodeAddress) }
 	case k == KindBrowse:
 		return func() Command { return new(Browse) }
+	case k == KindAttachOwned:
+		return func() Command { return new(AttachOwned) }
 	case k == KindAttachClient:
 		return func() Command { return new(AttachClient) }
 	case k == KindMove:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sync/atomic"
 )
 
 // Operation is one of the three things that permissions are about.
@@ -40,6 +41,7 @@ type decision struct {
 // same. It belongs to one goroutine.
 type Access struct {
 	registry    *Registry
+	source      *atomic.Pointer[snapshot] // the registry's, or that of an external user's Lease
 	user, vhost string
 	id          uint64
 	isTopic     func(exchange string) bool
@@ -65,11 +67,14 @@ func (r *Registry) Enter(user, vhost string, isTopic func(exchange string) bool)
 	if p == nil || p.vhosts[vhost] == nil {
 		return nil, false
 	}
-	return &Access{registry: r, user: user, vhost: vhost, id: p.id, isTopic: isTopic}, true
+	return &Access{registry: r, source: &r.current, user: user, vhost: vhost, id: p.id, isTopic: isTopic}, true
 }
 
 // grantIn is what the user is granted in a snapshot: nothing if it is not the same user any more.
 func (a *Access) grantIn(s *snapshot) *grant {
+	if s.external != nil {
+		return s.external.grantIn(a.vhost)
+	}
 	p := s.users[a.user]
 	if p == nil || p.id != a.id {
 		return nil
@@ -79,7 +84,7 @@ func (a *Access) grantIn(s *snapshot) *grant {
 
 // refresh drops what was decided by an older snapshot.
 func (a *Access) refresh() {
-	s := a.registry.current.Load()
+	s := a.source.Load()
 	if s == a.of {
 		return
 	}
@@ -122,6 +127,12 @@ func (a *Access) decide(op Operation, kind, name string) verdict {
 // Its result is that of May.
 func (a *Access) MayTopic(op Operation, exchange, key string) string {
 	a.refresh()
+	if a.grant != nil && a.grant.rights != nil {
+		if exchange == "" || a.grant.rights.AllowsKey(op, exchange, key) || !a.isTopic(exchange) {
+			return ""
+		}
+		return a.topicRefusal(denied, op, exchange, key)
+	}
 	if a.grant == nil || exchange == "" || a.grant.topics[exchange] == nil {
 		return ""
 	}
@@ -139,7 +150,7 @@ func (a *Access) topicRefusal(v verdict, op Operation, exchange, key string) str
 // MayPublish authorises a publish, as May and MayTopic do. topics reports whether further routing
 // keys must be checked with MayTopic. Consecutive publishes to one exchange allocate nothing.
 func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) {
-	if a.registry.current.Load() != a.of || a.published == nil || !bytes.Equal(exchange, a.published) {
+	if a.source.Load() != a.of || a.published == nil || !bytes.Equal(exchange, a.published) {
 		a.aim(exchange)
 	}
 	switch {
@@ -147,6 +158,8 @@ func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) 
 		return a.May(Write, Exchange, string(exchange)), false
 	case a.topic == nil || !a.isTopic(a.name):
 		return "", false
+	case a.topic.rights != nil:
+		return a.MayTopic(Write, a.name, string(key)), true
 	case a.topic.patterns[Write] == nil || !a.topic.patterns[Write].Match(key):
 		return a.topicRefusal(a.topic.check(Write, string(key)), Write, a.name, string(key)), true
 	}
@@ -160,7 +173,10 @@ func (a *Access) aim(exchange []byte) {
 	a.published = append(make([]byte, 0, len(exchange)+1), exchange...)
 	a.name, a.topic = string(exchange), nil
 	if a.grant != nil && len(exchange) > 0 {
-		a.topic = a.grant.topics[string(exchange)]
+		a.topic = a.grant.topics[a.name]
+		if rights := a.grant.rights; rights != nil && !rights.AllowsEveryKey(Write, a.name) {
+			a.topic = a.grant
+		}
 	}
 }
 
@@ -176,8 +192,8 @@ const (
 
 // Standing says whether the attachment may go on at all. Safe from any goroutine, as is StillReads.
 func (a *Access) Standing() Standing {
-	s := a.registry.current.Load()
-	if p := s.users[a.user]; p == nil || p.id != a.id {
+	s := a.source.Load()
+	if p := s.users[a.user]; s.external == nil && (p == nil || p.id != a.id) {
 		return Gone
 	}
 	if a.grantIn(s) == nil {
@@ -188,12 +204,16 @@ func (a *Access) Standing() Standing {
 
 // StillReads answers "" if a queue may be read now, or the text of a refusal.
 func (a *Access) StillReads(queue string) string {
-	return a.refusal(a.grantIn(a.registry.current.Load()).check(Read, queue), Read, Queue, queue)
+	return a.refusal(a.grantIn(a.source.Load()).check(Read, queue), Read, Queue, queue)
 }
 
 // Tagged says whether the user has a tag.
 func (a *Access) Tagged(tag string) bool {
-	p := a.registry.current.Load().users[a.user]
+	s := a.source.Load()
+	if t := s.external; t != nil {
+		return t.ended == nil && slices.Contains(t.who.Tags, tag)
+	}
+	p := s.users[a.user]
 	return p != nil && p.id == a.id && slices.Contains(p.user.Tags, tag)
 }
 

@@ -14,6 +14,14 @@ const nameBytesMax = 255
 type Identity struct {
 	User string
 	Tags []string // RabbitMQ's: "administrator", "monitoring", ...
+
+	// The following fields are set only for an external user, who has no entry in the Registry.
+
+	// Owner tells the user from all others of the same name. It owns the user's named sessions.
+	Owner   string
+	Grants  Grants
+	Expires time.Time // zero for never
+	Origin  Origin    // may be nil
 }
 
 // User is what is known of a user.

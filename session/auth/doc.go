@@ -9,13 +9,15 @@
 // hashes from RabbitMQ's definitions are used as they are. An Access always decides by its
 // Registry's latest state, also when it caches. The work of matching a pattern is bounded; a
 // pattern that reaches its backtracking limit denies access, and the refusal names the limit. A new
-// user does not inherit the permissions of a deleted user of the same name.
+// user does not inherit the permissions of a deleted user of the same name. An external user,
+// whose rights come from a token or a directory, gets none from a local user of the same name. The
+// Access of an external user decides by the latest state of its Lease.
 //
 // Not guaranteed: that a user can log in from a new address during such a flood, or that the
 // Registry is current. Its owner must update it.
 //
-// Concurrency: Authenticator and Registry are safe from any goroutine. An Access belongs to one
-// goroutine, unless a method says otherwise.
+// Concurrency: Authenticator, Registry, Lease and Throttle are safe from any goroutine. An Access
+// belongs to one goroutine, unless a method says otherwise.
 //
 // Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package auth

@@ -51,10 +51,11 @@ type Registry struct {
 
 var _ Users = (*Registry)(nil)
 
-// snapshot is one state of the registry.
+// snapshot is one state of the registry, or of a Lease.
 type snapshot struct {
-	version uint64
-	users   map[string]*profile
+	version  uint64
+	users    map[string]*profile
+	external *term // only of a Lease
 }
 
 type profile struct {
@@ -71,6 +72,7 @@ type Limits struct{ Connections, Channels int }
 type grant struct {
 	patterns [operations]*pattern.Pattern
 	topics   map[string]*grant // by exchange: of routing keys. Configure has no meaning there
+	rights   Rights            // of an external user, in place of the other fields
 }
 
 // NewRegistry makes a Registry that knows nobody yet. Users of the names given are LoopbackOnly; if none is, guest, whose password everybody
@@ -192,6 +194,8 @@ func (g *grant) check(op Operation, name string) verdict {
 		return denied
 	case op == Any:
 		return max(g.check(Configure, name), g.check(Write, name), g.check(Read, name))
+	case g.rights != nil && g.rights.Allows(op, name):
+		return allowed
 	case g.patterns[op] == nil:
 		return denied
 	case g.patterns[op].MatchString(name):

@@ -18,6 +18,8 @@ type Request struct {
 	Body         any // as amqp10.Parse answers it
 	Vhost        string
 	Look         endpoint.Look
+	// SetToken receives the body of PUT /auth/tokens; may be nil.
+	SetToken func(token string)
 }
 
 // Response is the answer. The status is one of HTTP; where it says that something is wrong, the body is a text.
@@ -76,11 +78,14 @@ var routes = []struct {
 	{"PUT", "auth", 2, "tokens", setToken},
 }
 
-// setToken accepts a new secret, as connection.update-secret does. A login never expires and
-// permissions are checked when they change, so the secret is not needed.
+// setToken passes on a new secret, as connection.update-secret does.
 func setToken(r *Request, _, _ string) (Response, *Step) {
-	if _, ok := r.Body.(amqp10.Binary); !ok {
+	token, ok := r.Body.(amqp10.Binary)
+	if !ok {
 		return wrong("the body of PUT /auth/tokens must be the token, as a binary value")
+	}
+	if r.SetToken != nil {
+		r.SetToken(string(token))
 	}
 	return done(nil), nil
 }

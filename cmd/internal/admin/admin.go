@@ -83,7 +83,10 @@ type Options struct {
 	Bridges     Bridges
 	Sessions    Sessions
 	Login       Login
-	Logins      Logins
+	// Bearer is Login for a token in an Authorization header.
+	Bearer  func(token string, peer net.Addr) (api.Whoami, error)
+	Explain Explainer
+	Logins  Logins
 	// Nobody says who callers are that show nothing, where they are let in.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
 

@@ -173,8 +173,8 @@ func (f *fake) FinishUpgrade(context.Context) error { return f.called("finishes 
 func (f *fake) Encryption(context.Context) api.Encryption           { return api.Encryption{} }
 func (f *fake) BeginRewrite(context.Context, string) api.Encryption { return api.Encryption{} }
 
-func (f *fake) MayUse(string, string, string) []string { return []string{"read"} }
-func (f *fake) MayEnter(_, vhost string) bool          { return vhost == f.vhost }
+func (f *fake) MayUse(context.Context, string, string, string) []string { return []string{"read"} }
+func (f *fake) MayEnter(_, vhost string) bool                           { return vhost == f.vhost }
 func (f *fake) Users() []api.User {
 	return []api.User{{Name: "guest", Limits: map[string]int{api.LimitChannels: 2}}, {Name: "idle"}}
 }

@@ -13,11 +13,13 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 type callerKey struct{}
 
-// authenticated lets requests through that come with a good password or with a login of the web page.
+// authenticated lets requests through that come with a good password or token, or with a login of
+// the web page.
 func (h *Handler) authenticated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if api.IsLocal(r.Context()) {
@@ -25,8 +27,7 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 			return
 		}
 		if !fromPage(r) && (r.Header.Get("Authorization") != "" || h.secretOf(r) == "") {
-			user, password, _ := r.BasicAuth() // who gives none is judged as nobody
-			if caller, ok := h.authenticate(w, r, user, password); ok {
+			if caller, ok := h.byHeader(w, r); ok {
 				next.ServeHTTP(w, by(r, caller))
 			}
 			return
@@ -38,12 +39,27 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 }
 
 func by(r *http.Request, caller api.Whoami) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), callerKey{}, caller))
+	return r.WithContext(context.WithValue(auth.NewContext(r.Context(), caller.External), callerKey{}, caller))
+}
+
+// byHeader is authenticate for the Authorization header. A caller without one is checked as nobody.
+func (h *Handler) byHeader(w http.ResponseWriter, r *http.Request) (api.Whoami, bool) {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && h.o.Bearer != nil {
+		caller, err := h.o.Bearer(strings.TrimSpace(token), peerOf(r))
+		return h.admit(w, r, "", caller, err)
+	}
+	user, password, _ := r.BasicAuth()
+	return h.authenticate(w, r, user, password)
 }
 
 // authenticate lets in whose password is good and who has a tag; false if it has answered the caller.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, password string) (api.Whoami, bool) {
 	caller, err := h.o.Login(user, password, peerOf(r))
+	return h.admit(w, r, auth.Loggable(user), caller, err)
+}
+
+// admit takes the result of a login; false if it has answered the caller.
+func (h *Handler) admit(w http.ResponseWriter, r *http.Request, user string, caller api.Whoami, err error) (api.Whoami, bool) {
 	switch {
 	case errors.As(err, new(api.Unavailable)):
 		if s := h.o.Health.Service(); s.Excluded() { // nobody can log in to read that problem

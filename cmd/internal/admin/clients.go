@@ -42,16 +42,20 @@ func (h *Handler) clients(r *http.Request) []api.Connection {
 	if seesAll(r) {
 		return all
 	}
-	name := caller(r).Name
-	return slices.DeleteFunc(all, func(c api.Connection) bool { return c.User != name })
+	return slices.DeleteFunc(all, func(c api.Connection) bool { return !caller(r).Is(c.User, c.Owner) })
 }
 
 // countClients counts the connections that the caller may see.
 func (h *Handler) countClients(r *http.Request) (count int) {
-	for user, connections := range h.o.Connections.ConnectionsByUser(r.Context()) {
-		if seesAll(r) || user == caller(r).Name {
-			count += connections
+	byUser := h.o.Connections.ConnectionsByUser(r.Context())
+	if !seesAll(r) {
+		if byUser[caller(r).Name] == 0 {
+			return 0
 		}
+		return len(h.clients(r)) // without those of another user with the same name
+	}
+	for _, connections := range byUser {
+		count += connections
 	}
 	return count
 }
@@ -62,8 +66,7 @@ func (h *Handler) openChannels(r *http.Request, vhost string) []api.Channel {
 	if seesAll(r) {
 		return all
 	}
-	name := caller(r).Name
-	return slices.DeleteFunc(all, func(c api.Channel) bool { return c.User != name })
+	return slices.DeleteFunc(all, func(c api.Channel) bool { return !caller(r).Is(c.User, c.Owner) })
 }
 
 // connections answers all, or those of the path's vhost or user.
@@ -93,7 +96,7 @@ func (h *Handler) connectionChannels(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	own := slices.ContainsFunc(h.o.Connections.Connections(r.Context()), func(c api.Connection) bool {
-		return c.Name == name && c.User == caller(r).Name
+		return c.Name == name && caller(r).Is(c.User, c.Owner)
 	})
 	if !own && !has(caller(r), api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
@@ -107,14 +110,27 @@ func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 	done(w, err)
 }
 
-// closeConnectionsOf closes all connections of a user.
+// closeConnectionsOf closes all connections with a user name. Other callers than administrators
+// close only their own.
 func (h *Handler) closeConnectionsOf(w http.ResponseWriter, r *http.Request) {
 	user := r.PathValue("user")
 	if user != caller(r).Name && !has(caller(r), api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
 		return
 	}
-	done(w, h.o.Connections.CloseConnectionsOf(r.Context(), user, closeReason(r)))
+	all := h.o.Connections.Connections(r.Context())
+	namesake := func(c api.Connection) bool { return c.User == user && !caller(r).Is(c.User, c.Owner) }
+	if has(caller(r), api.TagAdministrator) || caller(r).External == nil && !slices.ContainsFunc(all, namesake) {
+		done(w, h.o.Connections.CloseConnectionsOf(r.Context(), user, closeReason(r)))
+		return
+	}
+	var err error
+	for _, c := range all {
+		if err == nil && caller(r).Is(c.User, c.Owner) {
+			_, err = h.o.Connections.CloseConnection(r.Context(), c.Name, closeReason(r))
+		}
+	}
+	done(w, err)
 }
 
 // closeReason is what a client is told.

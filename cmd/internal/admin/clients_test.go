@@ -157,7 +157,7 @@ func (f *fake) MoveMessages(_ context.Context, user, vhost, queue string, x api.
 	return api.Moved{}, f.called("%s moves of %s in %s to %q, back %v, dry %v", user, queue, vhost, x.To, x.Back, dry)
 }
 
-func (f *fake) RouteMessage(user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
+func (f *fake) RouteMessage(_ context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
 	return api.Route{}, f.called("%s asks for %s by %q in %s", user, p.RoutingKey, exchange, vhost)
 }
 
@@ -165,7 +165,7 @@ func (f *fake) PublishMessage(_ context.Context, user, vhost, exchange string, p
 	return true, f.called("%s publishes %s to %s %q %s", user, p.Payload, vhost, exchange, p.RoutingKey)
 }
 
-func (f *fake) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeked, error) {
+func (f *fake) PeekMessages(_ context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error) {
 	return api.Peeked{Total: 7}, f.called("%s looks into %s %s: %+v", user, vhost, queue, p)
 }
 

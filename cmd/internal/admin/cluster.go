@@ -96,7 +96,7 @@ func (h *Handler) rebalance(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (h *Handler) whoami(w http.ResponseWriter, r *http.Request) {
-	answerRow(w, r, api.Account{Whoami: caller(r), Internal: true})
+	answerRow(w, r, api.Account{Whoami: caller(r), Internal: caller(r).External == nil})
 }
 
 func (h *Handler) cluster(w http.ResponseWriter, r *http.Request) {

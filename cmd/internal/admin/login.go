@@ -93,6 +93,10 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
+	if caller.External != nil { // the cookie would be that of the local user with the same name
+		unauthorized(w, r, "Not a local user")
+		return
+	}
 	if secret := h.o.Logins.BeginLogin(r.Context(), caller.Name); secret != "" {
 		h.setCookie(w, r, secret, api.LoginLasts)
 	}

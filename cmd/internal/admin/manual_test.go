@@ -68,6 +68,7 @@ var told = map[string]string{
 	"/api/version":                                     "the RabbitMQ version that is reported to tools",
 	"/api/whoami/permissions":                          "the permissions of the logged-in user",
 	"/api/auth":                                        "the login method: user and password",
+	"/api/auth/explain":                                "checks `{\"username\",\"password\"}`, where the password may be a [token](oauth.md), and returns each step and the rights",
 	"/api/policies":                                    "policies of all vhosts",
 	"/api/shovels":                                     "[shovels](bridges.md) and their status",
 	"/api/shovels/{vhost}":                             "a vhost's shovels",

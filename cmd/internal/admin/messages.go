@@ -19,9 +19,9 @@ type Messages interface {
 	// PublishMessage answers once the message is confirmed; routed says that it went to a queue. The default exchange is "".
 	PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error)
 	// RouteMessage says how a message would go; nothing is published.
-	RouteMessage(user, vhost, exchange string, p api.PublishMessage) (api.Route, error)
+	RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error)
 	// PeekMessages shows ready messages and leaves them as they are; fewer if they are very big.
-	PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeked, error)
+	PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error)
 	// MoveMessages moves ready messages to another queue, or would: with dry it counts them. It may end before all have moved, and says so.
 	MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error)
 	// Unacked lists up to so many of a queue's deliveries that await their settlement, and SessionDeliveries of a session's: the oldest first.
@@ -59,7 +59,7 @@ func (h *Handler) peekMessages(w http.ResponseWriter, r *http.Request) {
 	if q.refused(w) {
 		return
 	}
-	seen, err := h.o.Messages.PeekMessages(caller(r).Name, vhost, r.PathValue("name"), p)
+	seen, err := h.o.Messages.PeekMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), p)
 	if err != nil {
 		made(w, true, err)
 		return
@@ -88,7 +88,7 @@ func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(l
 	}
 	rows := list(limit)
 	for i := range rows {
-		if !seesAll(r) && rows[i].User != caller(r).Name {
+		if !seesAll(r) && !caller(r).Is(rows[i].User, rows[i].Owner) {
 			rows[i].Session = nil
 		}
 	}
@@ -172,7 +172,7 @@ func (h *Handler) routeMessage(w http.ResponseWriter, r *http.Request) {
 	if !ok || !decode(w, r, &p) {
 		return
 	}
-	way, err := h.o.Messages.RouteMessage(caller(r).Name, vhost, exchangeName(r.PathValue("name")), p)
+	way, err := h.o.Messages.RouteMessage(r.Context(), caller(r).Name, vhost, exchangeName(r.PathValue("name")), p)
 	if err != nil {
 		made(w, true, err)
 		return

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/page"
 )
 
@@ -165,9 +166,12 @@ const (
 	clusterIDParameter   = "internal_cluster_id"
 )
 
-// globals are the global parameters.
+// globals are the global parameters, without the secrets of the login rules.
 func (h *Handler) globals() []api.GlobalParameter {
 	rows := h.o.Definitions.GlobalParameters()
+	for i, p := range rows {
+		rows[i].Value = identity.Masked(p.Name, p.Value)
+	}
 	id, _ := json.Marshal(h.o.Cluster.Cluster().ID) // a string
 	for _, name := range []string{clusterNameParameter, clusterIDParameter} {
 		if !slices.ContainsFunc(rows, func(p api.GlobalParameter) bool { return p.Name == name }) {

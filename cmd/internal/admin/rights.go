@@ -73,6 +73,9 @@ func (h *Handler) state(r *http.Request) State {
 	if seesAll(r) {
 		return h.o.State
 	}
+	if who := caller(r).External; who != nil {
+		return scoped{h.o.State, func(vhost string) bool { return who.Grants.In(vhost) != nil }}
+	}
 	name := caller(r).Name
 	return scoped{h.o.State, func(vhost string) bool { return h.o.Accounts.MayEnter(name, vhost) }}
 }

@@ -32,8 +32,7 @@ func (h *Handler) seenSessions(r *http.Request, vhost string) []api.Session {
 	if seesAll(r) {
 		return all
 	}
-	name := caller(r).Name
-	return slices.DeleteFunc(all, func(s api.Session) bool { return s.User != name })
+	return slices.DeleteFunc(all, func(s api.Session) bool { return !caller(r).Is(s.User, s.Owner) })
 }
 
 func (h *Handler) sessions(w http.ResponseWriter, r *http.Request) {
@@ -42,14 +41,18 @@ func (h *Handler) sessions(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// namedSession finds the one session that path and query name: {id}, and ?user= where several users have it.
+// namedSession finds the one session that path and query name: {id}, and ?user= and ?owner= where
+// several users have it.
 func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Session, bool) {
 	vhost, ok := h.inVhost(w, r)
 	if !ok {
 		return api.Session{}, false
 	}
-	user, id := r.URL.Query().Get("user"), r.PathValue("id")
-	found := slices.DeleteFunc(h.seenSessions(r, vhost), func(s api.Session) bool { return s.ID != id || user != "" && s.User != user })
+	query := r.URL.Query()
+	user, id := query.Get("user"), r.PathValue("id")
+	found := slices.DeleteFunc(h.seenSessions(r, vhost), func(s api.Session) bool {
+		return s.ID != id || user != "" && s.User != user || query.Has("owner") && s.Owner != query.Get("owner")
+	})
 	switch len(found) {
 	case 0:
 		notFound(w, r)
@@ -57,7 +60,11 @@ func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Sess
 	case 1:
 		return found[0], true
 	}
-	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("%d users have a session with that id: choose one with ?user=NAME", len(found)))
+	choice := "?user=NAME"
+	if user != "" {
+		choice = "&owner=OWNER (--owner), which is empty for the local user"
+	}
+	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("%d users have a session with that id: choose one with %s", len(found), choice))
 	return api.Session{}, false
 }
 
@@ -73,7 +80,7 @@ func (h *Handler) closeSession(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if who := caller(r); who.Name != s.User && !has(who, api.TagAdministrator) {
+	if who := caller(r); !who.Is(s.User, s.Owner) && !has(who, api.TagAdministrator) {
 		h.forbidden(w, r, "Not administrator user")
 		return
 	}

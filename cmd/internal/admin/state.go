@@ -134,7 +134,7 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 		notFound(w, r)
 		return
 	}
-	row := api.QueueDetails{Queue: q, ConsumerDetails: []api.Consumer{}, May: h.o.Accounts.MayUse(caller(r).Name, vhost, q.Name)}
+	row := api.QueueDetails{Queue: q, ConsumerDetails: []api.Consumer{}, May: h.o.Accounts.MayUse(r.Context(), caller(r).Name, vhost, q.Name)}
 	if q.Consumers > 0 {
 		row.ConsumerDetails = slices.DeleteFunc(h.state(r).Consumers(vhost), func(c api.Consumer) bool { return c.Queue.Name != q.Name })
 	}
@@ -176,7 +176,7 @@ func (h *Handler) exchange(w http.ResponseWriter, r *http.Request) {
 	details := func(vhost string) (rows []api.ExchangeDetails) {
 		for _, x := range h.state(r).Exchanges(vhost) {
 			if x.Name == name {
-				may := h.o.Accounts.MayUse(caller(r).Name, vhost, cmp.Or(name, "amq.default"))
+				may := h.o.Accounts.MayUse(r.Context(), caller(r).Name, vhost, cmp.Or(name, "amq.default"))
 				rows = append(rows, api.ExchangeDetails{Exchange: x, May: may})
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Accounts are the users of the cluster and what they may do. Changes are in force on this node when they answer, and on
@@ -16,7 +17,7 @@ import (
 type Accounts interface {
 	MayEnter(user, vhost string) bool
 	// MayUse are the permissions that a user has for a queue: configure, write, read.
-	MayUse(user, vhost, queue string) []string
+	MayUse(ctx context.Context, user, vhost, queue string) []string
 	Users() []api.User
 	Permissions() []api.Permission
 	TopicPermissions() []api.TopicPermission
@@ -43,6 +44,7 @@ func (h *Handler) accountRoutes() router {
 		{"GET", "/api/users/{user}/topic-permissions", h.topicPermissions},
 		{"GET", "/api/vhosts/{vhost}/permissions", h.permissions},
 		{"GET", "/api/vhosts/{vhost}/topic-permissions", h.topicPermissions},
+		{"POST", "/api/auth/explain", h.explain},
 		{"GET", "/api/auth/hash_password/{password}", h.hashPassword},
 		{"POST", "/api/auth/hash_password/{password}", h.hashPassword},
 		{"GET", "/api/permissions", h.permissions},
@@ -197,8 +199,26 @@ func (h *Handler) permissions(w http.ResponseWriter, r *http.Request) {
 
 // ownPermissions lists the caller's permissions, so that the web UI offers only what is allowed.
 func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
-	rows := slices.DeleteFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return p.User != caller(r).Name })
+	rows := slices.DeleteFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return !caller(r).Is(p.User, "") })
+	if who := caller(r).External; who != nil {
+		rows = outline(who, h.o.State.VhostNames())
+	}
 	list(w, r, rows, func(p api.Permission) string { return p.Vhost })
+}
+
+// outline returns an external user's permissions, with ".*" for an operation that any scope grants.
+func outline(who *auth.Identity, vhosts []string) []api.Permission {
+	rows := []api.Permission{}
+	for _, vhost := range vhosts {
+		if rights := who.Grants.In(vhost); rights != nil {
+			pattern := map[bool]string{true: ".*"}
+			rows = append(rows, api.Permission{
+				User: who.User, Vhost: vhost, Configure: pattern[rights.AllowsSome(auth.Configure)],
+				Write: pattern[rights.AllowsSome(auth.Write)], Read: pattern[rights.AllowsSome(auth.Read)],
+			})
+		}
+	}
+	return rows
 }
 
 func (h *Handler) permission(w http.ResponseWriter, r *http.Request) {

@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/understudy-mq/understudy/session/auth"
+)
 
 // Error is the body of every answer that is no success.
 type Error struct {
@@ -354,6 +358,7 @@ type Connection struct {
 	ContainerID      string         `json:"container_id,omitempty"` // over AMQP 1.0
 	Node             string         `json:"node"`
 	User             string         `json:"user"`
+	Owner            string         `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
 	Vhost            string         `json:"vhost"`
 	Protocol         string         `json:"protocol"`
 	State            string         `json:"state"`
@@ -379,12 +384,22 @@ type Connection struct {
 type Whoami struct {
 	Name string   `json:"name"`
 	Tags []string `json:"tags"`
+	// External is the identity of a caller who is not a local user, and otherwise nil.
+	External *auth.Identity `json:"-"`
+}
+
+// Is reports whether the caller is the user with that name and owner.
+func (w Whoami) Is(user, owner string) bool {
+	if w.External != nil {
+		return w.Name == user && w.External.Owner == owner
+	}
+	return w.Name == user && owner == ""
 }
 
 // Account is Whoami with the kind of the user.
 type Account struct {
 	Whoami
-	Internal bool `json:"is_internal_user"` // always true: the cluster stores its users
+	Internal bool `json:"is_internal_user"` // false for an OAuth 2 or LDAP user
 }
 
 // Cluster is /api/cluster.

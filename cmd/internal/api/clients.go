@@ -18,6 +18,7 @@ type Channel struct {
 	Number                 uint16        `json:"number"`
 	Node                   string        `json:"node"`
 	User                   string        `json:"user"`
+	Owner                  string        `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
 	UserWhoPerformedAction string        `json:"user_who_performed_action"`
 	Vhost                  string        `json:"vhost"`
 	State                  string        `json:"state"`

@@ -147,6 +147,7 @@ type Delivery struct {
 	DeliveryTag    uint64     `json:"delivery_tag"`
 	ConsumerTag    string     `json:"consumer_tag"` // "" where it was got without a consumer
 	User           string     `json:"user"`
-	Session        *string    `json:"session"` // the id of a named one, where the caller may see it
+	Owner          string     `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
+	Session        *string    `json:"session"`         // the id of a named one, where the caller may see it
 	ChannelDetails ChannelRef `json:"channel_details"`
 }

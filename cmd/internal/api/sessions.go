@@ -4,6 +4,7 @@ package api
 type Session struct {
 	ID         string `json:"id"` // as the client named it; unique for its user in its vhost
 	User       string `json:"user"`
+	Owner      string `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
 	Vhost      string `json:"vhost"`
 	State      string `json:"state"`      // attached or detached
 	Node       string `json:"node"`       // where it is, or was last, attached

@@ -32,6 +32,7 @@ const (
 	ProblemHold         = "hold-running-out"
 	ProblemSplitBrain   = "split-brain"
 	ProblemCertificate  = "certificate-expires"
+	ProblemLoginBackend = "login-backend-silent"
 	ProblemBridge       = "bridge-down"
 	ProblemBridgeWaits  = "bridge-waiting"
 	ProblemSetAside     = "bridge-set-aside"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -27,6 +28,16 @@ func Known(component string) bool { return checks[component] != nil }
 
 // Check tells all that is wrong with a parameter of a component that is known.
 func Check(component, name string, value []byte) error { return checks[component](name, value) }
+
+// NeedsOwner reports whether a valid parameter uses its owner's permissions in this cluster. Only a
+// shovel whose local ends all name a user does not.
+func NeedsOwner(component, name string, value []byte) bool {
+	if component != ComponentShovel {
+		return true
+	}
+	s, err := readShovel(name, value)
+	return err != nil || slices.ContainsFunc(slices.Concat(s.source.places, s.destination.places), func(p place) bool { return p.here() && p.user == nil })
+}
 
 const (
 	prefetchDefault = 1000

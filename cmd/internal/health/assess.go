@@ -23,7 +23,7 @@ var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
-	failingBridges, overruns, reachedLimits, staleBackups,
+	failingBridges, overruns, reachedLimits, staleBackups, silentBackends,
 	unencryptedCopies, unusableKeys,
 	splitBrain, fencedCluster, relayedAlert, primarySide, standbySide, automaticFailover, blockedRejoin, lostTailFiles,
 }

@@ -199,6 +199,7 @@ var states = []struct {
 	{"certificate-expires!", "of understudy@1 and understudy@2 expires soon", changes{certificate(time.Hour, ""), on(2, certificate(time.Hour, ""))}},
 	{"certificate-expires!", "has expired", changes{certificate(-time.Hour, "")}},
 	{"certificate-expires!", "permission denied", changes{certificate(-time.Hour, "permission denied")}},
+	{"login-backend-silent", "OAuth 2 provider does not answer", changes{func(f *Facts) { f.LoginProbes = map[string]string{"oauth2": "refused", "ldap": ""} }}},
 	{"guest", "users delete guest", changes{func(f *Facts) { f.Guest = true }}},
 	{"port-without-tls", "on understudy@1, understudy@2 and understudy@3", changes{openPort, on(2, openPort), on(3, openPort)}},
 	{"port-without-tls", "--peer-tls-cert", changes{func(f *Facts) { f.Port.IP = "" }}},

@@ -31,9 +31,10 @@ type Facts struct {
 	Clocks       Clocks
 	Port         PeerPort
 	Certificates []api.Expiring
-	Guest        bool   // the user guest has its default password, on more than a trial node
-	PlainBytes   int64  // of files that are not encrypted
-	KeyError     string // why the configured encryption keys cannot be used
+	Guest        bool              // the user guest has its default password, on more than a trial node
+	PlainBytes   int64             // of files that are not encrypted
+	KeyError     string            // why the configured encryption keys cannot be used
+	LoginProbes  map[string]string // identity.Status.Probes
 	Bridges      []bridge.Status
 	LostMessages map[string]uint64 // by stream: messages that no node has
 	BackupAge    *float64          // in seconds; nil if no backup is known

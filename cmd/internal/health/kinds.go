@@ -66,10 +66,11 @@ var kinds = map[string]kind{
 	api.ProblemLimitReached: {},
 	api.ProblemBackupStale:  {delay: 2 * time.Second},
 
-	api.ProblemCertificate: {alike: true, canWait: true},
-	api.ProblemVersions:    {delay: 7 * 24 * time.Hour, ownView: true, canWait: true},
-	api.ProblemGuest:       {ownView: true, canWait: true, acceptable: true},
-	api.ProblemPlainPort:   {common: true, canWait: true, acceptable: true},
+	api.ProblemLoginBackend: {common: true},
+	api.ProblemCertificate:  {alike: true, canWait: true},
+	api.ProblemVersions:     {delay: 7 * 24 * time.Hour, ownView: true, canWait: true},
+	api.ProblemGuest:        {ownView: true, canWait: true, acceptable: true},
+	api.ProblemPlainPort:    {common: true, canWait: true, acceptable: true},
 
 	api.ProblemNotEncrypted:  {delay: settle, acceptable: true},
 	api.ProblemEncryptionKey: {delay: settle},

@@ -30,6 +30,9 @@ func (s *Service) Owner(b Bridge) (*auth.Identity, error) {
 		}
 		return nil, fmt.Errorf("the bridge runs as an administrator, but none has permissions in vhost '%s': grant them", b.Vhost)
 	}
+	if management.IsExternalOwner(b.Owner) {
+		return nil, management.ErrExternalOwner
+	}
 	u, known := accounts.Registry().User(b.Owner)
 	if !known {
 		return nil, fmt.Errorf("the bridge's owner, user '%s', no longer exists: define the bridge again", b.Owner)

@@ -1,5 +1,6 @@
 // Package login authenticates AMQP clients, callers of the admin API and bridges. Every mechanism
-// goes through Service.Authenticate, which turns credentials into an identity.
+// goes through Service.Authenticate, which turns credentials into an identity. Package identity
+// chooses the backend for a password or token.
 //
 // Guarantees: a login is refused only by the newest users that this node has applied. No AMQP client
 // is admitted while the node may have missed a change of users. Refusals are counted and audited.

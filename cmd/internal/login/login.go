@@ -4,10 +4,13 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"log/slog"
 	"net"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -16,6 +19,10 @@ import (
 // Options configure a Service.
 type Options struct {
 	Accounts *management.Accounts
+	// Users checks local users. Identities uses the same Authenticator.
+	Users      *auth.Authenticator
+	Identities *identity.Service
+	Logger     *slog.Logger
 	// CertificateName selects the part of a client certificate that names the user: certs.UsersOf.
 	CertificateName string
 	// DefaultUser is the name of loopback callers on a standby that has no users yet.
@@ -30,32 +37,41 @@ type Options struct {
 // Service authenticates the users of one node.
 type Service struct {
 	o        Options
-	users    *auth.Authenticator
 	attempts attempts
 }
 
 // New returns a Service.
-func New(o Options) *Service {
-	return &Service{o: o, users: auth.New(auth.Options{Users: o.Accounts.Registry()})}
-}
+func New(o Options) *Service { return &Service{o: o} }
+
+// loginTimeout bounds the wait for an external backend.
+const loginTimeout = 8 * time.Second
 
 // Credentials are what a caller presents.
 type Credentials struct {
 	User, Password string
+	// Bearer is set if Password was given as a token.
+	Bearer bool
 	// Certificate is a verified client certificate. It replaces User and Password.
 	Certificate *x509.Certificate
 	// Peer is the caller's address: a Bridge for a connection within the process. May be nil.
 	Peer net.Addr
 }
 
-// Authenticate returns the identity for the credentials. Errors: *auth.Refusal; that of ctx.
+func (c Credentials) secret() identity.Secret {
+	return identity.Secret{User: c.User, Password: c.Password, Bearer: c.Bearer, Peer: c.Peer}
+}
+
+// Authenticate returns the identity for the credentials.
+// Errors: *auth.Refusal, identity.Unavailable; that of ctx.
 func (s *Service) Authenticate(ctx context.Context, c Credentials) (*auth.Identity, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return byNewestUsers(s.o.Accounts, func() (*auth.Identity, error) {
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	return s.byNewestRules(func() (*auth.Identity, error) {
 		if c.Certificate != nil {
-			return s.users.Certified(s.userOf(c), c.Peer)
+			return s.o.Users.Certified(s.userOf(c), c.Peer)
 		}
 		if b, ok := c.Peer.(Bridge); ok && c.User == b.Owner && c.Password == "" {
 			who, err := s.Owner(b)
@@ -64,19 +80,20 @@ func (s *Service) Authenticate(ctx context.Context, c Credentials) (*auth.Identi
 			}
 			return who, nil
 		}
-		return s.users.Authenticate(c.User, c.Password, c.Peer) // a Bridge is not a loopback address
+		return s.o.Identities.Login(ctx, c.secret(), nil) // a Bridge is not a loopback address
 	})
 }
 
-// byNewestUsers repeats a failed check if the users have changed: the registry lags the system
-// group by a moment.
-func byNewestUsers(a *management.Accounts, check func() (*auth.Identity, error)) (*auth.Identity, error) {
-	known := a.Registry().Version()
+// byNewestRules repeats a failed check if the users or the login rules have changed: they lag the
+// system group by a moment.
+func (s *Service) byNewestRules(check func() (*auth.Identity, error)) (*auth.Identity, error) {
+	a := s.o.Accounts
+	users, rules := a.Registry().Version(), s.o.Identities.Version()
 	who, err := check()
 	if err == nil {
 		return who, nil
 	}
-	if a.Refresh(); a.Registry().Version() != known {
+	if a.Refresh(); a.Registry().Version() != users || s.o.Identities.Version() != rules {
 		return check()
 	}
 	return nil, err
@@ -86,7 +103,7 @@ func byNewestUsers(a *management.Accounts, check func() (*auth.Identity, error))
 // that belongs to a user, else its first name, else "".
 func (s *Service) userOf(c Credentials) string {
 	if c.Certificate == nil {
-		return c.User
+		return auth.Loggable(c.User)
 	}
 	names := certs.UsersOf(c.Certificate, s.o.CertificateName)
 	for _, name := range names {

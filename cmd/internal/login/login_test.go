@@ -3,6 +3,7 @@ package login
 import (
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
@@ -15,8 +16,9 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	system := coretest.New(t)
 	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
 	a.Refresh()
+	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{})})
 	calls := 0
-	_, err := byNewestUsers(a, func() (*auth.Identity, error) {
+	_, err := s.byNewestRules(func() (*auth.Identity, error) {
 		if calls++; calls == 2 {
 			return &auth.Identity{User: "app"}, nil
 		}
@@ -26,7 +28,7 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	if err != nil || calls != 2 {
 		t.Errorf("judged %d times: %v", calls, err)
 	}
-	_, err = byNewestUsers(a, func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
+	_, err = s.byNewestRules(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
 	if err == nil || calls != 3 {
 		t.Errorf("where nothing has changed: judged %d times, %v", calls-2, err)
 	}

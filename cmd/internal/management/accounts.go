@@ -29,7 +29,7 @@ type AccountsOptions struct {
 	View     func(func(*core.Machine)) // reads the system group
 	Submit   func(commands []byte, n int) error
 	ReadOnly func() error // as in Options
-	Changed  func()       // called when the registry, or where vhosts are, has changed
+	Changed  func()       // called after a change of the registry, the login rules or the vhosts
 	Audit    func(audit.Event)
 	Events   *events.Hub // may be nil
 	// Loopback are the users that log in from the node's own machine only.
@@ -40,6 +40,7 @@ type AccountsOptions struct {
 type Accounts struct {
 	o        AccountsOptions
 	registry *auth.Registry
+	rules    LoginRules // may be nil
 	homes    homes
 	limiting sync.Mutex
 
@@ -91,8 +92,9 @@ func (a *Accounts) Refresh() {
 	var topics []core.TopicPermissionInfo
 	known := a.registry.Version()
 	moved := false
+	var rules map[string]string
 	a.o.View(func(m *core.Machine) {
-		moved = a.homes.refresh(m)
+		moved, rules = a.homes.refresh(m), a.ruleValues(m)
 		if version = m.AccessVersion(); version != known {
 			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()
 		}
@@ -100,7 +102,7 @@ func (a *Accounts) Refresh() {
 	if version != known {
 		a.registry.Update(version, users, permissions, topics)
 	}
-	if moved || version != known {
+	if a.rules != nil && a.rules.Update(rules) || moved || version != known {
 		a.o.Changed()
 	}
 }

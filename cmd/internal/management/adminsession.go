@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // What the sessions of the admin API are called, and their one channel.
@@ -62,7 +63,10 @@ func (t *adminSession) signal() {
 // adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of refusal.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: make(chan struct{}, 1)}
-	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: api.IsLocal(ctx)})
+	return c.begin(ctx, t, session.Attach{
+		Vhost: vhost, User: user, Connection: adminSessionName, Own: api.IsLocal(ctx),
+		Lease: auth.NewLease(auth.FromContext(ctx)),
+	})
 }
 
 // trusted is errand for what an administrator may have done in any vhost.
@@ -154,6 +158,9 @@ func refusal(err error) error {
 	var e *session.Error
 	if !errors.As(err, &e) {
 		return api.Unavailable{Err: err}
+	}
+	if e.Credential {
+		return api.Forbidden{Err: e}
 	}
 	switch e.Code {
 	case core.CodeNotFound:

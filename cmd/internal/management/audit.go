@@ -9,7 +9,7 @@ import (
 )
 
 // onlookers are the events by which nothing has changed.
-var onlookers = []string{"login", "login_refused", "denied"}
+var onlookers = []string{"login", "login_refused", "login_explained", "denied"}
 
 // Audit lists what the nodes have on record, the newest first. A node that does not answer is left out.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {

@@ -52,6 +52,9 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 			//lint:ignore ST1005 RabbitMQ's form
 			return fmt.Errorf("Validation failed\n\n%w\n", err)
 		}
+		if err := checkBridgeOwner(cmd.User, component, name, value); err != nil {
+			return err
+		}
 		var err error
 		c.groups.View(home.Group, func(m *core.Machine) { err = readable(parameterLevel, m) })
 		if err != nil {

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,9 +12,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 const (
@@ -125,6 +128,9 @@ func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip 
 	for i := range plan.Within {
 		(&preview{Cluster: c}).dropUnchanged(&plan.Within[i])
 	}
+	if err := checkBridgeOwners(ctx, by, &plan); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
 	if err := c.carryOut(ctx, by, &plan); err != nil {
@@ -139,6 +145,10 @@ func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip 
 func (c *Cluster) definitionState() definitions.State {
 	state := DefinitionRules()
 	state.Vhost = c.definedVhost
+	checkGlobal := state.CheckGlobal
+	state.CheckGlobal = func(p api.GlobalParameter) error {
+		return cmp.Or(checkGlobal(p), c.accounts.checkRules(p.Name, p.Value))
+	}
 	for _, u := range c.accounts.Users() {
 		state.Users = append(state.Users, u.Name)
 	}
@@ -197,7 +207,7 @@ func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions
 		}
 	}
 	owner := by // gets every permission in new vhosts, as in RabbitMQ
-	if p.Restores || by == LoadedBy {
+	if p.Restores || by == LoadedBy || auth.FromContext(ctx) != nil {
 		owner = ""
 	}
 	for _, v := range p.Vhosts {
@@ -282,6 +292,9 @@ func DefinitionRules() definitions.State {
 		CheckVhost:    checkDefinedVhost,
 		CheckGlobal: func(p api.GlobalParameter) error {
 			_, err := parameterText(p.Name, p.Value)
+			if err == nil && p.Name == identity.OAuthName {
+				err = identity.CheckOAuth(p.Value)
+			}
 			return err
 		},
 		Level: entry.Level,

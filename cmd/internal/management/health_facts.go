@@ -53,6 +53,9 @@ func (c *Cluster) facts() *health.Facts {
 	}
 	encryption := c.o.Encryption.Last()
 	f.PlainBytes, f.KeyError = encryption.PlainBytes, encryption.KeyError
+	if c.o.LoginProbes != nil {
+		f.LoginProbes = c.o.LoginProbes()
+	}
 	if c.o.Rejoin != nil {
 		f.Rejoin, f.LostTails = c.o.Rejoin()
 	}

@@ -218,7 +218,7 @@ func (c *Cluster) Channels(vhost string) []api.Channel {
 		s := &h.Session
 		return api.Channel{
 			Name: channelName(s.Connection, h.Number), Number: h.Number, Node: api.NodeName(s.Node), User: s.User, UserWhoPerformedAction: s.User,
-			Vhost: s.Vhost, State: "running", Confirm: h.Confirm, Transactional: h.Tx, PrefetchCount: h.Prefetch,
+			Owner: s.Owner, Vhost: s.Vhost, State: "running", Confirm: h.Confirm, Transactional: h.Tx, PrefetchCount: h.Prefetch,
 			GlobalPrefetchCount: h.GlobalPrefetch, ConsumerCount: h.Consumers, MessagesUnacknowledged: h.Unacknowledged,
 			MessagesUncommitted: h.PendingPublishes, AcksUncommitted: h.PendingSettles, ConnectionDetails: connectionRef(s.Connection),
 		}

@@ -47,6 +47,8 @@ type Options struct {
 	Rejoin func() (api.Rejoin, []string)
 	// BackupAge returns the age of the last good backup in seconds, nil for none. May be nil.
 	BackupAge func() *float64
+	// LoginProbes returns identity.Status.Probes. May be nil.
+	LoginProbes func() map[string]string
 	// Of this node:
 	Attempts   func() []api.LoginAttempts
 	Alarms     func() alarm.Alarms

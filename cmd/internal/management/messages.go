@@ -146,7 +146,7 @@ func propertiesOf(b []byte) map[string]any {
 
 // PublishMessage publishes a message, and says once it is confirmed whether it was routed to a queue.
 func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error) {
-	rec, body, err := c.recordOf(user, exchange, p)
+	rec, body, err := c.recordOf(ctx, user, exchange, p)
 	if err != nil {
 		return false, err
 	}
@@ -194,8 +194,8 @@ func (c *Cluster) publishersBlocked(vhost string) error {
 }
 
 // RouteMessage finds the way that a message would go, for a user who may publish it.
-func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
-	rec, _, err := c.recordOf(user, exchange, p)
+func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
+	rec, _, err := c.recordOf(ctx, user, exchange, p)
 	if err != nil {
 		return api.Route{}, err
 	}
@@ -203,7 +203,7 @@ func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessag
 	if !ok {
 		return api.Route{}, noVhost(vhost)
 	}
-	access, err := c.enter(user, vhost)
+	access, err := c.enter(ctx, user, vhost)
 	if err != nil {
 		return api.Route{}, err
 	}
@@ -225,7 +225,7 @@ func (c *Cluster) RouteMessage(user, vhost, exchange string, p api.PublishMessag
 }
 
 // recordOf makes a record of a message; its body comes apart.
-func (c *Cluster) recordOf(user, exchange string, p api.PublishMessage) (rec message.Record, body []byte, err error) {
+func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.PublishMessage) (rec message.Record, body []byte, err error) {
 	body = []byte(p.Payload)
 	switch p.PayloadEncoding {
 	case "", api.EncodingString:
@@ -249,10 +249,7 @@ func (c *Cluster) recordOf(user, exchange string, p api.PublishMessage) (rec mes
 	if err := session.ValidateMessage(&rec); err != nil {
 		return rec, nil, err
 	}
-	impersonates := func() bool {
-		u, known := c.accounts.Registry().User(user)
-		return known && slices.Contains(u.Tags, "impersonator")
-	}
+	impersonates := func() bool { return c.accounts.tagged(ctx, user, "impersonator") }
 	if err := session.ValidateProperties(properties, user, impersonates); err != nil {
 		return rec, nil, err
 	}

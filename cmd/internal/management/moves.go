@@ -50,7 +50,7 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 	case len(x.Numbers) > api.NumbersMax:
 		return v.out, fmt.Errorf("%d message numbers exceed the limit of %d", len(x.Numbers), api.NumbersMax)
 	}
-	access, err := c.reader(user, vhost, queue)
+	access, err := c.reader(ctx, user, vhost, queue)
 	if err != nil {
 		return v.out, err
 	}

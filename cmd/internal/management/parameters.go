@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -22,12 +23,14 @@ const parameterBytesMax = 64 << 10
 // parameterLevel is the feature level that parameters need.
 const parameterLevel = 2
 
-// GlobalParameters lists the cluster's parameters.
+// GlobalParameters lists the parameters that users have set, with their secrets.
 func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 	rows := []api.GlobalParameter{}
 	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, p := range m.Parameters() {
-			rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})
+			if p.Name != identity.KeysParameter {
+				rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})
+			}
 		}
 	})
 	return rows
@@ -36,6 +39,9 @@ func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 // SetGlobalParameter sets a parameter to a JSON value, or with none removes it.
 func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error {
 	text, err := parameterText(name, value)
+	if err == nil {
+		err = c.accounts.checkRules(name, value)
+	}
 	if err != nil {
 		return err
 	}
@@ -94,7 +100,9 @@ func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry
 	}
 	if err == nil {
 		a.o.Audit(what)
-		a.o.Events.Changed(what.By, &cmd)
+		shown := cmd
+		shown.Value = string(identity.Masked(cmd.Name, json.RawMessage(cmd.Value)))
+		a.o.Events.Changed(what.By, &shown)
 	}
 	return err
 }

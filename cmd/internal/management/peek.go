@@ -19,13 +19,13 @@ const peekBytesMax = 1 << 20
 
 // enter returns a user's permissions for a call that opens no session. Such a call counts toward no
 // limit, but a limit of zero connections keeps the user out. Errors: NotFound, Forbidden.
-func (c *Cluster) enter(user, vhost string) (*auth.Access, error) {
+func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, error) {
 	home, _ := c.o.VhostHome(vhost)
 	limits, ok := c.limitsOf(vhost)
 	if !ok {
 		return nil, noVhost(vhost)
 	}
-	access, enters := c.accounts.Registry().Enter(user, vhost, func(exchange string) bool {
+	access, enters := c.accounts.enter(ctx, user, vhost, func(exchange string) bool {
 		return c.shown(home.Group, func(m *core.Machine) bool {
 			kind, known := m.ExchangeType(vhost, exchange)
 			return !known || kind == "topic"
@@ -41,8 +41,8 @@ func (c *Cluster) enter(user, vhost string) (*auth.Access, error) {
 }
 
 // reader is enter for a user who may read a queue, which must not be exclusive to a connection.
-func (c *Cluster) reader(user, vhost, queue string) (*auth.Access, error) {
-	access, err := c.enter(user, vhost)
+func (c *Cluster) reader(ctx context.Context, user, vhost, queue string) (*auth.Access, error) {
+	access, err := c.enter(ctx, user, vhost)
 	if err != nil {
 		return nil, err
 	}
@@ -57,8 +57,8 @@ func (c *Cluster) reader(user, vhost, queue string) (*auth.Access, error) {
 }
 
 // PeekMessages shows ready messages of a queue and leaves them as they are. One that a consumer takes meanwhile is left out.
-func (c *Cluster) PeekMessages(user, vhost, queue string, p api.Peek) (api.Peeked, error) {
-	if _, err := c.reader(user, vhost, queue); err != nil {
+func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error) {
+	if _, err := c.reader(ctx, user, vhost, queue); err != nil {
 		return api.Peeked{}, err
 	}
 	home, _ := c.o.VhostHome(vhost)
@@ -158,7 +158,7 @@ func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
 	of := core.Held{}
 	if home, ok := c.o.VhostHome(s.Vhost); ok {
 		c.groups.View(home.Group, func(m *core.Machine) {
-			x, _ := m.NamedSession(s.Vhost, s.User, s.ID)
+			x, _ := m.OwnedSession(s.Vhost, s.User, s.Owner, s.ID)
 			of.Session = x.ID
 		})
 	}
@@ -178,7 +178,7 @@ func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {
 		peer := connectionRef(x.Connection)
 		rows = append(rows, api.Delivery{
 			Number: x.Number, Queue: api.QueueRef{Name: x.Queue, Vhost: vhost}, Since: x.Since, Size: x.Size, Redelivered: x.Redelivered,
-			DeliveryTag: x.Tag, ConsumerTag: x.Consumer, User: x.User, Session: orNull(x.Session),
+			DeliveryTag: x.Tag, ConsumerTag: x.Consumer, User: x.User, Owner: x.Owner, Session: orNull(x.Session),
 			ChannelDetails: api.ChannelRef{
 				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
 				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,

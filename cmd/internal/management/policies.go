@@ -2,6 +2,7 @@ package management
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -73,7 +74,7 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 	c.groups.View(home.Group, func(m *core.Machine) {
 		err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, actingUser(ctx, by), cmd)
 	})
-	if err != nil {
+	if err := cmp.Or(err, checkPolicyAuthor(author)); err != nil {
 		return err
 	}
 	what := audit.Event{Event: policyEvent("policy_set", cmd.Operator), By: by, Vhost: cmd.Vhost, Text: cmd.Name}

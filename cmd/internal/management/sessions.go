@@ -18,7 +18,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 	}
 	return gather(c, vhost, named, func(s core.SessionInfo) api.Session {
 		row := api.Session{
-			ID: s.Key, User: s.User, Vhost: s.Vhost, State: "attached", Connection: s.Connection, Epoch: s.Epoch, InFlight: s.InFlight,
+			ID: s.Key, User: s.User, Owner: s.Owner, Vhost: s.Vhost, State: "attached", Connection: s.Connection, Epoch: s.Epoch, InFlight: s.InFlight,
 			Channels: s.Channels, Expiry: s.Expiry, Node: api.NodeName(s.Node),
 		}
 		if !s.Attached {
@@ -30,7 +30,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 
 // CloseSession ends a session, attached or not.
 func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) error {
-	find := func(m *core.Machine) (core.SessionInfo, bool) { return m.NamedSession(s.Vhost, s.User, s.ID) }
+	find := func(m *core.Machine) (core.SessionInfo, bool) { return m.OwnedSession(s.Vhost, s.User, s.Owner, s.ID) }
 	home, ok := c.o.VhostHome(s.Vhost)
 	if !ok {
 		return noVhost(s.Vhost)

@@ -47,9 +47,9 @@ func checkTopicExchange(name string) error {
 }
 
 // MayUse are the permissions that a user has for a queue.
-func (a *Accounts) MayUse(user, vhost, queue string) []string {
+func (a *Accounts) MayUse(ctx context.Context, user, vhost, queue string) []string {
 	may := []string{}
-	access, enters := a.registry.Enter(user, vhost, nil)
+	access, enters := a.enter(ctx, user, vhost, nil)
 	for _, x := range []auth.Operation{auth.Configure, auth.Write, auth.Read} {
 		if enters && access.May(x, auth.Queue, queue) == "" {
 			may = append(may, x.String())

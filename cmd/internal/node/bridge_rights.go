@@ -17,7 +17,7 @@ func (n *Node) bridgeRights() bridge.Rights {
 // isAdministrator reports whether a bridge's owner is an administrator.
 func (n *Node) isAdministrator(user string) bool {
 	u, known := n.accounts.Registry().User(user)
-	return user == loadedBy || known && slices.Contains(u.Tags, api.TagAdministrator)
+	return user == loadedBy || known && !management.IsExternalOwner(user) && slices.Contains(u.Tags, api.TagAdministrator)
 }
 
 // isOwnPort reports whether this node listens on a port, or another member advertises it to clients.
@@ -37,7 +37,7 @@ func (c inside) RemoteAddr() net.Addr { return c.from }
 // enter opens a connection within the process.
 func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
 	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
-	if _, err := n.logins.Owner(from); err != nil {
+	if _, err := n.logins.Owner(from); err != nil && !management.IsExternalOwner(user) { // whose URIs name a user
 		return nil, err
 	}
 	client, server := net.Pipe()

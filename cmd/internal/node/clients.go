@@ -39,7 +39,8 @@ func (n *Node) openClients() error {
 	n.clients = amqp.New(amqp.Options{
 		Endpoint: endpoint.Options{
 			Attach:          holders.attachClient,
-			Authenticate:    n.logins.Password,
+			Identify:        n.logins.Password,
+			Refresh:         n.logins.Refresh,
 			Certified:       n.logins.Certificate,
 			MaxMessageBytes: uint64(n.cfg.MaxMessageBytes),
 			Flow:            n.broker.Flow(),
@@ -83,9 +84,19 @@ func (n *Node) serveClients() {
 // isTopic says whether an exchange is a topic exchange, or is not known to this node yet: what is published right behind
 // the exchange's declaration is judged before that is applied.
 func (n *Node) isTopic(vhost, exchange string) bool {
-	kind, known := "", false
-	n.viewVhost(vhost, func(m *core.Machine) { kind, known = m.ExchangeType(vhost, exchange) })
+	kind, known := n.exchangeType(vhost, exchange)
 	return !known || kind == "topic"
+}
+
+func (n *Node) exchangeType(vhost, exchange string) (kind string, known bool) {
+	n.viewVhost(vhost, func(m *core.Machine) { kind, known = m.ExchangeType(vhost, exchange) })
+	return kind, known
+}
+
+// heldFrom returns the queues from which a named session has unsettled deliveries.
+func (n *Node) heldFrom(vhost, user, owner, key string) (queues []string) {
+	n.viewVhost(vhost, func(m *core.Machine) { queues = m.HeldFrom(vhost, user, owner, key) })
+	return queues
 }
 
 // sessionsAtOnce are looked at while the group waits.

@@ -3,9 +3,11 @@ package node
 import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // openAudit opens the audit log.
@@ -23,7 +25,16 @@ func (n *Node) openAccounts() {
 		Audit:    func(e audit.Event) { n.audit.Keep(e) },
 		Events:   n.reports.Hub,
 	})
+	users := auth.New(auth.Options{Users: n.accounts.Registry()})
+	host := identity.Host{
+		Local: n.accounts.Registry().User, Logger: n.log,
+		Connected: func() []*auth.Identity { return n.broker.External() },
+		Changed:   func() { n.broker.Reauthorize() },
+	}
+	n.identities = identity.New(identity.Options{Host: host, Users: users, Keys: keyStore{n.accounts, n.groups}})
+	n.accounts.UseLoginRules(n.identities)
 	n.logins = login.New(login.Options{
+		Users: users, Identities: n.identities, Logger: n.log,
 		Accounts: n.accounts, CertificateName: n.cfg.TLSLoginFrom, DefaultUser: n.cfg.DefaultUser, Standby: n.groups.IsStandby,
 		Audit: func(e audit.Event) { n.audit.Note(e) },
 		Stale: func() error {
@@ -34,6 +45,14 @@ func (n *Node) openAccounts() {
 		},
 	})
 }
+
+// keyStore replicates the keys of OAuth 2 providers through the system group.
+type keyStore struct {
+	*management.Accounts
+	groups *groups.Set
+}
+
+func (k keyStore) Leads() bool { return k.groups.Leads(groups.System) }
 
 // denied records a refused operation of a client in the audit log.
 func (n *Node) denied(user, vhost, text string) {

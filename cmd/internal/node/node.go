@@ -26,6 +26,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/descriptors"
 	"github.com/understudy-mq/understudy/cmd/internal/drill"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
@@ -120,6 +121,7 @@ type Node struct {
 	metricsHandler swappableHandler
 	audit          *audit.Log
 	logins         *login.Service
+	identities     *identity.Service
 	admin          *http.Server
 
 	password   string // of the first user
@@ -316,7 +318,7 @@ func (n *Node) openStore() error {
 		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
-		IsTopic: n.isTopic, Logger: n.log, Reports: n.reports,
+		IsTopic: n.isTopic, ExchangeType: n.exchangeType, HeldFrom: n.heldFrom, Logger: n.log, Reports: n.reports,
 		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
 	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker

@@ -90,6 +90,14 @@ var provocations = map[string]func(t *testing.T) *Node{
 		c.Peer = loopback.Addresses(t, 1)[0]
 		return start(t, c)
 	},
+	api.ProblemLoginBackend: func(t *testing.T) *Node {
+		n := serving(t, settings(t, 1))
+		rules := `{"resource_server_id":"rabbitmq","issuer":"http://` + loopback.Addresses(t, 1)[0] + `"}`
+		eventually(t, "the rules are set", func() bool {
+			return n.management.SetGlobalParameter(t.Context(), "guest", "oauth2", []byte(rules)) == nil
+		})
+		return n
+	},
 	api.ProblemPlainPort: func(t *testing.T) *Node {
 		c := settings(t, 1)
 		c.Cluster, c.Peer = "1="+c.Peer, strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)

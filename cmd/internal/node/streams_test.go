@@ -329,7 +329,7 @@ func TestTheMessagesOfAStreamAreShownByPlace(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	fillStream(t, dial(t, n), "s", 0, 30)
-	got, err := n.management.PeekMessages("guest", "/", "s", api.Peek{From: 28, Count: 10, Truncate: 100})
+	got, err := n.management.PeekMessages(t.Context(), "guest", "/", "s", api.Peek{From: 28, Count: 10, Truncate: 100})
 	if err != nil || got.Total != 30 || len(got.Messages) != 2 || got.Messages[1].Place != 29 || got.Messages[1].Payload != "29" {
 		t.Errorf("%+v, %v", got, err)
 	}

@@ -249,6 +249,7 @@ declare namespace api {
     container_id?: string;
     node: string;
     user: string;
+    owner?: string;
     vhost: string;
     protocol: string;
     state: string;
@@ -389,6 +390,7 @@ declare namespace api {
     number: number;
     node: string;
     user: string;
+    owner?: string;
     user_who_performed_action: string;
     vhost: string;
     state: string;
@@ -614,6 +616,39 @@ declare namespace api {
     bytes: number;
     needed: boolean;
   }
+  interface Explain {
+    username?: string;
+    password: string;
+  }
+  interface Explanation {
+    accepted: boolean;
+    backend: string;
+    checks: LoginCheck[];
+    user?: string;
+    owner?: string;
+    expires_at?: number;
+    tags: string[];
+    scopes: string[];
+    ignored_scopes: IgnoredScope[];
+    rights: Right[];
+    rights_omitted?: boolean;
+  }
+  interface LoginCheck {
+    name: string;
+    passed: boolean;
+    detail: string;
+  }
+  interface IgnoredScope {
+    scope: string;
+    reason: string;
+  }
+  interface Right {
+    vhost: string;
+    permission: string;
+    name: string;
+    routing_key?: string;
+    scope?: string;
+  }
   interface Failover {
     enabled: boolean;
     protected: boolean;
@@ -828,6 +863,7 @@ declare namespace api {
     delivery_tag: number;
     consumer_tag: string;
     user: string;
+    owner?: string;
     session: string | null;
     channel_details: ChannelRef;
   }
@@ -934,6 +970,7 @@ declare namespace api {
   interface Session {
     id: string;
     user: string;
+    owner?: string;
     vhost: string;
     state: string;
     node: string;

@@ -95,7 +95,8 @@ func TestWideCommentsDoNotIncrease(t *testing.T) {
 	}
 }
 
-// A new suite goes below clients, faults, product or rabbitmq. The other nine are released packages.
+// A new suite goes below clients, faults, product or rabbitmq. The other nine are released
+// packages; new libraries go below internal.
 func TestInteropIsSortedByKind(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Join(rootDir, "interop"))
 	if err != nil {

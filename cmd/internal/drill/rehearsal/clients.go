@@ -14,9 +14,11 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/drill"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 const (
@@ -69,7 +71,11 @@ func (r *rehearsal) resume(ctx context.Context) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
-	s, err := r.node.Broker().Attach(ctx, session.Attach{Vhost: best.Vhost, User: best.User, Connection: "drill", Properties: properties}, silent{})
+	attach := session.Attach{Vhost: best.Vhost, User: best.User, Connection: "drill", Properties: properties}
+	if best.Owner != "" { // an external user, whose scopes are not known either
+		attach.Lease = auth.NewLease(&auth.Identity{User: best.User, Owner: best.Owner, Grants: identity.ParseScopes([]string{"read:*/*"}, identity.ScopeOptions{})})
+	}
+	s, err := r.node.Broker().Attach(ctx, attach, silent{})
 	if err != nil {
 		return "", fmt.Errorf("a session of user %q in vhost %q cannot be resumed: %w", best.User, best.Vhost, err)
 	}

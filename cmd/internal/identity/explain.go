@@ -1,0 +1,48 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// rightsShownMax bounds the permissions in an explanation.
+const rightsShownMax = 1000
+
+// Explain checks a secret as Login does, and returns each check and the rights in the given vhosts.
+// It lists no rights of a local user.
+func (s *Service) Explain(ctx context.Context, x Secret, vhosts []string) api.Explanation {
+	t := &Trace{}
+	who, err := s.Login(ctx, x, t)
+	if r := (*auth.Refusal)(nil); errors.As(err, &r) && !t.failed() {
+		_ = t.Fail("password", "%s", r.Reason)
+	} else if err != nil && !t.failed() {
+		_ = t.Fail("backend", "%v", err)
+	}
+	e := api.Explanation{
+		Accepted: err == nil, Backend: t.backend, Checks: t.checks,
+		Tags: []string{}, Scopes: []string{}, Ignored: append([]api.IgnoredScope{}, t.ignored...), Rights: []api.Right{},
+	}
+	if err != nil {
+		return e
+	}
+	e.User, e.Owner, e.Tags = who.User, who.Owner, append(e.Tags, who.Tags...)
+	if !who.Expires.IsZero() {
+		e.ExpiresAt = new(who.Expires.UnixMilli())
+	}
+	scopes, ok := who.Grants.(*Scopes)
+	if !ok {
+		return e
+	}
+	e.Scopes, e.Ignored = append(e.Scopes, scopes.Used()...), append(e.Ignored, scopes.Ignored()...)
+	for _, vhost := range slices.Sorted(slices.Values(vhosts)) {
+		if e.Rights = append(e.Rights, scopes.rightsIn(vhost)...); len(e.Rights) > rightsShownMax {
+			e.Rights, e.RightsOmitted = e.Rights[:rightsShownMax], true
+			break
+		}
+	}
+	return e
+}

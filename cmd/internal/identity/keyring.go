@@ -1,0 +1,240 @@
+package identity
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+const (
+	fetchInterval   = 5 * time.Minute  // between the fetches of the system group's leader
+	unknownInterval = 10 * time.Second // between fetches for unknown key ids, and after a failure
+	fetchWait       = 2 * time.Second  // for which a fetch may keep logins waiting
+)
+
+// keyring has the keys that were fetched from providers, by provider.source. They come from this
+// node's fetches and from the replicated log; the later of the two holds.
+type keyring struct {
+	log     *slog.Logger
+	changed func() // called without locks after a change of the keys
+	sets    atomic.Pointer[map[string]keySet]
+	fetches tally
+
+	mu         sync.Mutex
+	replicated map[string]keySet
+	sources    map[string]*fetchState
+}
+
+type fetchState struct {
+	running   *fetch
+	last      time.Time // when the last fetch began
+	err       error     // its result
+	notBefore time.Time // of the next fetch for an unknown key id
+}
+
+// fetch is one request for a provider's keys.
+type fetch struct {
+	began time.Time
+	done  chan struct{}
+	// wanted is the unknown key id that caused it; "" for a regular fetch.
+	wanted string
+}
+
+func newKeyring(log *slog.Logger, changed func()) *keyring {
+	k := &keyring{log: log, changed: changed, sources: map[string]*fetchState{}}
+	k.sets.Store(&map[string]keySet{})
+	return k
+}
+
+// find returns a provider's key, or nil.
+func (k *keyring) find(p *provider, id string) *key {
+	if static := p.static[id]; static != nil {
+		return static
+	}
+	return (*k.sets.Load())[p.source][id]
+}
+
+// state returns a provider's state. The caller holds k.mu, as it does for put and start.
+func (k *keyring) state(p *provider) *fetchState {
+	if k.sources[p.source] == nil {
+		k.sources[p.source] = &fetchState{}
+	}
+	return k.sources[p.source]
+}
+
+// put replaces the keys of a source, and reports whether they differ.
+func (k *keyring) put(source string, set keySet) bool {
+	sets := *k.sets.Load()
+	if sets[source].equal(set) {
+		return false
+	}
+	sets = maps.Clone(sets)
+	sets[source] = set
+	k.sets.Store(&sets)
+	return true
+}
+
+// start begins a fetch, unless one is running. It ends by the client's timeout at the latest.
+func (k *keyring) start(p *provider, wanted string) *fetch {
+	s := k.state(p)
+	if s.running != nil {
+		return s.running
+	}
+	f := &fetch{began: time.Now(), done: make(chan struct{}), wanted: wanted}
+	s.running, s.last = f, f.began
+	before := (*k.sets.Load())[p.source]
+	go func() {
+		defer close(f.done)
+		var set keySet
+		err := panics.Try(k.log, panics.Task, func() (err error) {
+			set, err = p.fetchKeys(context.Background())
+			return err
+		})
+		if k.finish(p, f, before, set, err) {
+			k.log.Info("the signing keys of the OAuth 2 provider have changed", "source", p.source, "ids", slices.Sorted(maps.Keys(set)))
+			k.changed()
+		}
+	}()
+	return f
+}
+
+// finish takes the result of a fetch, and reports whether the keys have changed.
+func (k *keyring) finish(p *provider, f *fetch, before, set keySet, err error) bool {
+	k.fetches.note(err)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s := k.state(p)
+	if err != nil && s.err == nil {
+		k.log.Warn("cannot fetch the signing keys of the OAuth 2 provider; the known keys stay valid", "error", err)
+	}
+	s.running, s.err = nil, err
+	if f.wanted != "" && set[f.wanted] == nil { // only a provider can cause a fetch that finds its key
+		s.notBefore = time.Now().Add(unknownInterval)
+	}
+	// Keys that another node committed meanwhile may be newer than these.
+	return err == nil && (*k.sets.Load())[p.source].equal(before) && k.put(p.source, set)
+}
+
+var errFetchSlow = errors.New("the provider does not answer in time")
+
+// seek returns a key that find does not know, after a fetch if one is allowed now. Without a key it
+// returns the error of the last fetch, which may be nil.
+func (k *keyring) seek(ctx context.Context, p *provider, id string) (*key, error) {
+	for asked := time.Now(); p.source != ""; {
+		f, err := k.join(p, id)
+		if f == nil {
+			return k.find(p, id), err
+		}
+		select {
+		case <-f.done:
+		case <-time.After(time.Until(f.began.Add(fetchWait))):
+			return k.find(p, id), errFetchSlow
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		if time.Since(asked) > fetchWait {
+			break
+		}
+	}
+	return k.find(p, id), nil
+}
+
+// join returns the fetch to wait for, or nil and the last fetch's error.
+func (k *keyring) join(p *provider, id string) (*fetch, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s := k.state(p)
+	if k.find(p, id) != nil || s.running == nil && time.Now().Before(s.notBefore) {
+		return nil, s.err
+	}
+	return k.start(p, id), nil
+}
+
+// refresh starts a fetch if one is due. Every node fetches keys that it lacks; the leader also
+// fetches regularly.
+func (k *keyring) refresh(p *provider, leads bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s, interval := k.state(p), fetchInterval
+	missing := (*k.sets.Load())[p.source] == nil
+	if missing || s.err != nil {
+		interval = unknownInterval
+	}
+	if (missing || leads) && (s.last.IsZero() || time.Since(s.last) >= interval) {
+		k.start(p, "")
+	}
+}
+
+// probe returns an error if the provider does not answer. It repeats a fetch that failed.
+func (k *keyring) probe(ctx context.Context, p *provider) error {
+	k.mu.Lock()
+	s := k.state(p)
+	f := s.running
+	if s.err != nil {
+		f = k.start(p, "")
+	}
+	k.mu.Unlock()
+	if f == nil {
+		return p.get(ctx, p.source, new(struct{}))
+	}
+	select {
+	case <-f.done:
+	case <-ctx.Done():
+		return errFetchSlow
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return s.err
+}
+
+// load takes the replicated keys. The caller reports the change.
+func (k *keyring) load(value string) {
+	var stored map[string]jwks
+	_ = json.Unmarshal([]byte(value), &stored) // "" has no keys
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	before := k.replicated
+	k.replicated = map[string]keySet{}
+	for source, j := range stored {
+		if set, err := j.publicKeys(); err == nil {
+			if k.replicated[source] = set; !before[source].equal(set) || (*k.sets.Load())[source] == nil {
+				k.put(source, set)
+			}
+		}
+	}
+}
+
+// unreplicated returns the value to replicate if the log has other keys than this node. It forgets
+// the keys of all other providers, so that they do not return with an old rule.
+func (k *keyring) unreplicated(used func() []*provider) (value string, differs bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	providers := used() // under the lock, so that they are no older than the keys
+	sets := maps.Clone(*k.sets.Load())
+	unused := func(source string) bool {
+		return !slices.ContainsFunc(providers, func(p *provider) bool { return p.source == source })
+	}
+	maps.DeleteFunc(sets, func(source string, _ keySet) bool { return unused(source) })
+	maps.DeleteFunc(k.sources, func(source string, s *fetchState) bool { return unused(source) && s.running == nil })
+	k.sets.Store(&sets)
+	if maps.EqualFunc(sets, k.replicated, keySet.equal) {
+		return "", false
+	}
+	if len(sets) == 0 {
+		return "", true
+	}
+	stored := map[string]jwks{}
+	for source, set := range sets {
+		stored[source] = set.encode()
+	}
+	text, _ := json.Marshal(stored) // JSON and strings
+	return string(text), true
+}

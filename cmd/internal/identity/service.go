@@ -1,0 +1,226 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// LocalName stands for the cluster's own users where a backend is named.
+const LocalName = "local"
+
+// directoryLoginsMax bounds the logins that a directory checks at once; further ones wait. It is
+// well below auth.Limit's burst, so that many guesses at once gain little.
+const directoryLoginsMax = 32
+
+// Options configure a Service.
+type Options struct {
+	Host Host
+	// Users checks the passwords of local users.
+	Users *auth.Authenticator
+	Keys  KeyStore
+	// Directory checks the passwords of all other users. May be nil.
+	Directory Backend
+}
+
+// Service passes each login to its backend, and keeps the backends configured.
+type Service struct {
+	o         Options
+	oauth     *OAuth
+	backends  []Backend
+	logins    map[string]*tally // by backend
+	refreshes tally
+	probes    probes
+
+	tokenFailures, directoryFailures *auth.Throttle
+	directoryTurns                   chan struct{}
+
+	version     atomic.Uint64
+	configuring sync.Mutex
+	values      map[string]string // of the parameters, as last seen
+}
+
+// New returns a Service whose backends have no rules yet.
+func New(o Options) *Service {
+	s := &Service{
+		o: o, oauth: &OAuth{host: o.Host, store: o.Keys, keys: newKeyring(o.Host.Logger, o.Host.Changed)},
+		tokenFailures: auth.NewThrottle(auth.Limit{}), directoryFailures: auth.NewThrottle(auth.Limit{}),
+		directoryTurns: make(chan struct{}, directoryLoginsMax), logins: map[string]*tally{LocalName: {}},
+		probes: probes{wake: make(chan struct{}, 1)},
+	}
+	if s.backends = []Backend{s.oauth}; o.Directory != nil {
+		s.backends = append(s.backends, o.Directory)
+	}
+	for _, b := range s.backends {
+		s.logins[b.Name()] = &tally{}
+	}
+	return s
+}
+
+// OAuth returns the backend for tokens.
+func (s *Service) OAuth() *OAuth { return s.oauth }
+
+// backend returns the Backend of a name, or nil.
+func (s *Service) backend(name string) Backend {
+	for _, b := range s.backends {
+		if b.Name() == name {
+			return b
+		}
+	}
+	return nil
+}
+
+// Parameters returns the names of the global parameters that Update takes.
+func (s *Service) Parameters() []string {
+	names := []string{KeysParameter}
+	for _, b := range s.backends {
+		names = append(names, b.Name())
+	}
+	return names
+}
+
+// Check validates a global parameter. isRules is false if no backend has that name.
+func (s *Service) Check(name string, value []byte) (isRules bool, err error) {
+	b := s.backend(name)
+	if b == nil {
+		return false, nil
+	}
+	return true, b.Check(value)
+}
+
+// Update takes the values of Parameters, and reports whether any has changed. The caller must then
+// have the sessions checked again.
+func (s *Service) Update(values map[string]string) (changed bool) {
+	s.configuring.Lock()
+	defer s.configuring.Unlock()
+	for _, b := range s.backends {
+		if value := values[b.Name()]; value != s.values[b.Name()] {
+			var rules []byte
+			if changed = true; value != "" {
+				rules = []byte(value)
+			}
+			b.Configure(rules)
+			s.probes.soon()
+		}
+	}
+	if value := values[KeysParameter]; value != s.values[KeysParameter] {
+		s.oauth.keys.load(value)
+		changed = true
+	}
+	if s.values = values; changed {
+		s.version.Add(1)
+	}
+	return changed
+}
+
+// Version rises with each Update that changes something.
+func (s *Service) Version() uint64 { return s.version.Load() }
+
+// Restore rebuilds an identity from its auth.Origin's Backend and Record.
+func (s *Service) Restore(backend string, record []byte) (*auth.Identity, error) {
+	b := s.backend(backend)
+	if b == nil || !b.Enabled() {
+		return nil, fmt.Errorf("the login backend %.32q is not configured", backend)
+	}
+	return b.Restore(record)
+}
+
+// Run does the background work of the backends until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	var all sync.WaitGroup
+	for _, b := range s.backends {
+		all.Go(func() { panics.Restart(ctx, s.o.Host.Logger, panics.Task, b.Run) })
+	}
+	all.Go(func() { panics.Restart(ctx, s.o.Host.Logger, panics.Task, s.probe) })
+	all.Wait()
+}
+
+// Secret is a password or a token, with its sender.
+type Secret struct {
+	User, Password string
+	// Bearer is set if Password was given as a token, whatever its form.
+	Bearer bool
+	Peer   net.Addr // may be nil
+}
+
+// BackendFor returns the name of the backend that checks a secret.
+func (s *Service) BackendFor(x Secret) string {
+	token := auth.IsToken(x.Password)
+	if x.Bearer || token && s.oauth.Enabled() {
+		return OAuthName
+	}
+	u, _ := s.o.Host.Local(x.User)
+	if d := s.o.Directory; d != nil && d.Enabled() && !token && u.PasswordHash == "" && x.User != "" && x.Password != "" && len(x.User) <= nameBytesMax {
+		return d.Name()
+	}
+	return LocalName
+}
+
+// Login checks a secret. t may be nil. Errors: *auth.Refusal, Unavailable.
+func (s *Service) Login(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
+	backend := s.BackendFor(x)
+	if t != nil {
+		t.backend = backend
+	}
+	switch {
+	case backend == OAuthName:
+		return s.loginByToken(ctx, x, t)
+	case auth.Loggable(x.User) != x.User:
+		return nil, t.Fail("user", "the user name is a token: send the token as the password")
+	case backend != LocalName:
+		return s.loginByDirectory(ctx, x, t)
+	}
+	who, err := s.o.Users.Authenticate(x.User, x.Password, x.Peer)
+	if err != nil && auth.IsToken(x.Password) {
+		return nil, t.Fail("rules", "the password is a token, but OAuth 2 is not configured: set the global parameter %s", OAuthName)
+	}
+	if err == nil {
+		t.Pass("password", "it matches that of the local user %q", who.User)
+	}
+	return who, err
+}
+
+// loginByToken admits a valid token even from an address with too many failures, because a
+// signature cannot be guessed. Such an address causes no request to a provider.
+func (s *Service) loginByToken(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
+	limited := s.tokenFailures.Check("", x.Peer) != nil
+	who, err := s.oauth.verify(ctx, x.Password, !limited || t != nil, t)
+	if r := (*auth.Refusal)(nil); errors.As(err, &r) && t == nil {
+		s.tokenFailures.Failed("", x.Peer)
+		if r.Reason = "token refused: " + r.Reason; limited {
+			r.Reason += " (too many failed attempts from this address)"
+		}
+	}
+	return who, err
+}
+
+func (s *Service) loginByDirectory(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
+	if u, _ := s.o.Host.Local(x.User); !u.MayComeFrom(x.Peer) {
+		return nil, t.Fail("address", "user '%s' can only connect via localhost", x.User)
+	}
+	select {
+	case s.directoryTurns <- struct{}{}:
+		defer func() { <-s.directoryTurns }()
+	case <-ctx.Done():
+		return nil, Unavailable{errors.New("too many logins wait for the directory")}
+	}
+	account := strings.ToLower(strings.Join(strings.Fields(x.User), " ")) // as directories compare names
+	if err := s.directoryFailures.Check(account, x.Peer); err != nil {
+		return nil, err
+	}
+	who, err := s.o.Directory.Login(ctx, x.User, x.Password, t)
+	switch {
+	case err == nil:
+		s.directoryFailures.Succeeded(account, x.Peer)
+	case errors.As(err, new(*auth.Refusal)):
+		s.directoryFailures.Failed(account, x.Peer)
+	}
+	return who, err
+}

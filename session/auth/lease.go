@@ -1,0 +1,185 @@
+package auth
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// ErrOtherOwner refuses the renewal of a Lease with another user's credential.
+var ErrOtherOwner = errors.New("the new credential belongs to another user")
+
+// Lease is the identity of one connection of an external user, which a refresh or the backend may
+// replace, and which may end. It is safe from any goroutine.
+type Lease struct {
+	current atomic.Pointer[snapshot]
+
+	mu       sync.Mutex
+	watchers map[*func()]struct{}
+	log      *slog.Logger
+	timer    *time.Timer // for the expiry; runs only while there are watchers
+}
+
+// term is one state of a Lease.
+type term struct {
+	who   *Identity
+	ended error // why nothing is allowed any more
+	last  atomic.Pointer[vhostGrant]
+}
+
+type vhostGrant struct {
+	vhost string
+	grant *grant
+}
+
+// grantIn returns the user's permissions in a vhost, or nil.
+func (t *term) grantIn(vhost string) *grant {
+	if t.ended != nil {
+		return nil
+	}
+	x := t.last.Load()
+	if x == nil || x.vhost != vhost {
+		x = &vhostGrant{vhost: vhost}
+		if rights := t.who.Grants.In(vhost); rights != nil {
+			x.grant = &grant{rights: rights}
+		}
+		t.last.Store(x)
+	}
+	return x.grant
+}
+
+// NewLease returns a Lease for an external user, and nil for a local user or for nil.
+func NewLease(who *Identity) *Lease {
+	if !who.External() {
+		return nil
+	}
+	l := &Lease{}
+	l.set(who, nil)
+	return l
+}
+
+// Identity returns the latest identity, also after the end of the Lease.
+func (l *Lease) Identity() *Identity { return l.current.Load().external.who }
+
+// set replaces the state. The caller holds l.mu.
+func (l *Lease) set(who *Identity, ended error) {
+	l.current.Store(&snapshot{external: &term{who: who, ended: ended}})
+	l.arm()
+}
+
+// arm starts or stops the timer, as the state requires. The caller holds l.mu.
+func (l *Lease) arm() {
+	if l.timer != nil {
+		l.timer.Stop()
+		l.timer = nil
+	}
+	if t := l.current.Load().external; len(l.watchers) > 0 && t.ended == nil && !t.who.Expires.IsZero() {
+		l.timer = time.AfterFunc(min(time.Until(t.who.Expires), clockInterval), l.due)
+	}
+}
+
+// clockInterval bounds the time for which a step of the wall clock goes unnoticed.
+const clockInterval = time.Minute
+
+func (l *Lease) due() {
+	l.mu.Lock()
+	log := l.log
+	l.mu.Unlock()
+	_ = panics.Try(log, panics.Connection, func() error {
+		defer l.notify() // the watchers get the result
+		return l.Check()
+	})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.arm()
+}
+
+// Check brings the identity up to date, and returns an error if the Lease has ended. An end is
+// final.
+func (l *Lease) Check() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.current.Load().external
+	if t.ended != nil {
+		return t.ended
+	}
+	who, err := t.who.Current()
+	switch {
+	case err != nil:
+		l.set(t.who, err)
+	case who != t.who:
+		l.set(who, nil)
+	}
+	return err
+}
+
+// Renew replaces the identity with that of a new credential, and calls the watchers.
+// Errors: ErrOtherOwner; that of Check, if it has reported the end.
+func (l *Lease) Renew(who *Identity) error {
+	if err := l.replace(who); err != nil {
+		return err
+	}
+	l.notify()
+	return nil
+}
+
+func (l *Lease) replace(who *Identity) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.current.Load().external
+	switch {
+	case t.ended != nil:
+		return t.ended
+	case !who.External() || !who.Same(t.who):
+		return ErrOtherOwner
+	}
+	l.set(who, nil)
+	return nil
+}
+
+// Watch has f called after each Renew and at the expiry, and at times in between, until stop is
+// called. f should call Check. log receives its panics, and may be nil.
+func (l *Lease) Watch(log *slog.Logger, f func()) (stop func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.watchers == nil {
+		l.watchers = map[*func()]struct{}{}
+	}
+	l.watchers[&f], l.log = struct{}{}, log
+	l.arm()
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if delete(l.watchers, &f); len(l.watchers) == 0 {
+			l.arm()
+		}
+	}
+}
+
+func (l *Lease) notify() {
+	l.mu.Lock()
+	watchers := slices.Collect(maps.Keys(l.watchers))
+	l.mu.Unlock()
+	for _, f := range watchers {
+		(*f)()
+	}
+}
+
+// EnterWith is Enter for an external user. The local user of the same name lends no permission;
+// only that user's limits apply.
+func (r *Registry) EnterWith(l *Lease, vhost string, isTopic func(exchange string) bool) (*Access, bool) {
+	if isTopic == nil {
+		isTopic = func(string) bool { return true }
+	}
+	t := l.current.Load().external
+	if t.grantIn(vhost) == nil {
+		return nil, false
+	}
+	return &Access{registry: r, source: &l.current, user: t.who.User, vhost: vhost, isTopic: isTopic}, true
+}

@@ -1,0 +1,170 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// external is the part of a session that only an external user has. Scopes without a routing key
+// allow no key of a topic exchange, so the type of an exchange matters for most publishes.
+type external struct {
+	lease   *auth.Lease
+	unwatch func()
+	typeOf  func(exchange string) (kind string, known bool)
+
+	// The following fields belong to the goroutine that issues commands.
+	declared   map[string]bool // by this session; true unless as a topic exchange
+	plain      string          // the exchange that was last seen not to be a topic exchange
+	plainUntil time.Time
+}
+
+const (
+	// plainInterval is the time for which an exchange is taken not to be a topic exchange, so that
+	// publishes do not wait for the group's state.
+	plainInterval = 250 * time.Millisecond
+	declaredMax   = 1024 // exchanges that a session remembers; their declarations are soon applied
+	// unreadableBytesMax bounds the names in one attach. The deliveries of further queues return
+	// when the time to adopt them has passed.
+	unreadableBytesMax = 64 << 10
+)
+
+// isTopic reports whether an exchange is, or may be, a topic exchange.
+func (x *external) isTopic(exchange string) bool {
+	if exchange == x.plain && time.Until(x.plainUntil) > 0 {
+		return false
+	}
+	kind, known := x.typeOf(exchange)
+	if !known {
+		return !x.declared[exchange]
+	}
+	if kind != "topic" {
+		x.plain, x.plainUntil = exchange, time.Now().Add(plainInterval)
+	}
+	return kind == "topic"
+}
+
+// note records a permitted command that changes the type of an exchange.
+func (x *external) note(cmd entry.Addressed) {
+	switch c := cmd.(type) {
+	case *entry.ExchangeDeclare:
+		if c.Passive {
+			return
+		}
+		if x.declared == nil || len(x.declared) >= declaredMax {
+			x.declared = map[string]bool{}
+		}
+		x.declared[c.Name], x.plain = c.Type != "topic", ""
+	case *entry.ExchangeDelete:
+		delete(x.declared, c.Name)
+		x.plain = ""
+	}
+}
+
+// refuseAccess encodes a refusal for lack of permission. An external user who lacks only a routing
+// key for an exchange that does not exist is told that it does not exist.
+func (s *Session) refuseAccess(channel uint16, kind entry.Kind, op auth.Operation, exchange, text string) {
+	if x := s.external; x != nil && exchange != "" && !Announces(exchange) && s.access.May(op, auth.Exchange, exchange) == "" {
+		_, declared := x.declared[exchange]
+		if _, known := x.typeOf(exchange); !known && !declared {
+			s.refuse(channel, kind, core.CodeNotFound, fmt.Sprintf("no exchange '%s' in vhost '%s'", exchange, s.vhost))
+			return
+		}
+	}
+	s.refuse(channel, kind, core.CodeAccessRefused, text)
+}
+
+// sourceOf returns the exchange from which a command binds, or "".
+func sourceOf(cmd entry.Addressed) string {
+	switch x := cmd.(type) {
+	case *entry.QueueBind:
+		return x.Source
+	case *entry.ExchangeBind:
+		return x.Source
+	}
+	return ""
+}
+
+// useLease makes s the session of an external user.
+func (b *Broker) useLease(ctx context.Context, s *Session, lease *auth.Lease) error {
+	if err := b.awaitLevel(ctx, s.home.Group, entry.LevelGuards); err != nil {
+		return &Error{Code: core.CodeConnectionForced, Text: "external users cannot connect until the cluster's upgrade is finalized"}
+	}
+	if err := lease.Check(); err != nil {
+		return ended(err)
+	}
+	s.external = &external{lease: lease, unwatch: func() {}, typeOf: func(exchange string) (string, bool) {
+		if b.exchangeType == nil {
+			return "", false
+		}
+		return b.exchangeType(s.vhost, exchange)
+	}}
+	return nil
+}
+
+// watchLease has the session checked again when its lease is renewed or expires.
+func (s *Session) watchLease(log *slog.Logger) {
+	if s.external == nil {
+		return
+	}
+	g := s.group
+	s.external.unwatch = s.external.lease.Watch(log, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.sessions[s.id] == s {
+			g.reauthorizeSession(s)
+		}
+	})
+}
+
+func ended(why error) *Error {
+	return &Error{Code: core.CodeConnectionForced, Text: why.Error(), Credential: true}
+}
+
+// owner returns entry.AttachOwned.Owner.
+func (s *Session) owner() string {
+	if s.external == nil {
+		return ""
+	}
+	return s.external.lease.Identity().Owner
+}
+
+// unreadable returns the queues from which a named session holds deliveries that its user may no
+// longer read, as entry.AttachOwned.Unreadable.
+func (b *Broker) unreadable(s *Session, key string) string {
+	if key == "" || s.access == nil || b.heldFrom == nil {
+		return ""
+	}
+	if b.level != nil {
+		if level, _ := b.level(s.home.Group); level < entry.LevelGuards {
+			return ""
+		}
+	}
+	var lines strings.Builder
+	for _, queue := range b.heldFrom(s.vhost, s.user, s.owner(), key) {
+		if !strings.HasPrefix(queue, replyTo) && s.access.StillReads(queue) != "" && lines.Len() < unreadableBytesMax {
+			lines.WriteString(queue + "\n")
+		}
+	}
+	return lines.String()
+}
+
+// External returns the identities of the external users that have a session on this node.
+func (b *Broker) External() (list []*auth.Identity) {
+	for _, g := range b.groups {
+		g.mu.Lock()
+		for _, s := range g.sessions {
+			if s.external != nil && !s.cut {
+				list = append(list, s.external.lease.Identity())
+			}
+		}
+		g.mu.Unlock()
+	}
+	return list
+}
