@@ -1,0 +1,105 @@
+package management_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+// externalBackend configures a node. It returns a function that gives a user scopes, which have no
+// prefix, and returns that user's password.
+type externalBackend func(t *testing.T, n *running) (admit func(user string, scopes []string) (password string))
+
+// externalBackends are the kinds of external user that the table covers.
+var externalBackends = map[string]externalBackend{"oauth2": tokenUsers}
+
+func tokenUsers(t *testing.T, n *running) func(string, []string) string {
+	const key = "a key of the tests, with more than 32 bytes"
+	adminCall(t, n, "PUT", "/api/global-parameters/oauth2",
+		`{"value":{"resource_server_id":"r","scope_prefix":"","signing_keys":{"default":{"kty":"MAC","value":"`+key+`"}}}}`, 201)
+	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: []byte(key)}, nil))(t)
+	return func(user string, scopes []string) string {
+		claims := toJSON(t, map[string]any{"aud": "r", "sub": user, "scope": scopes, "exp": time.Now().Add(time.Hour).Unix()})
+		return must(must(signer.Sign([]byte(claims)))(t).CompactSerialize())(t)
+	}
+}
+
+// grant returns the scopes for all three operations on resources of the form VHOST/NAME[/KEY].
+func grant(resources ...string) (scopes []string) {
+	for _, r := range resources {
+		scopes = append(scopes, "configure:"+r, "write:"+r, "read:"+r)
+	}
+	return scopes
+}
+
+// Each external user must get the verdicts of a local twin with the same rights, and not those of a
+// local namesake with the opposite ones. The namesake has no password, which a directory requires.
+func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
+	t.Parallel()
+	users := []struct {
+		twin, pattern, tags           string
+		scopes                        []string
+		namesakePattern, namesakeTags string
+	}{
+		{"tenant", `^(mine|amq\.|locked)`, "policymaker", grant("*/mine*", "*/amq.*", "*/locked", "*/amq.topic/mine.*"), ".*", "administrator,impersonator"},
+		{"nobody", "^$", "policymaker", grant("*/none"), ".*", "administrator,impersonator"},
+		{"proxy", ".*", "policymaker,impersonator", append(grant("*/*/*"), "tag:impersonator"), "^$", ""},
+	}
+	for backend, configure := range externalBackends {
+		t.Run(backend, func(t *testing.T) {
+			n := start(t, settings(t, 1))
+			ready(t, n)
+			admit := configure(t, n)
+			for _, u := range users {
+				user := "external-" + u.twin
+				adminCall(t, n, "PUT", "/api/users/"+u.twin, fmt.Sprintf(`{"password":"secret","tags":%q}`, u.tags), 201)
+				adminCall(t, n, "PUT", "/api/users/"+user, fmt.Sprintf(`{"password_hash":"","tags":%q}`, u.namesakeTags), 201)
+				furnishVhost(t, n, u.twin, u.twin, u.pattern)
+				for _, name := range []string{"091", "10", "http"} {
+					furnishVhost(t, n, user+name, user, u.namesakePattern)
+				}
+				password := admit(user, append(u.scopes, "tag:policymaker"))
+				compareEntrances(t, user, overHTTP(t, n, u.twin+":secret", u.twin, false), map[string]entrance{
+					"091": over091(t, n, user, password, user+"091"), "10": over10(t, n, user, password, user+"10"),
+					"http": overHTTP(t, n, user+":"+password, user+"http", false), "inspect": overHTTP(t, n, user+":"+password, user+"http", true),
+				})
+				lendsNoAuthority(t, n, user+":"+password, user+"http")
+			}
+		})
+	}
+}
+
+func compareEntrances(t *testing.T, user string, reference entrance, entrances map[string]entrance) {
+	t.Helper()
+	for _, o := range tableOperations() {
+		want := reference(o)
+		for name, do := range entrances {
+			if !expressible(name, o) {
+				continue
+			}
+			got := do(o)
+			if sameClass := name == "10" && o.verb == "publish"; got != want && (!sameClass || got == accepted || want == accepted) {
+				t.Errorf("%s, %.200q: %s over %s, but %s for the local twin", user, fmt.Sprint(o), got, name, want)
+			}
+		}
+	}
+}
+
+// lendsNoAuthority checks that an external policymaker gets no bridge that needs its owner's rights,
+// and none of an administrator's routes.
+func lendsNoAuthority(t *testing.T, n *running, who, vhost string) {
+	t.Helper()
+	for path, body := range map[string]string{
+		"/api/parameters/shovel/VHOST/s":              `{"value":{"src-uri":"amqp://","src-queue":"secretq","dest-uri":"amqp://proxy:secret@","dest-queue":"mine"}}`,
+		"/api/parameters/federation-upstream/VHOST/u": `{"value":{"uri":"amqp://"}}`,
+		"/api/policies/VHOST/p":                       `{"pattern":".*","definition":{"federation-upstream-set":"all"}}`,
+		"/api/users/made":                             `{"password":"secret","tags":""}`,
+	} {
+		if status, text := request(t, n, who, "PUT", strings.Replace(path, "VHOST", vhost, 1), body); status != 403 {
+			t.Errorf("PUT %s: %d %s", path, status, text)
+		}
+	}
+}

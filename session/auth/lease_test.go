@@ -1,0 +1,86 @@
+package auth
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// prefix grants everything in vhost / whose name or routing key begins with it.
+type prefix string
+
+func (p prefix) In(vhost string) Rights {
+	if vhost != "/" {
+		return nil
+	}
+	return p
+}
+
+func (p prefix) Allows(_ Operation, name string) bool      { return strings.HasPrefix(name, string(p)) }
+func (p prefix) AllowsSome(Operation) bool                 { return true }
+func (p prefix) AllowsKey(_ Operation, _, key string) bool { return strings.HasPrefix(key, string(p)) }
+func (p prefix) AllowsEveryKey(Operation, string) bool     { return p == "" }
+
+func external(grants prefix, lasts time.Duration) *Identity {
+	return &Identity{User: "u", Owner: "o", Grants: grants, Expires: time.Now().Add(lasts), Tags: []string{string(grants)}}
+}
+
+func TestAnExternalUserHasOnlyTheLimitsOfALocalNamesake(t *testing.T) {
+	r, lease := registry(1), NewLease(external("x", time.Hour))
+	a, _ := r.EnterWith(lease, "/", nil)
+	if a.May(Read, Queue, "r") == "" || a.May(Read, Queue, "x1") != "" || a.Limits().Connections != 3 {
+		t.Errorf("it reads r: %q, x1: %q; limits %v", a.May(Read, Queue, "r"), a.May(Read, Queue, "x1"), a.Limits())
+	}
+	r.Update(2, nil, nil, nil)
+	if _, enters := r.EnterWith(lease, "other", nil); enters || a.Standing() != Stands {
+		t.Errorf("it enters another vhost: %v; after the namesake's deletion its standing is %v", enters, a.Standing())
+	}
+}
+
+func TestARenewalReplacesCachedDecisions(t *testing.T) {
+	lease := NewLease(external("x", time.Hour))
+	a, _ := registry(1).EnterWith(lease, "/", nil)
+	publishes := func(exchange, key string) bool {
+		refusal, _ := a.MayPublish([]byte(exchange), []byte(key))
+		return refusal == ""
+	}
+	if !publishes("x", "x") || publishes("x", "y") || !a.Tagged("x") {
+		t.Fatal("the first grants do not apply")
+	}
+	if err := lease.Renew(external("y", time.Hour)); err != nil || publishes("x", "x") || !publishes("y", "y") || a.Tagged("x") {
+		t.Errorf("the new grants do not apply: %v", err)
+	}
+	for _, other := range []*Identity{{User: "u"}, {User: "u", Owner: "p", Grants: prefix("")}, {User: "v", Owner: "o", Grants: prefix("")}} {
+		if err := lease.Renew(other); !errors.Is(err, ErrOtherOwner) || publishes("z", "z") {
+			t.Errorf("%+v renews the lease: %v", other, err)
+		}
+	}
+	exchange, key := []byte("y"), []byte("any")
+	_ = lease.Renew(external("", time.Hour))
+	if n := testing.AllocsPerRun(100, func() { a.MayPublish(exchange, key) }); n != 0 {
+		t.Errorf("a publish allocates %v times", n)
+	}
+}
+
+func TestALeaseEndsAtItsLatestExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lease := NewLease(external("", time.Second))
+		a, _ := registry(1).EnterWith(lease, "/", nil)
+		var ended atomic.Bool
+		defer lease.Watch(nil, func() { ended.Store(errors.Is(lease.Check(), ErrExpired)) })()
+		if err := lease.Renew(external("", time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour - time.Millisecond)
+		if synctest.Wait(); ended.Load() {
+			t.Fatal("it ended early")
+		}
+		time.Sleep(time.Millisecond)
+		if synctest.Wait(); !ended.Load() || a.May(Read, Queue, "q") == "" || lease.Renew(external("", time.Hour)) == nil {
+			t.Error("it has not ended for good")
+		}
+	})
+}
