@@ -22,6 +22,10 @@ var looks = []struct{ name, path string }{
 	{"the busiest queues", "/api/queues?page=1&sort=message_stats.publish_details.rate&sort_reverse=true"},
 	{"stuck queues", "/api/queues?page=1&only=unacked-long"},
 	{"queues that grow", "/api/queues?page=1&only=growing"},
+	{"all queues", "/api/queues"},
+	{"all bindings", "/api/bindings"},
+	{"definitions", "/api/definitions"},
+	{"metrics", "/metrics"},
 	{"metrics of each queue", "/metrics/per-object"},
 }
 
@@ -46,6 +50,9 @@ func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, look := range looks {
+		if !wanted(look.name) {
+			continue
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), lasts)
 		answered := make(chan []time.Duration)
 		go func() { answered <- ask(ctx, "http://"+node.Admin+look.path, pause) }()

@@ -19,7 +19,9 @@ import (
 func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 	home, _ := c.accounts.Vhost(vhost)
 	queues, exchanges := map[string]bool{}, map[string]bool{}
-	for _, q := range gather(c, vhost, c.queues, same) {
+	declared := c.queues(newPace(), vhost)
+	d.Queues = slices.Grow(d.Queues, len(declared))
+	for _, q := range declared {
 		if q.Exclusive {
 			continue
 		}
@@ -40,7 +42,9 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 			Exact: definitions.ExactOf(&entry.ExchangeDeclare{Name: x.Name, Arguments: x.Arguments}),
 		})
 	}
-	for _, b := range gather(c, vhost, c.bindings, same) {
+	bindings := c.bindings(newPace(), vhost)
+	d.Bindings = slices.Grow(d.Bindings, len(bindings))
+	for _, b := range bindings {
 		if exchanges[b.Source] && (b.ToQueue && queues[b.Destination] || !b.ToQueue && exchanges[b.Destination]) {
 			d.Bindings = append(d.Bindings, definedBinding(b))
 		}

@@ -125,9 +125,17 @@ func (c *Cluster) policies(p *pace, vhost string) (list []core.PolicyInfo) {
 
 // gather makes rows of what one vhost has, or with "" all. The groups wait only while items reads.
 func gather[T, R any](c *Cluster, vhost string, items func(p *pace, vhost string) []T, row func(item T) R) []R {
-	rows, p := []R{}, newPace()
+	var lists [][]T
+	n, p := 0, newPace()
 	for _, name := range c.vhostsToList(vhost) {
-		for _, item := range items(p, name) {
+		list := items(p, name)
+		lists, n = append(lists, list), n+len(list)
+	}
+	// The runtime cannot interrupt the copy of a growing slice, and a garbage collection that
+	// begins meanwhile stops every client until the copy ends.
+	rows := make([]R, 0, n)
+	for _, list := range lists {
+		for _, item := range list {
 			rows = append(rows, row(item))
 		}
 	}

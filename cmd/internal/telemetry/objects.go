@@ -44,28 +44,35 @@ type selection struct {
 	Objects
 	vhosts []string
 	queue  func(name string) bool
-	queues []core.QueueInfo // once they are read
+	queues []*core.QueueInfo // once they are read
 	read   bool
 }
 
-func (s *selection) allQueues() []core.QueueInfo {
+func (s *selection) allQueues() []*core.QueueInfo {
 	if !s.read {
 		s.read = true
-		for _, vhost := range s.vhosts {
-			s.queues = append(s.queues, slices.DeleteFunc(s.Queues(vhost), func(q core.QueueInfo) bool { return !s.queue(q.Name) })...)
-		}
+		s.queues = slices.DeleteFunc(each(Objects.Queues)(s), func(q *core.QueueInfo) bool { return !s.queue(q.Name) })
 	}
 	return s.queues
 }
 
 // each lists something of the vhosts that are asked for.
-func each[T any](list func(Objects, string) []T) func(*selection) []T {
-	return func(s *selection) (all []T) {
+func each[T any](list func(Objects, string) []T) func(*selection) []*T {
+	return func(s *selection) (all []*T) {
 		for _, vhost := range s.vhosts {
-			all = append(all, list(s.Objects, vhost)...)
+			all = appendPointers(all, list(s.Objects, vhost))
 		}
 		return all
 	}
+}
+
+// appendPointers appends a pointer to each row. Copying the rows of 100,000 queues cannot be
+// interrupted, and would stop every client if a garbage collection began meanwhile.
+func appendPointers[T any](all []*T, rows []T) []*T {
+	for i := range rows {
+		all = append(all, &rows[i])
+	}
+	return all
 }
 
 // metric is a number that each of some objects has.
@@ -81,7 +88,7 @@ type family struct {
 	write   func(out *bufio.Writer, prefix string, s *selection)
 }
 
-func familyOf[T any](name string, rows func(*selection) []T, labels func(*T) []string, metrics ...metric[T]) family {
+func familyOf[T any](name string, rows func(*selection) []*T, labels func(*T) []string, metrics ...metric[T]) family {
 	f := family{name: name}
 	for _, m := range metrics {
 		f.metrics = append(f.metrics, m.name)
@@ -90,14 +97,14 @@ func familyOf[T any](name string, rows func(*selection) []T, labels func(*T) []s
 		all := rows(s)
 		texts := make([]string, len(all)) // each is written once for each metric
 		for i := range all {
-			texts[i] = labelled(labels(&all[i]))
+			texts[i] = labelled(labels(all[i]))
 		}
 		for _, m := range metrics {
 			name := prefix + m.name
 			head(out, name, m.help)
 			for i := range all {
 				b := append(append(out.AvailableBuffer(), name...), texts[i]...)
-				_, _ = out.Write(append(strconv.AppendUint(b, m.value(&all[i]), 10), '\n')) // an error is out's from then on
+				_, _ = out.Write(append(strconv.AppendUint(b, m.value(all[i]), 10), '\n')) // an error is out's from then on
 			}
 		}
 	}
@@ -184,7 +191,7 @@ var objectFamilies = []family{
 		metric[Connection]{"connection_channels", "Channels on a connection.", func(c *Connection) uint64 { return uint64(c.Channels) }}),
 }
 
-func connections(s *selection) []Connection { return s.Connections() }
+func connections(s *selection) []*Connection { return appendPointers(nil, s.Connections()) }
 
 // ofConnection has the name of the label from RabbitMQ, where a connection's process is labelled as a channel's.
 func ofConnection(c *Connection) []string { return []string{"channel", c.Name} }
@@ -194,7 +201,7 @@ var consumerCount = familyOf("queue_consumer_count", (*selection).allQueues, ofQ
 
 // clusterFamilies are those of /metrics/detailed that do not begin with its prefix.
 var clusterFamilies = []family{
-	familyOf("vhost_status", func(s *selection) []string { return s.vhosts }, func(v *string) []string { return []string{"vhost", *v} },
+	familyOf("vhost_status", func(s *selection) []*string { return appendPointers(nil, s.vhosts) }, func(v *string) []string { return []string{"vhost", *v} },
 		metric[string]{"vhost_status", "1 for a vhost that is there.", one[string]}),
 	familyOf("exchange_names", each(Objects.Exchanges), func(x *core.ExchangeInfo) []string { return append(ofExchange(x), "type", x.Type) },
 		metric[core.ExchangeInfo]{"exchange_name", "1 for an exchange that is there.", one[core.ExchangeInfo]}),
@@ -207,14 +214,14 @@ type bound struct {
 	bindings uint64
 }
 
-func boundExchanges(s *selection) (all []bound) {
+func boundExchanges(s *selection) (all []*bound) {
 	for _, vhost := range s.vhosts {
 		from := map[string]uint64{}
 		for _, b := range s.Bindings(vhost) {
 			from[b.Source]++
 		}
 		for _, x := range s.Exchanges(vhost) {
-			all = append(all, bound{x, from[x.Name]})
+			all = append(all, &bound{x, from[x.Name]})
 		}
 	}
 	return all
