@@ -175,7 +175,7 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	}
 	p := newPace()
 	home, _ := c.accounts.Vhost(name)
-	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: c.queues(p, name), Limits: *limits, QueueType: home.QueueType}, true
+	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, (*core.Machine).Queues), Limits: *limits, QueueType: home.QueueType}, true
 }
 
 // carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is defined may be more than they let

@@ -119,7 +119,7 @@ type objects struct{ c *Cluster }
 
 func (o objects) Vhosts() []string { return o.c.VhostNames() }
 
-func (o objects) Queues(vhost string) []core.QueueInfo { return led(o.c, vhost, o.c.queues) }
+func (o objects) Queues(vhost string) []*core.QueueInfo { return led(o.c, vhost, o.c.queues) }
 
 func (o objects) Exchanges(vhost string) []core.ExchangeInfo { return led(o.c, vhost, o.c.exchanges) }
 

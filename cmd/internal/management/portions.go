@@ -41,11 +41,15 @@ func (p *pace) breathe() {
 
 // all lists something of one vhost.
 func all[T any](c *Cluster, p *pace, vhost string, list portion[T]) []T {
+	return slices.Concat(portions(c, p, vhost, list)...)
+}
+
+// portions is all without joining the portions.
+func portions[T any](c *Cluster, p *pace, vhost string, list portion[T]) (parts [][]T) {
 	home, ok := c.accounts.Vhost(vhost)
 	if !ok {
 		return nil
 	}
-	var parts [][]T
 	for at := (core.Place{}); !at.Ended(); {
 		var part []T
 		if !c.look(p, home.Group, func(m *core.Machine) { part = list(m, vhost, &at, rowsAtOnce) }) {
@@ -53,7 +57,7 @@ func all[T any](c *Cluster, p *pace, vhost string, list portion[T]) []T {
 		}
 		parts = append(parts, part)
 	}
-	return slices.Concat(parts...)
+	return parts
 }
 
 // What a vhost has, in the order of listings; nothing for a vhost that is not there.
@@ -64,10 +68,16 @@ func (c *Cluster) queueNames(p *pace, vhost string) []string {
 	return slices.Compact(names) // a queue may have gone and come back meanwhile
 }
 
-func (c *Cluster) queues(p *pace, vhost string) []core.QueueInfo {
-	list := all(c, p, vhost, (*core.Machine).Queues)
-	slices.SortFunc(list, func(a, b core.QueueInfo) int { return cmp.Compare(a.Name, b.Name) })
-	return slices.CompactFunc(list, func(a, b core.QueueInfo) bool { return a.Name == b.Name })
+// queues returns pointers into the portions. One allocation for 100,000 queues would overshoot the
+// garbage collector's goal, and every goroutine that allocates then waits for the collection.
+func (c *Cluster) queues(p *pace, vhost string) (list []*core.QueueInfo) {
+	for _, part := range portions(c, p, vhost, (*core.Machine).Queues) {
+		for i := range part {
+			list = append(list, &part[i])
+		}
+	}
+	slices.SortFunc(list, func(a, b *core.QueueInfo) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(list, func(a, b *core.QueueInfo) bool { return a.Name == b.Name })
 }
 
 func (c *Cluster) exchanges(p *pace, vhost string) []core.ExchangeInfo {

@@ -18,7 +18,7 @@ import (
 // is there once, and its own clients' channels and connections.
 type Objects interface {
 	Vhosts() []string
-	Queues(vhost string) []core.QueueInfo
+	Queues(vhost string) []*core.QueueInfo
 	Exchanges(vhost string) []core.ExchangeInfo
 	Bindings(vhost string) []core.BindingInfo
 	Channels(vhost string) []core.ChannelInfo
@@ -51,7 +51,9 @@ type selection struct {
 func (s *selection) allQueues() []*core.QueueInfo {
 	if !s.read {
 		s.read = true
-		s.queues = slices.DeleteFunc(each(Objects.Queues)(s), func(q *core.QueueInfo) bool { return !s.queue(q.Name) })
+		for _, vhost := range s.vhosts {
+			s.queues = append(s.queues, slices.DeleteFunc(s.Queues(vhost), func(q *core.QueueInfo) bool { return !s.queue(q.Name) })...)
+		}
 	}
 	return s.queues
 }
@@ -66,7 +68,7 @@ func each[T any](list func(Objects, string) []T) func(*selection) []*T {
 	}
 }
 
-// appendPointers appends a pointer to each row. Copying the rows of 100,000 queues cannot be
+// appendPointers appends a pointer to each row. Copying 100,000 large rows cannot be
 // interrupted, and would stop every client if a garbage collection began meanwhile.
 func appendPointers[T any](all []*T, rows []T) []*T {
 	for i := range rows {
@@ -125,15 +127,13 @@ var escaped = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
 // labelled writes labels, which are names and values by turns.
 func labelled(labels []string) string {
-	var b strings.Builder
-	ahead := "{"
+	b, ahead := make([]byte, 0, 256), byte('{')
 	for i := 0; i < len(labels); i += 2 {
-		b.WriteString(ahead + labels[i] + `="`)
-		b.WriteString(escaped.Replace(safetext.Escape(labels[i+1])))
-		b.WriteByte('"')
-		ahead = ","
+		b = append(append(append(b, ahead), labels[i]...), `="`...)
+		b = append(append(b, escaped.Replace(safetext.Escape(labels[i+1]))...), '"')
+		ahead = ','
 	}
-	return b.String() + "} "
+	return string(append(b, "} "...))
 }
 
 func one[T any](*T) uint64 { return 1 }

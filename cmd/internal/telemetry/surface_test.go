@@ -18,7 +18,7 @@ import (
 type oneOfEach struct{}
 
 func (oneOfEach) Vhosts() []string                     { return []string{"/"} }
-func (oneOfEach) Queues(string) []core.QueueInfo       { return make([]core.QueueInfo, 1) }
+func (oneOfEach) Queues(string) []*core.QueueInfo      { return []*core.QueueInfo{{}} }
 func (oneOfEach) Exchanges(string) []core.ExchangeInfo { return make([]core.ExchangeInfo, 1) }
 func (oneOfEach) Bindings(string) []core.BindingInfo   { return make([]core.BindingInfo, 1) }
 func (oneOfEach) Channels(string) []core.ChannelInfo   { return make([]core.ChannelInfo, 1) }
