@@ -155,7 +155,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
 QUICK := amqp091go goamqp pika amqplib rhea page
-MORE := java aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools ansible differential release compose tracing bridges streams s3
+MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools ansible differential release compose tracing bridges streams s3
 
 # SUITE returns the directory of the test suite with the given name.
 SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
@@ -170,8 +170,8 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, encryption, pairing, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),encryption pairing witness health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
+failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, encryption, identity, pairing, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
+ifeq ($(filter $(ONLY),encryption identity pairing witness health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
 	$(GO) test ./interop/faults/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
@@ -184,6 +184,10 @@ endif
 ifneq ($(filter $(or $(ONLY),encryption),encryption),)
 	$(GO) test ./interop/faults/encryption -count=1 -parallel 1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 	$(GO) test ./interop/upgrade -run EncryptionCase12 -count=1 -timeout 40m -v -args -rate=10000
+endif
+ifneq ($(filter $(or $(ONLY),identity),identity),)
+	@$(MAKE) --no-print-directory clients FOR=identity
+	$(GO) test -tags interop ./interop/product/identity -run 'Case0[2-7]' -count=1 -parallel 1 -timeout 40m -v -args -long
 endif
 ifneq ($(filter $(or $(ONLY),pairing),pairing),)
 	$(GO) test ./interop/faults/pairing -count=1 -timeout 40m -v -args -long
@@ -251,6 +255,7 @@ NEEDS_proton := $(NEEDS_pika) gcc:gcc /usr/include/stdio.h:libc6-dev /usr/includ
 # Debian's own cargo is too old for lapin; the one that it builds browsers with is not.
 NEEDS_lapin := cargo:cargo-web
 NEEDS_java := javac:default-jdk-headless mvn:maven
+NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)

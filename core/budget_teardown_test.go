@@ -96,6 +96,7 @@ var populations = []population{
 		inFlight(x, n)
 	}, []event{
 		after("given up", 31_000, takeOver), replaced, vhostDeleted, failover, nodeDown,
+		client("unreadable", &entry.AttachOwned{AttachClient: entry.AttachClient{Attach: *takeOver}, Unreadable: nth(0) + "\n"}),
 		client("adopted", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}),
 		client("moved", takeOver, &entry.ChannelOpen{Ref: resumedOther}, &entry.Consume{Ref: resumedOther, Queue: nth(0)}),
 		client("adopted without acks", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Consume{Ref: resumed, Queue: nth(0), NoAck: true}),

@@ -21,7 +21,7 @@ type external struct {
 
 	// The following fields belong to the goroutine that issues commands.
 	declared   map[string]bool // by this session; true unless as a topic exchange
-	plain      string          // the exchange that was last seen not to be a topic exchange
+	plain      map[string]bool // exchanges that were just seen not to be topic exchanges
 	plainUntil time.Time
 }
 
@@ -37,7 +37,10 @@ const (
 
 // isTopic reports whether an exchange is, or may be, a topic exchange.
 func (x *external) isTopic(exchange string) bool {
-	if exchange == x.plain && time.Until(x.plainUntil) > 0 {
+	if time.Until(x.plainUntil) <= 0 || len(x.plain) >= declaredMax {
+		x.plain, x.plainUntil = map[string]bool{}, time.Now().Add(plainInterval)
+	}
+	if x.plain[exchange] {
 		return false
 	}
 	kind, known := x.typeOf(exchange)
@@ -45,7 +48,7 @@ func (x *external) isTopic(exchange string) bool {
 		return !x.declared[exchange]
 	}
 	if kind != "topic" {
-		x.plain, x.plainUntil = exchange, time.Now().Add(plainInterval)
+		x.plain[exchange] = true
 	}
 	return kind == "topic"
 }
@@ -60,10 +63,11 @@ func (x *external) note(cmd entry.Addressed) {
 		if x.declared == nil || len(x.declared) >= declaredMax {
 			x.declared = map[string]bool{}
 		}
-		x.declared[c.Name], x.plain = c.Type != "topic", ""
+		x.declared[c.Name] = c.Type != "topic"
+		delete(x.plain, c.Name)
 	case *entry.ExchangeDelete:
 		delete(x.declared, c.Name)
-		x.plain = ""
+		delete(x.plain, c.Name)
 	}
 }
 

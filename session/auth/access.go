@@ -54,6 +54,7 @@ type Access struct {
 	name      string // the same
 	may       bool   // write to it
 	topic     *grant // topic permission on it, if any
+	key       string // an external user's last routing key, kept to save an allocation
 }
 
 // Enter opens a vhost to a user; false if the user has no permissions there. isTopic says whether an exchange is a topic
@@ -156,10 +157,15 @@ func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) 
 	switch {
 	case !a.may:
 		return a.May(Write, Exchange, string(exchange)), false
-	case a.topic == nil || !a.isTopic(a.name):
+	case a.topic == nil:
 		return "", false
-	case a.topic.rights != nil:
-		return a.MayTopic(Write, a.name, string(key)), true
+	case a.topic.rights != nil: // asks for the exchange's type only if the key is not allowed
+		if a.key != string(key) {
+			a.key = string(key)
+		}
+		return a.MayTopic(Write, a.name, a.key), true
+	case !a.isTopic(a.name):
+		return "", false
 	case a.topic.patterns[Write] == nil || !a.topic.patterns[Write].Match(key):
 		return a.topicRefusal(a.topic.check(Write, string(key)), Write, a.name, string(key)), true
 	}

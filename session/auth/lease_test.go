@@ -58,8 +58,7 @@ func TestARenewalReplacesCachedDecisions(t *testing.T) {
 			t.Errorf("%+v renews the lease: %v", other, err)
 		}
 	}
-	exchange, key := []byte("y"), []byte("any")
-	_ = lease.Renew(external("", time.Hour))
+	exchange, key := []byte("y"), []byte("y.key")
 	if n := testing.AllocsPerRun(100, func() { a.MayPublish(exchange, key) }); n != 0 {
 		t.Errorf("a publish allocates %v times", n)
 	}

@@ -17,7 +17,10 @@ import (
 const (
 	fetchInterval   = 5 * time.Minute  // between the fetches of the system group's leader
 	unknownInterval = 10 * time.Second // between fetches for unknown key ids, and after a failure
-	fetchWait       = 2 * time.Second  // for which a fetch may keep logins waiting
+	fetchWait       = 3 * time.Second  // for which a fetch may keep logins waiting
+	// raceInterval is the time after a change of the keys in which the log may still bring older
+	// ones.
+	raceInterval = time.Minute
 )
 
 // keyring has the keys that were fetched from providers, by provider.source. They come from this
@@ -31,6 +34,19 @@ type keyring struct {
 	mu         sync.Mutex
 	replicated map[string]keySet
 	sources    map[string]*fetchState
+	versions   map[string]version // of sets
+}
+
+// version orders the sets of one source.
+type version struct {
+	fetched int64     // Unix ms at which the fetch began, by the clock of its node
+	adopted time.Time // by this node
+}
+
+// storedSet is one source's part of KeysParameter.
+type storedSet struct {
+	jwks
+	Fetched int64 `json:"fetched"`
 }
 
 type fetchState struct {
@@ -49,7 +65,7 @@ type fetch struct {
 }
 
 func newKeyring(log *slog.Logger, changed func()) *keyring {
-	k := &keyring{log: log, changed: changed, sources: map[string]*fetchState{}}
+	k := &keyring{log: log, changed: changed, sources: map[string]*fetchState{}, versions: map[string]version{}}
 	k.sets.Store(&map[string]keySet{})
 	return k
 }
@@ -71,7 +87,7 @@ func (k *keyring) state(p *provider) *fetchState {
 }
 
 // put replaces the keys of a source, and reports whether they differ.
-func (k *keyring) put(source string, set keySet) bool {
+func (k *keyring) put(source string, set keySet, fetched int64) bool {
 	sets := *k.sets.Load()
 	if sets[source].equal(set) {
 		return false
@@ -79,6 +95,7 @@ func (k *keyring) put(source string, set keySet) bool {
 	sets = maps.Clone(sets)
 	sets[source] = set
 	k.sets.Store(&sets)
+	k.versions[source] = version{fetched, time.Now()}
 	return true
 }
 
@@ -90,7 +107,6 @@ func (k *keyring) start(p *provider, wanted string) *fetch {
 	}
 	f := &fetch{began: time.Now(), done: make(chan struct{}), wanted: wanted}
 	s.running, s.last = f, f.began
-	before := (*k.sets.Load())[p.source]
 	go func() {
 		defer close(f.done)
 		var set keySet
@@ -98,7 +114,7 @@ func (k *keyring) start(p *provider, wanted string) *fetch {
 			set, err = p.fetchKeys(context.Background())
 			return err
 		})
-		if k.finish(p, f, before, set, err) {
+		if k.finish(p, f, set, err) {
 			k.log.Info("the signing keys of the OAuth 2 provider have changed", "source", p.source, "ids", slices.Sorted(maps.Keys(set)))
 			k.changed()
 		}
@@ -107,7 +123,7 @@ func (k *keyring) start(p *provider, wanted string) *fetch {
 }
 
 // finish takes the result of a fetch, and reports whether the keys have changed.
-func (k *keyring) finish(p *provider, f *fetch, before, set keySet, err error) bool {
+func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 	k.fetches.note(err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -119,8 +135,11 @@ func (k *keyring) finish(p *provider, f *fetch, before, set keySet, err error) b
 	if f.wanted != "" && set[f.wanted] == nil { // only a provider can cause a fetch that finds its key
 		s.notBefore = time.Now().Add(unknownInterval)
 	}
-	// Keys that another node committed meanwhile may be newer than these.
-	return err == nil && (*k.sets.Load())[p.source].equal(before) && k.put(p.source, set)
+	known, began := k.versions[p.source], f.began.UnixMilli()
+	if err != nil || known.adopted.After(f.began) && known.fetched > began { // a later fetch was committed meanwhile
+		return false
+	}
+	return k.put(p.source, set, max(began, known.fetched+1))
 }
 
 var errFetchSlow = errors.New("the provider does not answer in time")
@@ -197,17 +216,22 @@ func (k *keyring) probe(ctx context.Context, p *provider) error {
 
 // load takes the replicated keys. The caller reports the change.
 func (k *keyring) load(value string) {
-	var stored map[string]jwks
+	var stored map[string]storedSet
 	_ = json.Unmarshal([]byte(value), &stored) // "" has no keys
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.replicated
 	k.replicated = map[string]keySet{}
 	for source, j := range stored {
-		if set, err := j.publicKeys(); err == nil {
-			if k.replicated[source] = set; !before[source].equal(set) || (*k.sets.Load())[source] == nil {
-				k.put(source, set)
-			}
+		set, err := j.publicKeys()
+		if err != nil {
+			continue
+		}
+		k.replicated[source] = set
+		known, has := k.versions[source]
+		overtaken := has && j.Fetched < known.fetched && time.Since(known.adopted) < raceInterval
+		if !has || !before[source].equal(set) && !overtaken {
+			k.put(source, set, j.Fetched)
 		}
 	}
 }
@@ -224,6 +248,7 @@ func (k *keyring) unreplicated(used func() []*provider) (value string, differs b
 	}
 	maps.DeleteFunc(sets, func(source string, _ keySet) bool { return unused(source) })
 	maps.DeleteFunc(k.sources, func(source string, s *fetchState) bool { return unused(source) && s.running == nil })
+	maps.DeleteFunc(k.versions, func(source string, _ version) bool { return unused(source) })
 	k.sets.Store(&sets)
 	if maps.EqualFunc(sets, k.replicated, keySet.equal) {
 		return "", false
@@ -231,9 +256,9 @@ func (k *keyring) unreplicated(used func() []*provider) (value string, differs b
 	if len(sets) == 0 {
 		return "", true
 	}
-	stored := map[string]jwks{}
+	stored := map[string]storedSet{}
 	for source, set := range sets {
-		stored[source] = set.encode()
+		stored[source] = storedSet{set.encode(), k.versions[source].fetched}
 	}
 	text, _ := json.Marshal(stored) // JSON and strings
 	return string(text), true

@@ -203,6 +203,7 @@ func TestASlowFetchDoesNotUndoNewerKeys(t *testing.T) {
 		slow, other := newSite(nil, a), newSite(nil, b)
 		slow.hold = make(chan struct{})
 		slow.oauth.tend(t.Context())
+		time.Sleep(time.Second)
 		must(other.login(sign(b, nil)))
 		other.oauth.tend(t.Context())
 		synctest.Wait()
@@ -212,6 +213,23 @@ func TestASlowFetchDoesNotUndoNewerKeys(t *testing.T) {
 		synctest.Wait()
 		if _, err := who.Current(); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestALateCommitDoesNotUndoNewerKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := newJWK("a"), newJWK("b")
+		late, other := newSite(nil, a), newSite(nil, b)
+		must(late.login(sign(a, nil)))
+		time.Sleep(time.Millisecond)
+		who := must(other.login(sign(b, nil)))
+		late.oauth.tend(t.Context())
+		other.set(KeysParameter, late.values[KeysParameter])
+		must(who.Current())
+		other.oauth.tend(t.Context())
+		if late.set(KeysParameter, other.values[KeysParameter]); late.oauth.keys.find(late.oauth.fetched()[0], "b") == nil {
+			t.Error("the newer keys are not committed again")
 		}
 	})
 }

@@ -109,6 +109,9 @@ func (s *Service) admin(c Credentials) (api.Whoami, error) {
 		return api.Whoami{}, err
 	}
 	if who.External() {
+		if s.callers.isNew(who.User, who.Owner) {
+			s.o.Audit(audit.Event{Event: "login", User: who.User, Peer: peerText(c.Peer), Text: "admin API: " + who.Owner})
+		}
 		return api.Whoami{Name: who.User, Tags: append([]string{}, who.Tags...), External: who}, nil
 	}
 	return api.Whoami{Name: who.User, Tags: who.Tags}, nil

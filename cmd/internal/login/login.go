@@ -38,6 +38,7 @@ type Options struct {
 type Service struct {
 	o        Options
 	attempts attempts
+	callers  seenCallers
 }
 
 // New returns a Service.
