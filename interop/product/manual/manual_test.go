@@ -23,17 +23,18 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // elsewhere lists the blocks that do not run here, by a prefix of their first command, with the test
 // that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
-	"make demo":                   "cmd/understudy runs the demo",
-	"understudy link failover":    "interop/faults/witness starts the stores",
-	"make release":                "interop/product/release makes a release",
-	"sudo apt install":            "interop/product/release installs the package",
-	"echo 'PASSWORD' | sudo":      "interop/product/release installs the package",
-	"docker load":                 "interop/product/release runs the image without an engine",
-	"UNDERSTUDY_VERSION=":         "interop/product/compose starts the file's nodes without an engine",
-	"kubectl create":              "interop/product/compose starts the chart's nodes without Kubernetes",
-	"docker run -d --name jaeger": "interop/faults/tracing builds Jaeger",
-	"rabbitmqadmin export":        "interop/rabbitmq/tools starts RabbitMQ",
-	"understudy migrate":          "interop/rabbitmq/bridges migrates from RabbitMQ",
+	"make demo":                                     "cmd/understudy runs the demo",
+	"understudy link failover":                      "interop/faults/witness starts the stores",
+	`echo '{"resource_server_id"`:                   "interop/product/identity starts a provider",
+	"make release":                                  "interop/product/release makes a release",
+	"sudo apt install":                              "interop/product/release installs the package",
+	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
+	"docker load":                                   "interop/product/release runs the image without an engine",
+	"UNDERSTUDY_VERSION=":                           "interop/product/compose starts the file's nodes without an engine",
+	"kubectl create":                                "interop/product/compose starts the chart's nodes without Kubernetes",
+	"docker run -d --name jaeger":                   "interop/faults/tracing builds Jaeger",
+	"rabbitmqadmin export":                          "interop/rabbitmq/tools starts RabbitMQ",
+	"understudy migrate":                            "interop/rabbitmq/bridges migrates from RabbitMQ",
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 }
 
