@@ -176,16 +176,23 @@ func awaitRewrite(c *client) (api.Encryption, error) {
 
 // unfinished returns an error unless every member has finished, or with detach has started.
 func unfinished(e api.Encryption, detach bool) error {
-	var nodes []string
+	var failed, keyless []string
+	encrypting := false
 	for _, n := range e.Nodes {
+		encrypting = encrypting || n.State == api.EncryptionOn
 		if n.Error != "" || !detach && (n.RewriteError != "" || n.PendingBytes > 0) {
-			nodes = append(nodes, n.Node)
+			failed = append(failed, n.Node)
+		} else if len(n.Keys) == 0 {
+			keyless = append(keyless, n.Node)
 		}
 	}
-	if len(nodes) == 0 {
-		return nil
+	switch {
+	case len(failed) > 0:
+		return fmt.Errorf("the rewrite is incomplete on %s: fix the cause, and run it again", strings.Join(failed, ", "))
+	case len(keyless) == len(e.Nodes), len(keyless) > 0 && encrypting:
+		return fmt.Errorf("nothing was encrypted on %s, for lack of a key: restart with --encryption-key-file or --encryption-key-command", strings.Join(keyless, ", "))
 	}
-	return fmt.Errorf("the rewrite is incomplete on %s: fix the cause, and run it again", strings.Join(nodes, ", "))
+	return nil
 }
 
 func decryptCommand() *cobra.Command {

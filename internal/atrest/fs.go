@@ -252,6 +252,12 @@ func (fs *FS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vf
 	return fs.Create(to, category)
 }
 
+// Link implements vfs.FS. It waits for a rewrite's rename, during which the call could fail.
+func (fs *FS) Link(from, to string) error {
+	defer fs.claim(filepath.Clean(from))()
+	return fs.FS.Link(from, to)
+}
+
 // Remove implements vfs.FS.
 func (fs *FS) Remove(name string) error {
 	path := filepath.Clean(name)

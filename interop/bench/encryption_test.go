@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -40,7 +41,12 @@ func TestEncryptionCost(t *testing.T) {
 				all = append(all, start("before", "", harness.Options{Binary: *before}))
 			}
 			must(t, all.take(times, warmup, lasts))
-			loss, allowed := 1-medians(on.rounds).consumeRate/medians(off.rounds).consumeRate, encryptionLosses[l.bytes]
+			var losses []float64
+			for i := range on.rounds {
+				losses = append(losses, 1-on.rounds[i].consumeRate/off.rounds[i].consumeRate)
+			}
+			slices.Sort(losses)
+			loss, allowed := (losses[(times-1)/2]+losses[times/2])/2, encryptionLosses[l.bytes]
 			t.Logf("%s, %d bytes, %d rounds: encryption costs %.1f %% of throughput, and may cost %.0f %%%v", l.name, l.bytes, times, 100*loss, 100*allowed, all)
 			if *measuring && loss > allowed {
 				t.Error("that is too much")

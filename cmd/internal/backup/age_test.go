@@ -47,6 +47,22 @@ func TestTheLengthOfACiphertextIsKnownInAdvance(t *testing.T) {
 	}
 }
 
+func TestAnEncryptedBackupGoesToAnS3StoreAndBack(t *testing.T) {
+	store(t, nil)
+	c, o := source(t)
+	start(t, c)
+	to, ids := keyPair(t)
+	o.To, o.EncryptTo = open(t, "s3://kept"), to
+	take(t, o)
+	for _, keys := range []Identities{{}, ids} {
+		b := list(t, o.To)[0]
+		locked := b.Unlock(keys) != nil
+		if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) > 0 || locked != (keys.keys == nil) {
+			t.Errorf("locked %v: %v, %v", locked, faults, err)
+		}
+	}
+}
+
 func TestKeysOfTheWrongKindAreRefusedAndNotShown(t *testing.T) {
 	public, private, _ := GenerateKey()
 	path := filepath.Join(t.TempDir(), "key")

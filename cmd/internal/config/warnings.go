@@ -50,6 +50,8 @@ func doubts(text string, secret bool) (all []string) {
 // doubtsOf returns the doubts about the text of a setting.
 func doubtsOf(f *pflag.Flag, text string) []string {
 	switch {
+	case f.Name == keyCommandKey: // the shell handles its variables, quotes and spaces
+		return nil
 	case strings.Contains(f.Value.Type(), "int") && octal.MatchString(text):
 		return []string{fmt.Sprintf("%s is read as the octal number %s: remove the leading 0", text, f.Value)}
 	case kindOf(f).canonical != nil:

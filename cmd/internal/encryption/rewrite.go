@@ -51,9 +51,9 @@ func (s *Service) rewrite(ctx context.Context) error {
 		return err
 	}
 	for clean, progressed := 0, time.Now(); ; {
-		files, err := s.count()
-		if err != nil {
-			return err
+		files, u := s.count()
+		if u.err != nil {
+			return u.err
 		}
 		current := s.current()
 		files = slices.DeleteFunc(files, func(f *datadir.File) bool { return f.Key == current })

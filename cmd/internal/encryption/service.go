@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -37,11 +38,9 @@ type Service struct {
 
 	reloading sync.Mutex
 	counting  sync.Mutex
+	latest    atomic.Pointer[usage]
 
 	mu         sync.Mutex // guards the following fields
-	bytes      map[atrest.KeyID]int64
-	counted    time.Time
-	countErr   error
 	keyErr     error
 	rewriting  bool
 	rewritten  int64
@@ -49,7 +48,11 @@ type Service struct {
 }
 
 // New returns the service of an open data directory.
-func New(o Options) *Service { return &Service{o: o, wanted: make(chan struct{}, 1)} }
+func New(o Options) *Service {
+	s := &Service{o: o, wanted: make(chan struct{}, 1)}
+	s.latest.Store(&usage{})
+	return s
+}
 
 // Encrypts reports whether new files are encrypted.
 func (s *Service) Encrypts() bool { return s.current() != atrest.KeyID{} }
@@ -82,11 +85,8 @@ func (s *Service) Run(ctx context.Context) {
 		return
 	}
 	for {
-		s.mu.Lock()
-		age := time.Since(s.counted)
-		s.mu.Unlock()
-		if age >= countInterval || s.Last().PendingBytes > 0 {
-			_, _ = s.count() // Last reports the error
+		if time.Since(s.latest.Load().at) >= countInterval || s.Last().PendingBytes > 0 {
+			s.count()
 		}
 		select {
 		case <-s.wanted:
@@ -139,45 +139,52 @@ func (s *Service) logKey() {
 	}
 }
 
-// count lists the files, and records the bytes under each data key.
-func (s *Service) count() ([]*datadir.File, error) {
+// usage is the result of a count.
+type usage struct {
+	bytes map[atrest.KeyID]int64 // by data key; nil before the first count
+	at    time.Time
+	err   error
+}
+
+// count lists the files. It keeps the result only if Run keeps it current.
+func (s *Service) count() ([]*datadir.File, usage) {
 	s.counting.Lock()
 	defer s.counting.Unlock()
 	files, err := s.o.Dir.Files()
-	bytes := map[atrest.KeyID]int64{}
+	u := usage{map[atrest.KeyID]int64{}, time.Now(), err}
 	for _, f := range files {
-		bytes[f.Key] += f.Bytes
+		u.bytes[f.Key] += f.Bytes
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.countErr, s.counted = err, time.Now(); err == nil {
-		s.bytes = bytes
+	if !s.o.Keys.IsZero() {
+		s.latest.Store(&u)
 	}
-	return files, err
+	return files, u
 }
 
 // Status reads a key file again, counts the files, and returns the result.
 func (s *Service) Status() api.NodeEncryption {
 	if s.o.Keys.File != "" {
-		_ = s.reload(context.Background()) // Last reports both errors
+		_ = s.reload(context.Background()) // describe reports the error
 	}
-	_, _ = s.count()
-	return s.Last()
+	_, u := s.count()
+	return s.describe(u)
 }
 
 // Last returns the state with the latest count, and does not touch the disk.
-func (s *Service) Last() api.NodeEncryption {
+func (s *Service) Last() api.NodeEncryption { return s.describe(*s.latest.Load()) }
+
+func (s *Service) describe(u usage) api.NodeEncryption {
 	ring, masters := s.o.Dir.Keys()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := api.NodeEncryption{
-		Node: s.o.Node, State: api.EncryptionOff, Keys: []api.EncryptionKey{}, PlainBytes: s.bytes[atrest.KeyID{}],
-		Rewriting: s.rewriting, RewrittenBytes: s.rewritten, RewriteError: text(s.rewriteErr), KeyError: text(s.keyErr), Error: text(s.countErr),
+		Node: s.o.Node, State: api.EncryptionOff, Keys: []api.EncryptionKey{}, PlainBytes: u.bytes[atrest.KeyID{}],
+		Rewriting: s.rewriting, RewrittenBytes: s.rewritten, RewriteError: text(s.rewriteErr), KeyError: text(s.keyErr), Error: text(u.err),
 	}
 	if !ring.Current().IsZero() {
 		n.State, n.Key = api.EncryptionOn, ring.Master()
 	}
-	for id, bytes := range s.bytes {
+	for id, bytes := range u.bytes {
 		if id != (atrest.KeyID{}) {
 			n.EncryptedBytes += bytes
 		}
@@ -185,10 +192,10 @@ func (s *Service) Last() api.NodeEncryption {
 			n.PendingBytes += bytes
 		}
 	}
-	needed := n.State == api.EncryptionOn || n.EncryptedBytes > 0 || s.bytes == nil || s.countErr != nil
+	needed := n.State == api.EncryptionOn || n.EncryptedBytes > 0 || u.bytes == nil || u.err != nil
 	ids, bytes := masters.IDs(), map[string]int64{}
 	for _, k := range ring.Keys() {
-		bytes[k.Origin] += s.bytes[k.ID]
+		bytes[k.Origin] += u.bytes[k.ID]
 		if !slices.Contains(ids, k.Origin) && (bytes[k.Origin] > 0 || needed && k.Origin == ring.Master()) {
 			ids = append(ids, k.Origin)
 		}

@@ -208,6 +208,14 @@ func (l *leveler) written() (level uint64) {
 	return level
 }
 
+// record saves the feature level of a node that stops, because a start with a new encryption key
+// checks it. It does not wait for a stalled group.
+func (l *leveler) record() {
+	var level uint64
+	l.groups.TryView(groups.System, func(m *core.Machine) { level = m.Level() })
+	_ = l.dir.RaiseLevel(level) // Run tries again after the next start
+}
+
 // status returns the feature levels for the API.
 func (l *leveler) status() api.LinkLevel {
 	out := api.LinkLevel{Now: l.groups.Level(groups.System), Reads: l.reads, Members: l.membersLevel()}

@@ -17,7 +17,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.reports.flush(ctx)
 	done := make(chan error, 1)
 	go func() {
-		_ = n.dir.RaiseLevel(n.levels.written()) // the next start may turn encryption on, and checks it
+		n.levels.record()
 		err := n.raft.Stop(ctx)
 		n.stop()
 		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.socketServer.Close(), n.site.Close())

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -13,10 +14,10 @@ import (
 )
 
 // After a crash the same offsets are written again, in other blocks. A node also fetches the
-// messages that it lacks, and its key changes.
+// messages that it lacks, its key changes, and its files are damaged.
 func TestEncryptedStreamsReuseNoKeystream(t *testing.T) {
 	const fetched, total = 600, 2000
-	from := source(t, fetched)
+	from := source(t, total)
 	for seed := range uint64(8) {
 		r, rng, ledger := newRig(t), rand.New(rand.NewPCG(seed, 0)), atresttest.NewLedger(t.Errorf)
 		keys := []atrest.Key{{}}
@@ -55,6 +56,20 @@ func TestEncryptedStreamsReuseNoKeystream(t *testing.T) {
 		}
 		r.save()
 		r.readAll(from, 0, total)
+		r.save()
+		saved = total
+		for _, at := range []int64{20, 400} { // a header, and a block
+			restart()
+			x := r.set.Stream(1)
+			for _, f := range x.files {
+				if raw, err := r.fs.OpenReadWrite(x.path(f), category); err == nil && f.bytes > at && rng.IntN(3) == 0 {
+					_, err = raw.WriteAt([]byte("damage"), at)
+					r.must(errors.Join(err, raw.Close()))
+				}
+			}
+			r.readAll(from, 0, total)
+			r.save()
+		}
 		if ledger.Keys() < 5 {
 			t.Errorf("seed %d: only %d files were encrypted", seed, ledger.Keys())
 		}

@@ -63,6 +63,7 @@ func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
 	control := newSite(t, harness.Options{Nodes: 1, LinkTokens: tokens}).start()
 	fill(control)
 	wantKinds(t, encrypted.Files(t, control.first().Data, marker), func(f encrypted.File) bool { return f.Marked }, kinds...)
+	wantExit(t, 1, []string{"encryption", "rewrite", "--admin-url", "http://" + control.first().Admin}, "for lack of a key")
 	control.Stop()
 
 	primary := newSite(t, harness.Options{LinkTokens: tokens}).startEncrypted()
