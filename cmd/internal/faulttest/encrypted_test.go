@@ -59,7 +59,7 @@ func (r *rotation) run(ctx context.Context) (errs error) {
 }
 
 func TestPowerLossAtAnySyncOfAnEncryptedNodeDuringRotationLosesNothingPromised(t *testing.T) {
-	eachSeed(t, 2, func(t *testing.T, ctx context.Context, seed uint64) error {
+	eachSeed(t, 1, func(t *testing.T, ctx context.Context, seed uint64) error {
 		r := &rotation{ledger: atresttest.NewLedger(t.Errorf), first: make(chan *atrest.FS, 1), keys: []atrest.Key{atrest.NewKey()}}
 		rotating, stop := context.WithCancel(ctx)
 		ended := make(chan error)

@@ -74,8 +74,8 @@ func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
 	standby.follows(primary)
 	standby.run("link", "drill", "--keep", "1h")
 	primary.await(func(context.Context) error {
-		_, err := os.Stat(filepath.Join(primary.first().Data, "images", "1.json"))
-		return err
+		images, _ := filepath.Glob(primary.first().Data + "/images/*.json")
+		return until(len(images) > 0, "there is no image")
 	})
 	for _, s := range []*site{primary, standby} {
 		s.KillAll()
