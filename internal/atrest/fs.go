@@ -243,8 +243,8 @@ func (fs *FS) readCodec(raw vfs.File) (*codec, error) {
 	return codecOf(k, h), nil
 }
 
-// ReuseForWrite implements vfs.FS. It starts an empty file, as the interface allows, because the old
-// one's keystream is used up.
+// ReuseForWrite implements vfs.FS. It starts an empty file, as the interface allows, because the
+// old one's keystream is used up.
 func (fs *FS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := fs.Remove(from); err != nil {
 		return nil, err

@@ -14,8 +14,8 @@ import (
 )
 
 // encryptedNames are the patterns of the names that a node encrypts in its directory. Other files
-// there may be the operator's, such as certificates, and a rewrite must leave those alone. A test in
-// cmd/internal/tidy finds names that are missing here.
+// there may be the operator's, such as certificates, and a rewrite must leave those alone. A test
+// in cmd/internal/tidy finds names that are missing here.
 var encryptedNames = []string{
 	LogDir, StoreDir, ImagesDir, StreamsDir, FormerDir,
 	"audit.jsonl", "audit.jsonl.[0-9]", "definitions.loaded", "definitions.pending", "drill-report.json", "drill-success",
