@@ -17,7 +17,7 @@ import (
 // chapters are the titles of the settings, each before its first one.
 var chapters = map[string]string{
 	"data": "Node", "cluster": "Cluster", "tls-cert": "TLS", "link": "Replication", "default-user": "Users and definitions",
-	"max-message-bytes": "Limits", "log-level": "Logging and settings file", "otlp-endpoint": "Tracing",
+	"ldap-servers": "LDAP", "max-message-bytes": "Limits", "log-level": "Logging and settings file", "otlp-endpoint": "Tracing",
 }
 
 func TestTheManualHasEverySetting(t *testing.T) {

@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
+	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/migrate"
 )
@@ -29,6 +33,8 @@ func checkMigration() *cobra.Command {
 	cmd.Example = "  understudy migrate check http://rabbit.example:15672 --user admin:PASSWORD"
 	c.credentials(cmd)
 	cmd.Flags().BoolVar(&c.json, "json", false, "print the findings as JSON")
+	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's settings file, whose OAuth 2 and LDAP settings are then translated; its API does not show them")
+	to := cmd.Flags().String("write-logins", "", "new file for the translated global parameters, with their secrets, for 'definitions import'")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u, err := url.Parse(args[0])
 		if err != nil || u.Host == "" {
@@ -40,7 +46,14 @@ func checkMigration() *cobra.Command {
 		}
 		c.url, c.timeout, c.out = u.String(), importTimeout, cmd.OutOrStdout()
 		c.status, c.activity = reporterFor(cmd), "querying RabbitMQ"
-		r, err := migrate.Check(func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) }, management.DefinitionRules())
+		logins, err := translateLogins(*conf, *to)
+		if err != nil {
+			return err
+		}
+		r, err := migrate.Check(func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) }, management.DefinitionRules(), logins)
+		if err == nil && *to != "" {
+			err = writeLogins(*to, logins)
+		}
 		if err != nil {
 			return err
 		}
@@ -59,6 +72,32 @@ func checkMigration() *cobra.Command {
 	return cmd
 }
 
+// translateLogins translates the login settings of a rabbitmq.conf. It returns nil without a file.
+func translateLogins(conf, to string) (*rabbitconf.Translation, error) {
+	if conf == "" && to != "" {
+		return nil, usageError{errors.New("--write-logins requires --rabbitmq-conf")}
+	} else if conf == "" {
+		return nil, nil
+	}
+	text, err := config.ReadFile(conf)
+	if err != nil {
+		return nil, fmt.Errorf("--rabbitmq-conf: %w", err)
+	}
+	return rabbitconf.Translate(text), nil
+}
+
+// writeLogins never replaces a file: its owner may have completed the rules in it.
+func writeLogins(path string, logins *rabbitconf.Translation) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("--write-logins: %s exists: remove it, or name another file", path)
+	} else if err != nil {
+		return fmt.Errorf("--write-logins: %w", err)
+	}
+	_, err = file.Write(logins.Definitions())
+	return errors.Join(err, file.Close())
+}
+
 func printReport(out io.Writer, from string, r *migrate.Report) error {
 	fmt.Fprintf(out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", cell(r.Version), from,
 		counted(r.Queues, "queue"), counted(int(r.Messages), "message"), inBytes(int64(r.Bytes)), r.Duration())
@@ -74,6 +113,9 @@ func printReport(out io.Writer, from string, r *migrate.Report) error {
 		return table(out, titles, rows)
 	}
 	err := errors.Join(findings([]string{"BLOCKER", "REMEDY"}, r.InTheWay), findings([]string{"DIFFERENT", "HERE"}, r.Differs))
+	if r.Logins != nil && len(r.Logins.Parameters) > 0 {
+		fmt.Fprint(out, "\n", r.Logins)
+	}
 	if len(r.Clients) == 0 {
 		return err
 	}

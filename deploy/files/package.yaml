@@ -65,6 +65,7 @@ scripts:
 overrides:
   deb:
     depends: [debconf | debconf-2.0, passwd]
+    recommends: [ca-certificates] # to verify identity providers and directories
   rpm:
     depends: [shadow-utils]
 deb:

@@ -16,3 +16,10 @@ admin: 127.0.0.1:15672
 # node-id: 1
 # peer: 10.0.0.1:7400
 # cluster: 1=10.0.0.1:7400,2=10.0.0.2:7400,3=10.0.0.3:7400
+
+# To check passwords at an LDAP directory, set these and the global parameter ldap. The group
+# understudy must be able to read the files.
+# ldap-servers: [ldaps://10.0.0.5, ldaps://10.0.0.6]
+# ldap-tls-ca: /etc/understudy/ldap-ca.pem
+# ldap-bind-dn: cn=understudy,dc=example,dc=org
+# ldap-bind-password-file: /etc/understudy/ldap-password

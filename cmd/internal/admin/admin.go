@@ -87,6 +87,7 @@ type Options struct {
 	Bearer  func(token string, peer net.Addr) (api.Whoami, error)
 	Explain Explainer
 	Logins  Logins
+	SignIn  SignIn
 	// Nobody says who callers are that show nothing, where they are let in.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
 
@@ -116,7 +117,7 @@ func New(o Options) *Handler {
 	secured, open, debug := h.authenticated(h.replicated(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()))), h.openRoutes(), loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
-		case path == loginPath:
+		case path == loginPath, path == signInPath, path == signedInPath:
 			open.ServeHTTP(w, r)
 		case strings.HasPrefix(path, "/api/"), strings.HasPrefix(path, "/metrics/"):
 			secured.ServeHTTP(w, r)
@@ -163,6 +164,9 @@ func (h *Handler) openRoutes() router {
 		{"GET", loginPath, home},
 		{"POST", loginPath, h.login},
 		{"DELETE", loginPath, h.logout},
+		{"GET", signInPath, h.signInOptions},
+		{"POST", signInPath, h.beginSignIn},
+		{"GET", signedInPath, h.finishSignIn},
 		{"GET", "/", h.front},
 		{"GET", "/static/{file}", page.Serve},
 		{"GET", "/static/vendor/{file}", page.Serve},

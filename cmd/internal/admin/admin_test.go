@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/signin"
 )
 
 // fake is a node with a fixed state.
@@ -227,7 +229,7 @@ func (f *fake) handler() *Handler {
 	return New(Options{
 		State: f, Cluster: f, Connections: f, Accounts: f, Policies: f, Objects: f, Vhosts: f, Messages: f, Definitions: f, Bridges: f, Sessions: f, Upgrades: f, Encryption: f, Login: f.login, Logins: f, Nobody: f.nobody, Health: f,
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "metrics") }),
-		Version: "v", Logger: slog.New(slog.DiscardHandler),
+		SignIn:  signin.New(new(identity.OAuth)), Version: "v", Logger: slog.New(slog.DiscardHandler),
 	})
 }
 

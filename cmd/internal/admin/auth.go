@@ -77,11 +77,15 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, user string, cal
 
 // tagged lets nobody in who has no tag.
 func tagged(w http.ResponseWriter, r *http.Request, caller api.Whoami) bool {
-	if has(caller, api.TagAdministrator, api.TagMonitoring, api.TagPolicymaker, api.TagManagement) {
+	if hasManagementTag(caller) {
 		return true
 	}
 	unauthorized(w, r, "Not management user")
 	return false
+}
+
+func hasManagementTag(caller api.Whoami) bool {
+	return has(caller, api.TagAdministrator, api.TagMonitoring, api.TagPolicymaker, api.TagManagement)
 }
 
 // challenge names RabbitMQ's realm: Nagios' plugins send their password to no other.

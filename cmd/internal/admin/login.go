@@ -12,11 +12,12 @@ import (
 
 // Logins are those of people at the web page. Each has a secret, which its browser keeps in a cookie and every node takes.
 type Logins interface {
-	// BeginLogin answers the secret of a new login of a user who has shown a password; "" for one who needs none.
-	BeginLogin(ctx context.Context, user string) (secret string)
+	// BeginLogin returns the secret of a new login of an authenticated caller; "" for one who needs
+	// none. grant is that of a sign-in at a provider, or nil.
+	BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) (secret string)
 	// LoggedIn answers whose login a secret is; false where it is over, or never was.
 	LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool)
-	EndLogin(ctx context.Context, secret string)
+	EndLogin(ctx context.Context, secret string) (grant []byte)
 }
 
 const (
@@ -93,12 +94,8 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if caller.External != nil { // the cookie would be that of the local user with the same name
-		unauthorized(w, r, "Not a local user")
-		return
-	}
-	if secret := h.o.Logins.BeginLogin(r.Context(), caller.Name); secret != "" {
-		h.setCookie(w, r, secret, api.LoginLasts)
+	if secret := h.o.Logins.BeginLogin(r.Context(), caller, nil); secret != "" {
+		h.setCookie(w, secret, api.LoginLasts, r.TLS != nil)
 	}
 	if form {
 		answer(w, http.StatusOK, "ok")
@@ -107,18 +104,27 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, caller)
 }
 
+// logout ends a login. After a sign-in at a provider it answers with the URL that ends the session
+// there.
 func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
+	var grant []byte
 	if secret := h.secretOf(r); secret != "" {
-		h.o.Logins.EndLogin(r.Context(), secret)
-		h.setCookie(w, r, "", -time.Second)
+		grant = h.o.Logins.EndLogin(r.Context(), secret)
+		h.setCookie(w, "", -time.Second, r.TLS != nil)
+	}
+	if grant != nil {
+		if to := h.o.SignIn.LogoutURL(r.Context(), grant); to != "" {
+			answer(w, http.StatusOK, api.Redirect{URL: to})
+			return
+		}
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
 // setCookie sets it for the API alone. Without a path it is for the folder of the call as the browser sees it, behind whatever proxy.
-func (h *Handler) setCookie(w http.ResponseWriter, r *http.Request, secret string, lasts time.Duration) {
+func (h *Handler) setCookie(w http.ResponseWriter, secret string, lasts time.Duration, secure bool) {
 	http.SetCookie(w, &http.Cookie{
-		Name: h.cookieName(), Value: secret, MaxAge: int(lasts.Seconds()), HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: r.TLS != nil,
+		Name: h.cookieName(), Value: secret, MaxAge: int(lasts.Seconds()), HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: secure,
 	})
 }
 

@@ -12,8 +12,15 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-func (f *fake) BeginLogin(_ context.Context, user string) string { return "secret-of-" + user }
-func (f *fake) EndLogin(_ context.Context, secret string)        { f.ended = append(f.ended, secret) }
+func (f *fake) BeginLogin(_ context.Context, caller api.Whoami, _ []byte) string {
+	return "secret-of-" + caller.Name
+}
+
+func (f *fake) EndLogin(_ context.Context, secret string) []byte {
+	f.ended = append(f.ended, secret)
+	return nil
+}
+
 func (f *fake) LoggedIn(_ context.Context, secret string, _ net.Addr) (api.Whoami, bool) {
 	user, ok := strings.CutPrefix(secret, "secret-of-")
 	return api.Whoami{Name: user, Tags: []string{user}}, ok && !slices.Contains(f.ended, secret)

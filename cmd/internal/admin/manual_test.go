@@ -55,6 +55,8 @@ var told = map[string]string{
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
 	"/api/login":                                       "a [cookie login](security.md#browser-logins)",
+	"/api/sign-in":                                     "the providers for [single sign-on](#single-sign-on); `POST {\"id\",\"page\"}` returns the URL at which to sign in",
+	"/api/signed-in":                                   "the redirect URI for those providers",
 	"/api/problems":                                    "current [problems](troubleshooting.md#problems)",
 	"/api/audit":                                       "the audit log of all nodes, newest first; `?count=&before=MS&changes=true`",
 	"/api/exchanges/{vhost}/{name}/route":              "tests routing: takes the body of a publish, and publishes nothing",
@@ -67,7 +69,7 @@ var told = map[string]string{
 	"/api/sessions/{vhost}/{id}/deliveries":            "a session's unacknowledged deliveries, oldest first; `?count=`",
 	"/api/version":                                     "the RabbitMQ version that is reported to tools",
 	"/api/whoami/permissions":                          "the permissions of the logged-in user",
-	"/api/auth":                                        "the login method: user and password",
+	"/api/auth":                                        "whether the web UI has single sign-on",
 	"/api/auth/explain":                                "checks `{\"username\",\"password\"}`, where the password may be a [token](oauth.md), and returns each step and the rights",
 	"/api/policies":                                    "policies of all vhosts",
 	"/api/shovels":                                     "[shovels](bridges.md) and their status",

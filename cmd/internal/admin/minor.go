@@ -52,7 +52,7 @@ func (h *Handler) minorRoutes() router {
 		{"PUT", "/api/feature-flags/{name}/enable", h.administrators(enableFeature)},
 		{"GET", "/api/deprecated-features", fixed(deprecatedFeatures)},
 		{"GET", "/api/deprecated-features/used", fixed([]any{})},
-		{"GET", "/api/auth", fixed(map[string]bool{"oauth_enabled": false})},
+		{"GET", "/api/auth", h.loginMethods},
 		{"GET", "/api/auth/attempts/{node}", h.monitors(h.loginAttempts)},
 		{"GET", "/api/global-parameters", h.administrators(h.globalParameters)},
 		{"GET", "/api/global-parameters/{name}", h.administrators(h.globalParameter)},

@@ -75,6 +75,23 @@ func Client(ca string, log *slog.Logger) (*tls.Config, error) {
 	}, nil
 }
 
+// Verifying returns TLS for dialling a host of another system. The host's certificate must name it,
+// and come from f.CA or, without one, from a CA of the system. f.Cert is optional.
+func Verifying(f Files, log *slog.Logger) (func(host string) *tls.Config, error) {
+	s, err := newSource(f, log)
+	if err != nil {
+		return nil, err
+	}
+	return func(host string) *tls.Config {
+		now := s.current()
+		c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: now.pool}
+		if f.Cert != "" {
+			c.Certificates = []tls.Certificate{now.pair}
+		}
+		return c
+	}, nil
+}
+
 // verify checks the other node's chain against the cluster's authority.
 func verify(c tls.ConnectionState, pool *x509.CertPool) error {
 	if len(c.PeerCertificates) == 0 {

@@ -94,6 +94,13 @@ type Config struct {
 	DefaultVhost    string `yaml:"default-vhost"`
 	Loopback        string `yaml:"loopback-users" as:"names"` // USER,... or NoLoopbackUsers
 
+	LDAPServers          string `yaml:"ldap-servers" as:"ldap-urls"`
+	LDAPBindDN           string `yaml:"ldap-bind-dn"`
+	LDAPBindPasswordFile string `yaml:"ldap-bind-password-file" as:"path"`
+	LDAPTLSCA            string `yaml:"ldap-tls-ca" as:"path"`
+	LDAPTLSCert          string `yaml:"ldap-tls-cert" as:"path"`
+	LDAPTLSKey           string `yaml:"ldap-tls-key" as:"path"`
+
 	LoadDefinitions string `yaml:"load-definitions" as:"path"` // a file or directory; "" is none
 	SkipRefused     bool   `yaml:"skip-refused"`
 
@@ -221,6 +228,12 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions, "file or directory of RabbitMQ definitions (JSON), imported at the first start and at each start after a change; at the first start its users replace --default-user")
 	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "skip and log the invalid entries of --load-definitions, and import the rest")
 	f.StringVar(&c.BridgeHosts, "bridge-hosts", c.BridgeHosts, "hosts that shovels and federation may connect to, HOST,...: names, *.DOMAIN, addresses and networks such as 10.0.0.0/8 (default: any; link-local addresses are never allowed)")
+	f.StringVar(&c.LDAPServers, "ldap-servers", c.LDAPServers, "LDAP servers in the order in which to try them, ldaps://HOST[:PORT],...; ldap:// uses StartTLS, except on loopback without an --ldap-tls setting; the global parameter ldap has the rules")
+	f.StringVar(&c.LDAPBindDN, "ldap-bind-dn", c.LDAPBindDN, "account that searches the directory for users and groups (default: anonymous)")
+	f.StringVar(&c.LDAPBindPasswordFile, "ldap-bind-password-file", c.LDAPBindPasswordFile, "file with the password of --ldap-bind-dn (reloaded when it changes)")
+	f.StringVar(&c.LDAPTLSCA, "ldap-tls-ca", c.LDAPTLSCA, "CA that verifies the LDAP servers (PEM; default: the system's CAs)")
+	f.StringVar(&c.LDAPTLSCert, "ldap-tls-cert", c.LDAPTLSCert, "client certificate for the LDAP servers (PEM; reloaded when it changes)")
+	f.StringVar(&c.LDAPTLSKey, "ldap-tls-key", c.LDAPTLSKey, "private key of --ldap-tls-cert (PEM)")
 	f.Int64Var(&c.MaxMessageBytes, "max-message-bytes", c.MaxMessageBytes, "maximum size of a message body, in bytes or such as 16MiB (at most 128MiB)")
 	f.Float64Var(&c.MemoryHigh, "memory-high", c.MemoryHigh, "share of the host's or cgroup's memory above which publishers are blocked, such as 0.6 or 60% (0: no limit)")
 	f.StringVar(&c.DiskFreeMin, "disk-free-min", c.DiskFreeMin, "free disk space below which publishers are blocked: sizes and percentages, of which the lowest applies (0: no limit)")
@@ -245,7 +258,7 @@ func (c *Config) Files() []*string {
 		&c.EncryptionKeyFile, &c.DefaultPassFile, &c.LoadDefinitions, &c.TLSCert, &c.TLSKey, &c.TLSCA, &c.AdminTLSCert, &c.AdminTLSKey, &c.AdminCA,
 		&c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA, &c.LinkTokenFile, &c.LinkServeTokenFile, &c.LinkFenceTokenFile,
 		&c.LinkTLSCert, &c.LinkTLSKey, &c.LinkTLSCA, &c.WitnessTokenFile, &c.WitnessTLSCert, &c.WitnessTLSKey, &c.WitnessTLSCA,
-		&c.PairFile,
+		&c.PairFile, &c.LDAPBindPasswordFile, &c.LDAPTLSCA, &c.LDAPTLSCert, &c.LDAPTLSKey,
 	}
 }
 

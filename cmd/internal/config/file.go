@@ -25,7 +25,7 @@ var yamlSetting = regexp.MustCompile(`(?m)^[a-z-]+:(\s|$)`)
 // file takes the settings of a YAML file. It returns an error if the file cannot be parsed at all,
 // and collects the faults of single settings.
 func (l *loader) file(path string) error {
-	text, err := readLimited(path, fileBytesMax)
+	text, err := ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("cannot read the settings file: %w", err)
 	}
@@ -42,6 +42,9 @@ func (l *loader) file(path string) error {
 	l.entries(path, root)
 	return nil
 }
+
+// ReadFile returns the text of a settings file, in this broker's format or another.
+func ReadFile(path string) (string, error) { return readLimited(path, fileBytesMax) }
 
 // readLimited returns the decoded text of a file that has at most limit bytes.
 func readLimited(path string, limit int) (string, error) {

@@ -67,6 +67,7 @@ var kinds = map[string]kind{
 	"names":     {expects: "a list of names", example: "[guest, admin]", shape: several, canonical: asWritten},
 	"addresses": {expects: "a list of addresses", example: "[10.0.0.1:7500, 10.0.0.2:7500]", shape: several, canonical: asWritten},
 	"urls":      {expects: "a list of URLs", example: `["http://10.0.0.1:15672"]`, shape: several, canonical: asWritten},
+	"ldap-urls": {expects: "a list of URLs", example: `["ldaps://10.0.0.1", "ldaps://10.0.0.2"]`, shape: several, canonical: asWritten},
 	"hosts": {
 		expects: "a list of hosts", example: `["*.example.com", 10.0.0.0/8]`,
 		shape: several, needsItem: true, canonical: asWritten,

@@ -58,6 +58,7 @@ var forms = map[string]struct {
 	"names":         {map[string]string{"[a, b]": "a,b", "a, b": "a,b", "[]": "", "none": "none"}, "{a: b}"},
 	"addresses":     {map[string]string{"[a:1, b:2]": "a:1,b:2", `["[::1]:1"]`: "[::1]:1", "a:1,[::1]:2": "a:1,[::1]:2"}, "[a]"},
 	"urls":          {map[string]string{`["http://a:1", "http://b:1"]`: "http://a:1,http://b:1"}, "[[a]]"},
+	"ldap-urls":     {map[string]string{`["ldaps://a", "ldap://b:1"]`: "ldaps://a,ldap://b:1"}, "a:389"},
 	"hosts":         {map[string]string{`["*.a.b", 10.0.0.0/8]`: "*.a.b,10.0.0.0/8"}, "[]"},
 	"floors":        {map[string]string{"[1GiB, 5%]": "1GiB,5%", "1GiB,5%": "1GiB,5%", "2Gi": "2147483648", "0": "0"}, "plenty"},
 	"members": {map[string]string{

@@ -1,9 +1,13 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
 )
 
 // equivalent maps a key of rabbitmq.conf to one of our settings, or to advice. The value is kept
@@ -39,6 +43,10 @@ var equivalents = []equivalent{
 		}
 		return "guest"
 	}},
+	{"auth_backends.*", "nothing to set, or `authorization` in the global parameter `ldap`", nil},
+	{"auth_ldap.*", "the `ldap-` settings and the global parameter `ldap`; queries become a map of groups to scopes", nil},
+	{"auth_oauth2.*", "the global parameter `oauth2`, with the same keys", nil},
+	{"management.oauth_*", "`sign_in` in the global parameter `oauth2`", nil},
 	{"load_definitions", "load-definitions", nil},
 	{"management.load_definitions", "load-definitions", nil},
 	{"definitions.local.path", "load-definitions", nil},
@@ -98,11 +106,21 @@ func ofRabbitMQ(text string) string {
 	}
 	var b strings.Builder
 	b.WriteString("this is RabbitMQ's file format (KEY = VALUE), but Understudy reads YAML (KEY: VALUE). The equivalent settings are")
+	logins := rabbitconf.Translate(text)
 	for _, line := range lines {
-		if strings.Contains(line[1], "pass") {
+		if rabbitconf.IsSecret(line[1]) {
 			line[2] = "..." // the error may be logged
 		}
-		fmt.Fprintf(&b, "\n  %s = %s\n      %s", line[1], line[2], equivalentOf(line[1], line[2]))
+		fmt.Fprintf(&b, "\n  %s = %s\n      %s", line[1], line[2], cmp.Or(logins.Lines[line[1]], equivalentOf(line[1], line[2])))
+	}
+	if len(logins.Parameters) > 0 {
+		fmt.Fprintf(&b, "\n%s", logins)
+		for _, f := range slices.Concat(logins.Blockers, logins.Differences) {
+			if key, _, _ := strings.Cut(f.What, " "); logins.Lines[key] != f.Remedy { // or it is shown above
+				fmt.Fprintf(&b, "Note: %s: %s\n", f.What, f.Remedy)
+			}
+		}
+		b.WriteString(`"understudy migrate check --rabbitmq-conf FILE --write-logins FILE" saves the parameters for an import`)
 	}
 	return b.String()
 }

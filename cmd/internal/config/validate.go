@@ -54,6 +54,7 @@ func (c Config) faults() (f Faults) {
 	c.checkAddresses(&f)
 	c.checkMembers(&f)
 	c.checkTLS(&f)
+	c.checkLDAP(&f)
 	c.checkLink(&f)
 	c.checkLimits(&f)
 	c.checkTracing(&f)

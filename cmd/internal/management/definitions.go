@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -294,6 +295,8 @@ func DefinitionRules() definitions.State {
 			_, err := parameterText(p.Name, p.Value)
 			if err == nil && p.Name == identity.OAuthName {
 				err = identity.CheckOAuth(p.Value)
+			} else if err == nil && p.Name == ldap.Parameter {
+				_, err = ldap.ParseRules(p.Value)
 			}
 			return err
 		},

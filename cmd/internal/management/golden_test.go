@@ -16,7 +16,7 @@ func TestQuestionsBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 		"attached": new([]bool), "attempts": new([]api.LoginAttempts), "audit": new([]api.AuditLine), "close": new(bool), "close-user": new(bool),
 		"connections": new([]api.Connection), "federation-links": new([]api.FederationLink), "history": new([][]float64), "lacking": new([]unsupportedUse), "logins": new([]login),
 		"encryption": new(api.NodeEncryption), "encryption-rewrite": new(api.NodeEncryption),
-		"forget": new(bool), "health": new(health.Report),
+		"forget": new(bool), "renew-login": new(lease), "health": new(health.Report),
 		"node": new(api.Node), "problems": new([]api.Problem), "restart-bridge": new(bool), "shovels": new([]api.Shovel), "users": new(map[string]int),
 	}
 	now := "question " + golden.Fields(new(question))

@@ -34,6 +34,13 @@ type login struct {
 	AgeMS  int64  `json:"age_ms,omitempty"`
 	IdleMS int64  `json:"idle_ms,omitempty"`
 	Ended  bool   `json:"ended,omitempty"`
+	// External can be large, so it is sent only when it is new, or requested.
+	External *external `json:"external,omitempty"`
+}
+
+func (l login) with(e *external) login {
+	l.External = e
+	return l
 }
 
 // logins are those that a node knows, by the hashes of their secrets. An ended one is kept for as long as another node could take it for good.
@@ -48,6 +55,8 @@ type knownLogin struct {
 	user, proof string // the proof is of the password and tags that it was begun with
 	begun, used time.Time
 	ended       bool
+	external    *external // of a token or LDAP user
+	leaseEnd    time.Time // until then a request is renewing this version of external
 }
 
 func (l *knownLogin) over(now time.Time) bool {
@@ -62,17 +71,33 @@ func (l *logins) exchange(now time.Time, told []login) (answer []login) {
 	for _, x := range told {
 		was, there := l.known[x.Hash]
 		if x.User != "" {
-			is := knownLogin{x.User, x.Proof, now.Add(-time.Duration(x.AgeMS) * time.Millisecond), now.Add(-time.Duration(x.IdleMS) * time.Millisecond), x.Ended || was.ended}
-			if was.used.After(is.used) {
-				is.used = was.used
-			}
-			l.keep(now, x.Hash, is)
+			l.keep(now, x.Hash, was.merged(now, x))
 		}
-		if there {
+		if there && x.User == "" {
+			answer = append(answer, was.told(now, x.Hash).with(was.external))
+		} else if there {
 			answer = append(answer, was.told(now, x.Hash))
 		}
 	}
 	return answer
+}
+
+// merged returns a login as it is with another node's report of it.
+func (l *knownLogin) merged(now time.Time, x login) knownLogin {
+	is := knownLogin{
+		user: x.User, proof: x.Proof, ended: x.Ended || l.ended,
+		begun: now.Add(-time.Duration(x.AgeMS) * time.Millisecond), used: now.Add(-time.Duration(x.IdleMS) * time.Millisecond),
+	}
+	if l.used.After(is.used) {
+		is.used = l.used
+	}
+	if !is.ended {
+		is.external = newer(l.external, x.External)
+	}
+	if is.external == l.external {
+		is.leaseEnd = l.leaseEnd
+	}
+	return is
 }
 
 func (l *knownLogin) told(now time.Time, hash string) login {
@@ -107,6 +132,7 @@ func (l *logins) use(now time.Time, hash string) (x knownLogin, known bool) {
 	if known && !x.over(now) {
 		x.used = now
 		l.known[hash] = x
+		known = x.proof != externalProof || x.external != nil // the periodic reports leave that out
 	}
 	return x, known
 }
@@ -155,14 +181,19 @@ func proofOf(u auth.User) string {
 	return hashOf(strings.Join(append([]string{u.Algorithm, u.PasswordHash}, u.Tags...), "\x00"))
 }
 
-// BeginLogin answers the secret of a new login of a user who has shown a password; "" for one whom the cluster does not know.
-func (c *Cluster) BeginLogin(ctx context.Context, user string) string {
-	u, there := c.accounts.Registry().User(user)
-	if !there {
+// BeginLogin returns the secret of a new login of an authenticated caller, or "" if the caller is
+// no user of the cluster. grant is that of a sign-in at a provider, or nil.
+func (c *Cluster) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) string {
+	secret := rand.Text()
+	x := login{Hash: hashOf(secret), User: caller.Name}
+	if caller.External != nil {
+		x.Proof, x.External = externalProof, c.externalOf(caller.External, secret, grant, 0)
+	} else if u, there := c.accounts.Registry().User(caller.Name); there {
+		x.Proof = proofOf(u)
+	} else {
 		return ""
 	}
-	secret := rand.Text()
-	c.tellLogins(ctx, []login{{Hash: hashOf(secret), User: user, Proof: proofOf(u)}})
+	c.tellLogins(ctx, []login{x})
 	return secret
 }
 
@@ -171,6 +202,14 @@ func (c *Cluster) LoggedIn(ctx context.Context, secret string, peer net.Addr) (a
 	x := c.findLogin(ctx, hashOf(secret))
 	if x.over(time.Now()) {
 		return api.Whoami{}, false
+	}
+	if x.external != nil {
+		who, err := c.externalUser(ctx, secret, x)
+		if err != nil {
+			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
+			return api.Whoami{}, false
+		}
+		return api.Whoami{Name: who.User, Tags: who.Tags, External: who}, true
 	}
 	u, same := c.sameUser(x)
 	if !same {
@@ -209,12 +248,14 @@ func (c *Cluster) findLogin(ctx context.Context, hash string) knownLogin {
 	return x
 }
 
-// EndLogin ends a login on all nodes.
-func (c *Cluster) EndLogin(ctx context.Context, secret string) {
+// EndLogin ends a login on all nodes, and returns the grant that it began with or was last renewed
+// to.
+func (c *Cluster) EndLogin(ctx context.Context, secret string) (grant []byte) {
 	hash := hashOf(secret)
 	x := c.findLogin(ctx, hash)
 	if x.user != "" {
 		x.ended = true
 		c.tellLogins(ctx, []login{x.told(time.Now(), hash)})
 	}
+	return x.external.grant(secret)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Options are what a Cluster is made of, and what only its node knows.
@@ -49,6 +50,9 @@ type Options struct {
 	BackupAge func() *float64
 	// LoginProbes returns identity.Status.Probes. May be nil.
 	LoginProbes func() map[string]string
+	// Restore rebuilds a token or LDAP user of a browser login: identity.Service.Restore.
+	Restore func(backend string, record []byte) (*auth.Identity, error)
+	Renewer Renewer
 	// Of this node:
 	Attempts   func() []api.LoginAttempts
 	Alarms     func() alarm.Alarms

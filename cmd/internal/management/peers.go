@@ -51,6 +51,7 @@ var wants = map[string]func(*Cluster, question) any{
 	"health":           func(c *Cluster, _ question) any { return c.ownReport() },
 	"forget":           func(c *Cluster, q question) any { return c.o.Link.Forget(q.Name) },
 	"logins":           func(c *Cluster, q question) any { return c.logins.exchange(time.Now(), q.Logins) },
+	"renew-login":      func(c *Cluster, q question) any { return c.logins.lease(time.Now(), q.Logins) },
 	"shovels":          func(c *Cluster, _ question) any { return c.ownShovels() },
 	"federation-links": func(c *Cluster, _ question) any { return c.ownFederationLinks() },
 	"restart-bridge":   func(c *Cluster, q question) any { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) },

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 )
 
@@ -24,6 +25,8 @@ type Report struct {
 	Messages uint64    `json:"messages"`
 	Bytes    uint64    `json:"bytes"` // of bodies
 	Seconds  float64   `json:"seconds"`
+	// Logins are the translated login settings, if RabbitMQ's settings file was given.
+	Logins *rabbitconf.Translation `json:"logins,omitempty"`
 }
 
 // Finding is one thing that needs somebody's attention.
@@ -41,8 +44,9 @@ const (
 // Get asks RabbitMQ's HTTP API for a path.
 type Get func(path string) ([]byte, error)
 
-// Check looks at a RabbitMQ that is to move to a new cluster with these rules.
-func Check(get Get, rules definitions.State) (*Report, error) {
+// Check looks at a RabbitMQ that is to move to a new cluster with these rules. logins is the
+// translation of its settings file, or nil.
+func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*Report, error) {
 	rules.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == "/" }
 	var about struct {
 		Version string `json:"rabbitmq_version"`
@@ -91,6 +95,7 @@ func Check(get Get, rules definitions.State) (*Report, error) {
 		}
 	}
 	r.Differs = append(r.Differs, slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
+	r.addLogins(enabled, logins)
 	return r, nil
 }
 
@@ -120,9 +125,7 @@ type plugin struct{ name, does, remedy string }
 
 // plugins do something for clients that nobody does here.
 var plugins = []plugin{
-	{"rabbitmq_auth_backend_ldap", "LDAP authentication", "give its users passwords or client certificates in Understudy"},
-	{"rabbitmq_auth_backend_oauth2", "OAuth 2 authentication", "give its users passwords or client certificates in Understudy"},
-	{"rabbitmq_auth_backend_http", "authentication by an external server", "give its users passwords or client certificates in Understudy"},
+	{"rabbitmq_auth_backend_http", "authentication by an external server", "give its users passwords, client certificates, OAuth 2 tokens or LDAP entries"},
 }
 
 // foreign are the clients that speak what is not spoken here, by protocol.

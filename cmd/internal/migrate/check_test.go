@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 )
 
@@ -35,7 +36,7 @@ func with(change answers) answers {
 
 func check(t *testing.T, a answers) *Report {
 	t.Helper()
-	r, err := Check(a.get, management.DefinitionRules())
+	r, err := Check(a.get, management.DefinitionRules(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,5 +125,21 @@ func TestMoreMessagesTakeLonger(t *testing.T) {
 	r := check(t, with(answers{"/api/queues": `[{"name":"q","vhost":"/","messages":600000,"message_bytes":1},{"name":"r","vhost":"/","messages":1}]`}))
 	if r.Messages != 600_001 || r.Duration().Seconds() != 120 {
 		t.Errorf("%d messages take %v", r.Messages, r.Duration())
+	}
+}
+
+func TestLoginPluginsAreBlockersUntilTheirSettingsAreTranslated(t *testing.T) {
+	a := with(answers{"/api/nodes": `[{"enabled_plugins":["rabbitmq_auth_backend_ldap","rabbitmq_auth_backend_oauth2","rabbitmq_auth_backend_cache"]}]`})
+	if r := check(t, a); len(r.InTheWay) != 2 || len(r.Differs) > 0 || !strings.Contains(r.InTheWay[1].Remedy, "--rabbitmq-conf") {
+		t.Errorf("without the file: %+v", r)
+	}
+	const oauth = "auth_oauth2.resource_server_id = mq\nauth_oauth2.issuer = https://sso.example.org\n"
+	r, err := Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth))
+	if err != nil || len(r.InTheWay) > 0 || len(r.Differs) != 1 || !strings.Contains(r.Differs[0].What, "LDAP") || r.Logins.Parameters["oauth2"] == nil {
+		t.Errorf("with OAuth 2 alone: %+v, %v", r, err)
+	}
+	r, err = Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth+"auth_ldap.queries.tags = []\n"))
+	if err != nil || !slices.ContainsFunc(r.InTheWay, func(f Finding) bool { return strings.Contains(f.What, "auth_ldap.queries.tags") }) {
+		t.Errorf("with a query: %+v, %v", r, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
 		inTheWay := slices.ContainsFunc(plugins, func(p plugin) bool { return p.name == name })
-		if !inTheWay && !slices.Contains(api.BuiltInPlugins, name) {
+		if !inTheWay && !isLoginPlugin(name) && !slices.Contains(api.BuiltInPlugins, name) {
 			list = append(list, Finding{"plugin " + name + " is enabled", "there is no such plugin: check that nothing depends on it"})
 		}
 	}

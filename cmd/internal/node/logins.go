@@ -4,6 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
@@ -16,6 +17,16 @@ func (n *Node) openAudit() (err error) {
 	return err
 }
 
+// identityHost returns what login backends need of the node, once it has started.
+func identityHost(n *Node) identity.Host {
+	return identity.Host{
+		Local:     func(name string) (auth.User, bool) { return n.accounts.Registry().User(name) },
+		Connected: func() []*auth.Identity { return n.broker.External() },
+		Changed:   func() { n.broker.Reauthorize() },
+		Logger:    n.log,
+	}
+}
+
 // openAccounts creates the node's view of users and permissions, and the logins that use it.
 func (n *Node) openAccounts() {
 	n.accounts = management.NewAccounts(management.AccountsOptions{
@@ -26,12 +37,8 @@ func (n *Node) openAccounts() {
 		Events:   n.reports.Hub,
 	})
 	users := auth.New(auth.Options{Users: n.accounts.Registry()})
-	host := identity.Host{
-		Local: n.accounts.Registry().User, Logger: n.log,
-		Connected: func() []*auth.Identity { return n.broker.External() },
-		Changed:   func() { n.broker.Reauthorize() },
-	}
-	n.identities = identity.New(identity.Options{Host: host, Users: users, Keys: keyStore{n.accounts, n.groups}})
+	n.identities = identity.New(identity.Options{Host: identityHost(n), Users: users, Keys: keyStore{n.accounts, n.groups}, Directory: n.ldap})
+	n.signIn = signin.New(n.identities.OAuth())
 	n.accounts.UseLoginRules(n.identities)
 	n.logins = login.New(login.Options{
 		Users: users, Identities: n.identities, Logger: n.log,

@@ -27,6 +27,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/drill"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
@@ -122,6 +124,8 @@ type Node struct {
 	audit          *audit.Log
 	logins         *login.Service
 	identities     *identity.Service
+	ldap           *ldap.Directory
+	signIn         *signin.Flow
 	admin          *http.Server
 
 	password   string // of the first user
@@ -191,6 +195,11 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.takePassword(); err != nil {
 		return err
 	}
+	directory, err := ldap.New(identityHost(n), n.cfg.LDAP()) // checks its files before anything is changed
+	if err != nil {
+		return err
+	}
+	n.ldap = directory
 	if err := n.acceptInvitation(ctx); err != nil {
 		return err
 	}

@@ -981,6 +981,17 @@ declare namespace api {
     expiry: number;
     expires_at: number | null;
   }
+  interface SignInOption {
+    id: string;
+    label: string;
+  }
+  interface SignIn {
+    id: string;
+    page: string;
+  }
+  interface Redirect {
+    url: string;
+  }
   interface Status {
     verdict: string;
     summary: string;

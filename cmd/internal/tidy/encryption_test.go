@@ -27,6 +27,7 @@ var pastEncryption = map[string]string{
 	"cmd/understudy/definitions.go":             "an export, to the caller's path",
 	"cmd/understudy/demo.go":                    "the demo's token",
 	"cmd/understudy/disk.go":                    "the file system below the encryption",
+	"cmd/understudy/migrate.go":                 "translated settings, to the caller's path",
 	"cmd/understudy/rejoin.go":                  "renames directories",
 	"cmd/understudy/system_linux.go":            "a file in memory",
 	"link/seed.go":                              "the default of an option that the node sets",

@@ -31,7 +31,9 @@ function App() {
   if (user === null) return html`<${Login} expired=${wasLoggedIn.current} onLogin=${setUser} />`;
   wasLoggedIn.current = true;
   async function logOut() {
-    await request("login", { method: "DELETE" }).catch(() => {});
+    /** @type {api.Redirect | undefined} */
+    const provider = await request("login", { method: "DELETE" }).catch(() => undefined);
+    if (provider) location.assign(provider.url); // to end the session there too
     wasLoggedIn.current = false;
     setUser(null);
   }

@@ -1,0 +1,31 @@
+package config
+
+import (
+	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
+)
+
+// LDAP returns this node's settings for its directory.
+func (c Config) LDAP() ldap.Settings {
+	return ldap.Settings{
+		Servers: list(c.LDAPServers), BindDN: c.LDAPBindDN, PasswordFile: c.LDAPBindPasswordFile,
+		TLS: certs.Files{CA: c.LDAPTLSCA, Cert: c.LDAPTLSCert, Key: c.LDAPTLSKey},
+	}
+}
+
+func (c Config) checkLDAP(f *Faults) {
+	for _, url := range list(c.LDAPServers) {
+		if err := ldap.CheckURL(url); err != nil {
+			f.add("ldap-servers", "%v", err)
+		}
+	}
+	if c.LDAPServers == "" && c.LDAPBindDN+c.LDAPBindPasswordFile+c.LDAPTLSCA+c.LDAPTLSCert != "" {
+		f.add("ldap-servers", "is required by the other --ldap settings")
+	}
+	if (c.LDAPBindDN == "") != (c.LDAPBindPasswordFile == "") {
+		f.add("ldap-bind-dn", "must be set together with --ldap-bind-password-file")
+	}
+	if (c.LDAPTLSCert == "") != (c.LDAPTLSKey == "") {
+		f.add("ldap-tls-cert", "must be set together with --ldap-tls-key")
+	}
+}

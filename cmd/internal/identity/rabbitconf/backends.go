@@ -1,0 +1,100 @@
+package rabbitconf
+
+import (
+	"cmp"
+	"strings"
+)
+
+// usage says whether auth_backends uses a backend.
+type usage int
+
+const (
+	unknown usage = iota // the file has no auth_backends, which may be in advanced.config
+	unused
+	used
+	untranslatable
+)
+
+// backends is the meaning of auth_backends.
+type backends struct {
+	ldap, oauth2 usage
+	local        bool // LDAP checks the passwords, and local users have the permissions
+	cached       bool // LDAP is behind the cache backend
+}
+
+func backendName(text string) string {
+	if name := strings.TrimPrefix(text, "rabbit_auth_backend_"); name != "oauth" {
+		return name
+	}
+	return "oauth2"
+}
+
+// pair returns the backends that authenticate and authorize for an entry of the list.
+func (t *Translation) pair(key string) (authn, authz string) {
+	both := t.values[key]
+	authn = cmp.Or(t.values[key+".authn"], both, t.values[key+".authz"])
+	return backendName(authn), backendName(cmp.Or(t.values[key+".authz"], both, authn))
+}
+
+func (t *Translation) backends() (b backends) {
+	defer t.dismiss("auth_cache.", nothingToSet+": LDAP logins are always cached")
+	entries, internal := t.names("auth_backends."), false
+	if len(entries) == 0 {
+		return b
+	}
+	b.ldap, b.oauth2 = unused, unused
+	for _, entry := range entries {
+		key := "auth_backends." + entry
+		authn, authz := t.pair(key)
+		cachedN, cachedZ := t.pair("auth_cache.cached_backend")
+		if authn == "cache" {
+			authn, b.cached = cmp.Or(cachedN, "internal"), b.cached || cachedN == "ldap"
+		}
+		if authz == "cache" {
+			authz = cmp.Or(cachedZ, "internal")
+		}
+		var keys []string
+		for _, k := range []string{key, key + ".authn", key + ".authz"} {
+			if _, set := t.take(k, nothingToSet+": a token goes to OAuth 2, a local user's password is checked locally, and others go to LDAP"); set {
+				keys = append(keys, k)
+			}
+		}
+		if len(keys) > 0 {
+			internal = t.backend(&b, keys[len(keys)-1], authn, authz) || internal
+		}
+	}
+	if !internal {
+		t.Differences = append(t.Differences, Finding{"auth_backends does not accept local passwords", "local users with a password can always log in: delete them, or clear their passwords"})
+	}
+	return b
+}
+
+// backend takes one entry of the list, and reports whether it is that of local users.
+func (t *Translation) backend(b *backends, key, authn, authz string) (internal bool) {
+	switch {
+	case authn == "internal" && authz == "internal":
+		return true
+	case authn == "oauth2" && authz == "oauth2":
+		b.oauth2 = used
+	case authn == "ldap" && (authz == "ldap" || authz == "internal"):
+		if b.ldap == used {
+			t.block(key, "LDAP users get their permissions either from groups or from local users: only the first entry for LDAP is carried over")
+			break
+		}
+		if b.ldap, b.local = used, authz == "internal"; b.local {
+			t.differ(key, `"authorization": "local" in the parameter ldap; the directory checks only local users without a password, so clear theirs`)
+		}
+	default:
+		if (authn == "ldap" || authz == "ldap") && b.ldap == unused {
+			b.ldap = untranslatable
+		}
+		if (authn == "oauth2" || authz == "oauth2") && b.oauth2 == unused {
+			b.oauth2 = untranslatable
+		}
+		if authn != authz {
+			authn += " with permissions from " + authz
+		}
+		t.block(key, "there is no equivalent of the backend "+authn+": use local users, OAuth 2 or LDAP")
+	}
+	return false
+}

@@ -1,0 +1,12 @@
+// Package rabbitconf translates the login settings of a rabbitmq.conf: auth_backends, auth_cache,
+// auth_ldap, auth_oauth2 and management.oauth_*. The result is node settings, and the global
+// parameters "oauth2" and "ldap".
+//
+// Guarantees: every login setting of the file is either carried over, or named with the reason. A
+// parameter that the broker would refuse is a blocker. RabbitMQ's LDAP queries are never guessed,
+// so the result grants no LDAP user a permission. Only Translation.Definitions contains secrets.
+//
+// Not guaranteed: anything that is set in advanced.config, or by environment variables.
+//
+// Concurrency: Translate may be called from any goroutine.
+package rabbitconf
