@@ -154,8 +154,8 @@ fuzz: ## every fuzz target for T (default 30s) each
 	$(GO) test ./cmd/internal/node -count=1 -run '^TestWorkIsBoundedAtEveryEntrance$$' -args -work-seeds=20
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
-QUICK := amqp091go goamqp pika amqplib rhea page
-MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools ansible differential release compose tracing bridges streams s3
+QUICK := amqp091go goamqp pika amqplib rhea page ldap
+MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools ansible differential release compose tracing bridges streams s3 manual
 
 # SUITE returns the directory of the test suite with the given name.
 SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
@@ -165,7 +165,7 @@ TIMEOUT_differential := 60m
 
 .PHONY: interop
 interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n
-	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE))"
+	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE)) $(if $(filter page,$(CLIENT)),java)"
 	$(GO) test -tags interop -count=1 -p 1 -timeout $(or $(TIMEOUT_$(CLIENT)),$(if $(CLIENT),20m,$(TIMEOUT_differential))) -skip FaultMatrix -v $(foreach name,$(or $(CLIENT),$(QUICK) $(MORE)),./$(dir $(call SUITE,$(name)))) \
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
@@ -227,6 +227,8 @@ endif
 .PHONY: long
 long: ## backlog, reclamation, catching up and member replacement at full size
 	$(GO) test ./interop/faults/long -count=1 -timeout 40m -v -args -long
+	@$(MAKE) --no-print-directory clients FOR=ldap
+	$(GO) test ./interop/product/ldap -run Case9 -count=1 -timeout 40m -v -args -long
 	$(GO) test ./interop/faults/streams -run Case5 -count=1 -timeout 40m -v -args -long
 
 .PHONY: bench
@@ -244,6 +246,7 @@ NEEDS_amqplib := node:nodejs npm:npm
 NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)
 NEEDS_page := chromium:chromium $(NEEDS_amqplib)
+NEEDS_ldap := /usr/sbin/slapd:slapd ldapmodify:ldap-utils
 NEEDS_aiopika := $(NEEDS_pika)
 NEEDS_ansible := $(NEEDS_pika)
 NEEDS_kombu := $(NEEDS_pika)
@@ -256,6 +259,7 @@ NEEDS_proton := $(NEEDS_pika) gcc:gcc /usr/include/stdio.h:libc6-dev /usr/includ
 NEEDS_lapin := cargo:cargo-web
 NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
+NEEDS_manual := $(NEEDS_ldap) $(NEEDS_pika) $(NEEDS_java) curl:curl
 NEEDS_javav10 := $(NEEDS_java)
 NEEDS_tracing := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)
 NEEDS_streams := $(NEEDS_pika) $(NEEDS_java)

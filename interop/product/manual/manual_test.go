@@ -81,8 +81,12 @@ func TestEveryPageDoesWhatItSays(t *testing.T) {
 	for name, p := range all {
 		blocks = append(blocks, p.blocks...)
 		t.Cleanup(func() { save(t, p) })
-		if !slices.Contains(deploymentPages, name) {
-			t.Run(name, func(t *testing.T) { t.Parallel(); follow(t, p) })
+		if name == keycloakPage {
+			for _, b := range p.blocks {
+				tryFlags(t, b.text)
+			}
+		} else if !slices.Contains(deploymentPages, name) {
+			t.Run(name, func(t *testing.T) { t.Parallel(); follow(t, p, prerequisites[name]) })
 		}
 	}
 	t.Run("deployment", func(t *testing.T) { t.Parallel(); deploy(t, all) })
@@ -104,8 +108,13 @@ func save(t *testing.T, p *page) {
 }
 
 // follow carries out a page from its top, on one host.
-func follow(t *testing.T, p *page) {
+func follow(t *testing.T, p *page, start prerequisite) {
 	var s *shell
+	if start != nil {
+		prepare := start(t)
+		s = newShell(t, 2*harness.Patience)
+		prepare(s)
+	}
 	for _, b := range p.blocks {
 		if lookup(elsewhere, b) != "" {
 			tryFlags(t, b.text)
@@ -144,7 +153,7 @@ func follow(t *testing.T, p *page) {
 }
 
 // query matches the blocks that only report a state, and may have to wait for it.
-var query = regexp.MustCompile(`^(export .*\n)?understudy (status|problems|members list|link status|link plan)\b.*\n$`)
+var query = regexp.MustCompile(`^(export .*\n)?understudy (status|problems|members list|link status|link plan)\b.*\n$|understudy auth explain`)
 
 // compare runs a block and compares its output with the page's. A query is repeated until it
 // matches. The function run appends its argument to the block's last command.
@@ -185,6 +194,7 @@ func tryFlags(t *testing.T, text string) {
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(strings.TrimSpace(line), " #")
+		line = strings.TrimSuffix(line, " <<'END'")
 		if args, ours := strings.CutPrefix(line, "understudy "); ours {
 			if out, err := exec.Command("bash", "-c", `"$0" `+args+" --help", harness.Binary(t)).CombinedOutput(); err != nil {
 				t.Errorf("understudy %s: %v\n%s", args, err, out)

@@ -36,6 +36,7 @@ type shell struct {
 	in      io.Writer
 	out     *bufio.Reader
 	serving bool
+	servers [][2]string // the URLs of other servers in the manual, each with the one that the test started
 }
 
 func newShell(t testing.TB, limit time.Duration) *shell {
@@ -88,6 +89,9 @@ var portNumber = regexp.MustCompile(`:\d{4,5}\b`)
 // localize replaces the manual's addresses, ports and directories by those of the shell. The
 // manual's network 10.0.0.0/16 becomes 127.0.0.0/16, so that nothing leaves the loopback interface.
 func (s *shell) localize(text, host string) string {
+	for _, server := range s.servers {
+		text = strings.ReplaceAll(text, server[0], server[1])
+	}
 	text = strings.NewReplacer(
 		"/etc/understudy", filepath.Join(s.dir, host, "etc"), "/var/lib/understudy", filepath.Join(s.dir, host, "var"),
 		"/mnt/backups/mq", filepath.Join(s.dir, "backups"), " -g understudy", "", "10.0.", "127.0.",
@@ -108,13 +112,16 @@ func (s *shell) generalize(text, host string) string {
 	for port, own := range s.ports {
 		pairs = append(pairs, ":"+own, ":"+port)
 	}
+	for _, server := range s.servers {
+		pairs = append(pairs, server[1], server[0])
+	}
 	return strings.NewReplacer(pairs...).Replace(text)
 }
 
 // run runs commands on a host and returns their standard output. A failure ends the test.
 func (s *shell) run(text, host string) string {
 	s.t.Helper()
-	if strings.Contains(text, "example.com") {
+	if strings.Contains(text, "example.com") || strings.Contains(s.localize(text, host), ".example.org") {
 		s.t.Fatalf("this block is about another host; list it in elsewhere:\n%s", text)
 	}
 	script, output := s.file("block.sh", s.localize(text, host)), filepath.Join(s.dir, "output")
