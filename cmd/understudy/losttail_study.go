@@ -122,7 +122,7 @@ func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 		return f
 	}
 	f.identity = &api.LostPublish{
-		Vhost: f.vhost, User: session.User, Key: session.Key, Session: session.ID,
+		Vhost: f.vhost, User: session.User, Owner: session.Owner, Key: session.Key, Session: session.ID,
 		DedupID: append([]byte(nil), x.DedupID...), Publisher: append([]byte(nil), x.Publisher...), Sequence: x.Sequence,
 	}
 	id := fmt.Sprintf("%d %q %q %d", x.Session, x.DedupID, x.Publisher, x.Sequence)

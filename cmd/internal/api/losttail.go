@@ -14,6 +14,7 @@ const LostPublishesMax = 200
 type LostPublish struct {
 	Vhost     string `json:"vhost"`
 	User      string `json:"user"`
+	Owner     string `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
 	Key       string `json:"session_id"`
 	Session   uint64 `json:"session"` // the session's number at the former source
 	DedupID   []byte `json:"dedup_id,omitempty"`

@@ -33,10 +33,11 @@ type KeyStore interface {
 
 // OAuth is the Backend for tokens.
 type OAuth struct {
-	host  Host
-	store KeyStore
-	keys  *keyring
-	rules atomic.Pointer[Rules]
+	host    Host
+	store   KeyStore
+	keys    *keyring
+	invalid atomic.Pointer[error] // why the stored rules cannot be used, if there are any
+	rules   atomic.Pointer[Rules]
 }
 
 var _ Backend = (*OAuth)(nil)
@@ -57,12 +58,13 @@ func (o *OAuth) Enabled() bool { return o.Rules() != nil }
 // nobody.
 func (o *OAuth) Configure(value []byte) {
 	var rules *Rules
+	var err error
 	if value != nil {
-		var err error
 		if rules, err = ParseRules(value); err != nil {
 			o.host.Logger.Error("the global parameter oauth2 is invalid, so no token is accepted", "error", err)
 		}
 	}
+	o.invalid.Store(&err)
 	o.rules.Store(rules)
 }
 

@@ -83,7 +83,9 @@ func (o *OAuth) keyFor(ctx context.Context, p *provider, id string, fetch bool, 
 // verify checks a token. With fetch an unknown key id may cause a request to the provider.
 func (o *OAuth) verify(ctx context.Context, token string, fetch bool, t *Trace) (*auth.Identity, error) {
 	rules := o.Rules()
-	if rules == nil {
+	if why := o.invalid.Load(); rules == nil && why != nil && *why != nil {
+		return nil, t.Fail("rules", "the global parameter %s is invalid: %v", OAuthName, *why)
+	} else if rules == nil {
 		return nil, t.Fail("rules", "OAuth 2 is not configured: set the global parameter %s", OAuthName)
 	}
 	u, err := parseToken(token, t)

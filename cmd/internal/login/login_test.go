@@ -1,6 +1,8 @@
 package login
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
@@ -31,5 +33,26 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	_, err = s.byNewestRules(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
 	if err == nil || calls != 3 {
 		t.Errorf("where nothing has changed: judged %d times, %v", calls-2, err)
+	}
+}
+
+// A release cannot read the sessions of token users, and may have stored anything as "oauth2".
+func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
+	system := coretest.NewReleased(t)
+	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
+	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
+	a.UseLoginRules(identities)
+	reason := func() string {
+		a.Refresh()
+		_, err := identities.OAuth().Login(t.Context(), "", "token", nil)
+		return reasonOf(err)
+	}
+	if got := reason(); !strings.Contains(got, "not configured") {
+		t.Errorf("before: %s", got)
+	}
+	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
+	if got := reason(); !strings.Contains(got, "oauth2 is invalid") {
+		t.Errorf("after: %s", got)
 	}
 }

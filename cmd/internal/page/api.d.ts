@@ -796,6 +796,7 @@ declare namespace api {
   interface LostPublish {
     vhost: string;
     user: string;
+    owner?: string;
     session_id: string;
     session: number;
     dedup_id?: number[];

@@ -15,7 +15,7 @@ func (s *Site) HasPublish(p api.LostPublish) string {
 	var has, known bool
 	s.groups.View(home.Group, func(m *core.Machine) {
 		has, known = m.HasPublish(
-			&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Key: p.Key},
+			&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Owner: p.Owner, Key: p.Key},
 			&entry.Publish{DedupID: p.DedupID, Publisher: p.Publisher, Sequence: p.Sequence})
 	})
 	switch {

@@ -8,4 +8,6 @@
 // Not guaranteed: that Entra ID or Active Directory behave like the servers here.
 //
 // Concurrency: the tests run in parallel, each with its own nodes.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package identity

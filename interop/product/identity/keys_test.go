@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -176,4 +177,32 @@ func TestIdentityCase07SessionsResumeOnAPromotedStandbyWithTheProviderDown(t *te
 	check(t, attach(standby, "resume"))
 	within(t, "1,000 resumes", time.Since(began), 5*time.Second)
 	holds(t, standby, "q", 0, 0)
+}
+
+func TestTheLostTailRecognisesThePublishesOfATokenUser(t *testing.T) {
+	t.Parallel()
+	pair := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
+	old, next := pair.Source.Node(1), pair.Standby.Node(1)
+	setRules(t, old, ownRules())
+	token, session := ownToken("guest", everything), amqp.Table{"x-session-id": "s", "x-session-dedup": "message-id"}
+	c := connect(t, old, "", token, session)
+	c.fill(t, "q", 0, 0)
+	check(t, pair.WaitCaughtUp(harness.Patience))
+	await(t, func(context.Context) error {
+		if images, _ := filepath.Glob(filepath.Join(old.Data, "images", "*", "MANIFEST*")); images == nil {
+			return errors.New("the primary has no image of its store")
+		}
+		return nil
+	})
+	pair.CutLinks()
+	c.fill(t, "q", 0, 2)
+	old.Kill9()
+	_, err := next.Promote(t.Context(), "promote")
+	check(t, err)
+	connect(t, next, "", token, session).fill(t, "q", 0, 1)
+	connect(t, next, "guest", "guest", session).fill(t, "q", 1, 2) // the local namesake uses the other id
+	out, err := understudy(t, next, "", "link", "lost-tail", "--data", old.Data, "--amqp-url", next.URL())
+	if yes, no := strings.Index(out, `"surviving":"yes"`), strings.Index(out, `"surviving":"no"`); err != nil || yes < 0 || no < yes {
+		t.Errorf("want message 0 to survive, and not message 1: %v\n%s", err, out)
+	}
 }

@@ -28,10 +28,11 @@ type refresher struct {
 	rounds int
 }
 
-// refreshers are the clients of case 2. The tag interop adds Java.
+// refreshers are the clients of case 2.
 var refreshers = map[string]func(*testing.T, refresher){
 	"amqp091-go": refreshWith091, "amqp-1.0": refreshWith10,
 	"pika": func(t *testing.T, r refresher) { r.run(t, programs.Pika(t)) },
+	"java": func(t *testing.T, r refresher) { r.run(t, programs.Java(t)) },
 }
 
 func (r refresher) token(t *testing.T) string {
@@ -102,7 +103,9 @@ func TestIdentityCase02ClientsRefreshShortTokensWithoutAReconnect(t *testing.T) 
 	}
 	var clients []oidc.Client
 	for name := range refreshers {
-		clients = append(clients, oidc.Client{ID: name, Secret: "secret", Scope: everything, Seconds: tokenSeconds})
+		if name != "java" || withJava {
+			clients = append(clients, oidc.Client{ID: name, Secret: "secret", Scope: everything, Seconds: tokenSeconds})
+		}
 	}
 	provider := oidc.Start(t, oidc.Options{Clients: clients})
 	n := nodeWith(t, provider.Rules())

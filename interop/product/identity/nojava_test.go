@@ -1,0 +1,5 @@
+//go:build !interop
+
+package identity
+
+const withJava = false
