@@ -19,7 +19,10 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
-	".Registers.Name", ".Registers.Revision", ".Registers.Value"}
+	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner}
+
+// sessionOwner stands for the field Owner of a session. That of a queue is no tail.
+const sessionOwner = ".Session.Owner"
 
 // taskFields are the fields of a backlog row that TestTasksLookAsTheirFormatSays covers.
 var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun"}
@@ -62,6 +65,11 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 			}
 			return table == byte(tableBacklog) && slices.Contains(taskFields, x.name)
 		})
+		for i, x := range fields {
+			if table == byte(tableSession) && x.name == ".Owner" {
+				fields[i].name = sessionOwner
+			}
+		}
 		slices.SortStableFunc(fields, func(a, b rowField) int { return slices.Index(tails, a.name) - slices.Index(tails, b.name) })
 		print := func() {
 			c := rowCoder{encoding: true}
