@@ -155,7 +155,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
 QUICK := amqp091go goamqp pika amqplib rhea page ldap
-MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill proton javav10 tools ansible differential release compose tracing bridges streams s3 manual
+MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill rabbithole proton javav10 tools ansible differential release compose tracing bridges streams s3 manual
 
 # SUITE returns the directory of the test suite with the given name.
 SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
