@@ -46,7 +46,8 @@ func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
 			f = refuse(invalidField, "the source has more than one %s: combine them", kind)
 		}
 		if seen[kind] = true; f != nil {
-			f.text = fmt.Sprintf("filter %.64q: %s", fmt.Sprint(p.Key), f.text)
+			// The first words are those of the error that RabbitMQ's libraries raise.
+			f.text = fmt.Sprintf("the filters do not match those that the source can apply: filter %.64q: %s", fmt.Sprint(p.Key), f.text)
 			return f
 		}
 	}
