@@ -87,11 +87,11 @@ func serve(cfg config.Config, warnings []string, restless error) error {
 	if os.Getenv("GOGC") == "" {
 		collectGarbage()
 	}
-	if limit := cfg.Alarms().MemoryBytes(alarm.System(cfg.Data)()); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(int64(limit)) // collect garbage before it raises the alarm
-	}
 	signals := stops()
 	for {
+		if limit := cfg.Alarms().MemoryBytes(alarm.System(cfg.Data)()); limit > 0 && os.Getenv("GOMEMLIMIT") == "" {
+			debug.SetMemoryLimit(int64(limit)) // collect garbage before it raises the alarm
+		}
 		n, err := start(cfg, logger, signals)
 		if errors.As(err, new(definitions.Faults)) || errors.As(err, new(config.Faults)) {
 			return usageError{err}
@@ -99,19 +99,57 @@ func serve(cfg config.Config, warnings []string, restless error) error {
 		if err != nil {
 			return err
 		}
-		if rejoining := awaitStop(n, signals); !rejoining {
+		why := awaitStop(n, signals)
+		if why == signalled {
 			tell(needs(cfg.Drain()+heraldMore) + "STOPPING=1")
 			return drain(n, cfg, signals, logger)
 		}
-		if err := stopToRejoin(n); err != nil {
+		if err := stopCompletely(n); err != nil {
 			return err
+		}
+		if why == suspended {
+			if again, err := rest(n, signals, logger); !again {
+				return err
+			}
 		}
 	}
 }
 
-// awaitStop announces the node once it serves. It returns at a signal, or with true when the node
-// has to start again as a standby.
-func awaitStop(n *node.Node, signals <-chan os.Signal) (rejoining bool) {
+// raiseMemoryLimit lets the heap grow up to a memory alarm's new limit.
+func raiseMemoryLimit(bytes uint64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(max(int64(bytes), debug.SetMemoryLimit(-1)))
+	}
+}
+
+// stopCause is the reason why a node stops.
+type stopCause int
+
+const (
+	signalled stopCause = iota
+	rejoining           // it starts again as a standby
+	suspended           // by rabbitmqctl stop_app
+)
+
+// rest waits for rabbitmqctl start_app or a signal, and reports whether to start the node again.
+func rest(n *node.Node, signals <-chan os.Signal, logger *slog.Logger) (again bool, err error) {
+	wanted, release, err := n.Control.Rest()
+	if err != nil {
+		return false, err
+	}
+	logger.Warn("the node is stopped until rabbitmqctl start_app is called")
+	tell("READY=1\nSTATUS=stopped by rabbitmqctl stop_app")
+	select {
+	case <-wanted:
+		again = true
+	case <-signals:
+	}
+	err = release()
+	return again && err == nil, err
+}
+
+// awaitStop announces the node once it serves. It returns when the node has to stop.
+func awaitStop(n *node.Node, signals <-chan os.Signal) stopCause {
 	up, ends := context.WithCancel(context.Background())
 	defer ends()
 	go herald(up, n)
@@ -120,15 +158,18 @@ func awaitStop(n *node.Node, signals <-chan os.Signal) (rejoining bool) {
 		case <-started:
 			fmt.Println("ready:", n.Describe())
 		case <-signals:
-			return false
+			return signalled
 		case <-n.Rejoining():
-			return true
+			return rejoining
+		case <-n.Control.Suspending():
+			return suspended
 		}
 	}
 }
 
-// stopToRejoin stops a node completely. If that fails the process ends, and its next start rejoins.
-func stopToRejoin(n *node.Node) error {
+// stopCompletely stops a node so that this process can start another. If that fails the process
+// ends, and its next start resumes a rejoin.
+func stopCompletely(n *node.Node) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	return n.Stop(ctx)
@@ -188,6 +229,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	n, err := node.Start(ctx, withFaults(node.Options{
 		Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
 		DrillChild: drillChild, Opened: func() { unkept = keepCrashes(fs, cfg.Data, logger) },
+		MemoryLimitChanged: raiseMemoryLimit,
 	}))
 	if err == nil && unkept != nil { // otherwise err reports the directory's fault
 		logger.Warn("cannot create crash.txt; a crash will be reported on standard error only", "error", unkept)

@@ -78,6 +78,7 @@ type Options struct {
 	Pairing     Pairing
 	Drills      Drills
 	Encryption  Encryption
+	Node        Node
 	Messages    Messages
 	Definitions Definitions
 	Bridges     Bridges
@@ -175,7 +176,8 @@ func (h *Handler) openRoutes() router {
 
 func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
-		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(), h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes())
+		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(), h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
+		h.nodeRoutes())
 }
 
 // stateRoutes show what there is, and change the cluster.

@@ -35,6 +35,8 @@ var told = map[string]string{
 	"/api/encryption":                   "each member's encrypted and plain bytes, and its keys' ids",
 	"/api/encryption/rewrite":           "starts the rewrite of outdated files on every member",
 	"/api/upgrade/finish":               "finalizes the upgrade",
+	"/api/node/alarm-limits":            "`{\"memory_high\",\"disk_free_min\"}`, each `{\"bytes\"}` or `{\"share_of_memory\"}`: this node's limits until its next start",
+	"/api/node/stop":                    "`rabbitmqctl stop_app`; only on the data directory's socket",
 	"/api/sessions":                     "named sessions",
 	"/api/sessions/{vhost}":             "a vhost's named sessions",
 	"/api/sessions/{vhost}/{id}":        "one session; `DELETE` ends it",

@@ -83,6 +83,8 @@ func TestTagsSayWhatACallerMayDo(t *testing.T) {
 		{"POST", "/api/upgrade/finish", nil},
 		{"GET", "/api/encryption", []string{api.TagMonitoring}},
 		{"POST", "/api/encryption/rewrite", nil},
+		{"PUT", "/api/node/alarm-limits", nil},
+		{"POST", "/api/node/stop", nil},
 		{"GET", "/api/users", nil},
 		{"GET", "/api/permissions", nil},
 		{"DELETE", "/api/users/idle", nil},

@@ -1,6 +1,7 @@
 package alarm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -62,12 +63,15 @@ type Floor struct {
 
 // Limits say when there is an alarm.
 type Limits struct {
-	MemoryHigh float64 // the share of MemoryTotal that may be used; 0 is no limit
-	DiskFree   []Floor // the lowest counts; none is no limit
+	MemoryHigh  float64 // the share of MemoryTotal that may be used; 0 is no limit
+	MemoryFixed uint64  // bytes; unless it is 0, it replaces MemoryHigh
+	DiskFree    []Floor // the lowest counts; none is no limit
 }
 
 // MemoryBytes is how much memory may be used, 0 for no limit.
-func (l Limits) MemoryBytes(r Reading) uint64 { return uint64(l.MemoryHigh * float64(r.MemoryTotal)) }
+func (l Limits) MemoryBytes(r Reading) uint64 {
+	return cmp.Or(l.MemoryFixed, uint64(l.MemoryHigh*float64(r.MemoryTotal)))
+}
 
 // DiskBytes is how much of the disk has to be free, 0 for no limit.
 func (l Limits) DiskBytes(r Reading) uint64 {

@@ -134,8 +134,9 @@ func (c *call) identify() error {
 	switch {
 	case err == nil:
 		c.node = api.NodeName(cluster.Node)
-	case hasStatus(err, http.StatusServiceUnavailable): // it is joining, or loading a snapshot
+	case hasStatus(err, http.StatusServiceUnavailable): // it is joining, loading a snapshot, or stopped
 		c.node, cluster.Reason = api.NodePrefix+"localhost", err.Error()
+		_ = c.get(api.StopPath, &c.node) // only a stopped node tells its name
 	case hasStatus(err, http.StatusUnauthorized) || hasStatus(err, http.StatusForbidden):
 		return fmt.Errorf("%w: set %s to an administrator's USER:PASSWORD", err, userVariable)
 	default:

@@ -92,6 +92,11 @@ func (c *call) await(condition, alive func() error) error {
 func awaitStartup(c *call) error {
 	grace, cancel := context.WithTimeout(context.Background(), readyWait)
 	defer cancel()
+	return c.awaitReady(grace)
+}
+
+// awaitReady waits until the node is ready. Once grace has ended, the node must at least respond.
+func (c *call) awaitReady(grace context.Context) error {
 	return c.await(c.identify, func() error {
 		if grace.Err() == nil {
 			return nil

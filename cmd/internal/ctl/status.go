@@ -104,18 +104,18 @@ func section(title string, lines ...string) string {
 	return title + "\n\n" + cmp.Or(strings.Join(lines, "\n"), "(none)")
 }
 
-var units = map[string]float64{
+var sizeUnits = map[string]float64{
 	"bytes": 1, "kb": 1e3, "kilobytes": 1e3, "mb": 1e6, "megabytes": 1e6, "gb": 1e9, "gigabytes": 1e9, "tb": 1e12, "terabytes": 1e12,
 	"kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40,
 }
 
 func status(c *call) error {
 	unit := strings.ToLower(c.flag("unit", "gb"))
-	if units[unit] == 0 {
-		return c.misuse("--unit must be one of " + strings.Join(keys(units), ", "))
+	if sizeUnits[unit] == 0 {
+		return c.misuse("--unit must be one of " + strings.Join(keys(sizeUnits), ", "))
 	}
 	size := func(n int64) string {
-		return strconv.FormatFloat(math.Round(float64(n)/units[unit]*1e4)/1e4, 'f', -1, 64) + " " + unit
+		return strconv.FormatFloat(math.Round(float64(n)/sizeUnits[unit]*1e4)/1e4, 'f', -1, 64) + " " + unit
 	}
 	var vhosts []api.Name
 	s, err := c.survey()

@@ -36,7 +36,7 @@ func (n *Node) serveAdmin() error {
 	page := admin.New(admin.Options{
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
 		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
-		Bearer: n.logins.Bearer, Explain: n.logins.Explain, SignIn: n.signIn, Pairing: n.pairing, Drills: n.drills, Encryption: m,
+		Bearer: n.logins.Bearer, Explain: n.logins.Explain, SignIn: n.signIn, Pairing: n.pairing, Drills: n.drills, Encryption: m, Node: n.Control,
 		Rejoins: n.rejoin, Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())

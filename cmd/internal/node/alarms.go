@@ -1,10 +1,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,9 +31,26 @@ type alarms struct {
 	events *events.Hub // may be nil
 	log    *slog.Logger
 	gauges alarm.Gauges
-	limits alarm.Limits
 	now    atomic.Uint32 // alarm.Alarms
-	told   time.Time     // when they were last proposed to the system group
+
+	configured alarm.Limits
+	changed    atomic.Pointer[alarm.Limits] // replaces configured, unless it is nil
+
+	mu   sync.Mutex // held during an evaluation
+	told time.Time  // when the alarms were last proposed to the system group
+}
+
+func (a *alarms) limits() alarm.Limits { return *cmp.Or(a.changed.Load(), &a.configured) }
+
+// change edits the limits, puts them into force, and returns them.
+func (a *alarms) change(edit func(*alarm.Limits)) alarm.Limits {
+	a.mu.Lock()
+	limits := a.limits()
+	edit(&limits)
+	a.changed.Store(&limits)
+	a.mu.Unlock()
+	a.evaluate()
+	return limits
 }
 
 func (a *alarms) own() alarm.Alarms { return alarm.Alarms(a.now.Load()) }
@@ -52,15 +71,17 @@ func (a *alarms) Run(ctx context.Context) {
 }
 
 func (a *alarms) evaluate() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	r := a.gauges()
 	r.DiskFull, _ = a.groups.Node().ReadOnly()
 	before := a.own()
-	own := a.limits.Evaluate(before, r)
+	own := a.limits().Evaluate(before, r)
 	if own != before {
 		a.now.Store(uint32(own))
 		a.events.Alarms(before.Names(), own.Names())
 		a.log.Warn("this node's alarms have changed", "alarms", own.Names(), "before", before.Names(), "memory_used", r.MemoryUsed,
-			"memory_limit", a.limits.MemoryBytes(r), "disk_free", r.DiskFree, "disk_free_limit", a.limits.DiskBytes(r))
+			"memory_limit", a.limits().MemoryBytes(r), "disk_free", r.DiskFree, "disk_free_limit", a.limits().DiskBytes(r))
 	}
 	var nodes []core.NodeInfo
 	a.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
@@ -118,7 +139,7 @@ func (a *alarms) metrics() telemetry.Alarms {
 	r, own := a.gauges(), a.own()
 	return telemetry.Alarms{
 		Memory: own&alarm.Memory != 0, Disk: own&alarm.Disk != 0, PublishersWait: a.flow.All() != "",
-		MemoryLimitBytes: a.limits.MemoryBytes(r), DiskLimitBytes: a.limits.DiskBytes(r),
+		MemoryLimitBytes: a.limits().MemoryBytes(r), DiskLimitBytes: a.limits().DiskBytes(r),
 	}
 }
 
@@ -129,7 +150,7 @@ func (a *alarms) roomForSeed() error {
 	for _, g := range a.groups.Locals() {
 		limit += g.State.Files().Bytes()
 	}
-	minimum := a.limits.DiskBytes(r)
+	minimum := a.limits().DiskBytes(r)
 	if limit == 0 || r.DiskTotal == 0 || r.DiskFree >= limit+minimum {
 		return nil
 	}

@@ -32,7 +32,7 @@ func (a *alarms) spareBytes() int64 {
 	if r.DiskTotal == 0 {
 		return math.MaxInt64
 	}
-	return int64(r.DiskFree) - int64(a.limits.DiskBytes(r))
+	return int64(r.DiskFree) - int64(a.limits().DiskBytes(r))
 }
 
 // witnessCheck returns a drill's test of the witness, or nil without a witness.

@@ -60,6 +60,8 @@ type Options struct {
 	Opened func()
 	// Gauges measure memory and disk; nil measures the host.
 	Gauges alarm.Gauges
+	// MemoryLimitChanged is called when an administrator sets the memory alarm's limit. May be nil.
+	MemoryLimitChanged func(bytes uint64)
 	// Fatal ends the process, for example after a failed fsync.
 	Fatal func(error)
 	// Newer adds to the feature level that the node supports. Tests use it to simulate a newer
@@ -86,6 +88,8 @@ func (o *Options) program() datadir.Program {
 
 // Node is a running node.
 type Node struct {
+	Control *Control
+
 	o       Options
 	cfg     config.Config
 	log     *slog.Logger
@@ -180,6 +184,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 	}
 	n.log = panics.Recording(reached.Recording(n.newReports(o.Logger)))
 	n.o.Logger, n.metrics = n.log, telemetry.NewMetrics(n.log)
+	n.Control = &Control{n: n, suspending: make(chan struct{})}
 	n.metrics.WatchReports(n.reports.Counts)
 	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
 	return n

@@ -24,7 +24,7 @@ type tasks struct {
 func (n *Node) newTasks() {
 	set, log := n.groups, n.log
 	n.tasks = tasks{
-		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, limits: n.cfg.Alarms(), events: n.reports.Hub},
+		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, configured: n.cfg.Alarms(), events: n.reports.Hub},
 		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
 		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
 		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},

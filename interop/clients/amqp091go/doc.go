@@ -1,8 +1,8 @@
 // Package amqp091go tests the broker with the Go client library: the library's own integration
 // tests, RabbitMQ's tutorials, and behaviour that applications rely on.
 //
-// Guarantees: each test runs against the built broker over real sockets. One of the library's tests
-// must fail if, and only if, shipped.go lists it.
+// Guarantees: each test runs against the built broker over real sockets. All of the library's tests
+// must pass.
 //
 // Not guaranteed: how other libraries react to the same replies.
 //

@@ -3,7 +3,6 @@
 package amqp091go
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/interop/harness"
@@ -14,11 +13,5 @@ func TestShippedIntegrationTestsOfTwoYearsAgoPass(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	dir := programs.GoModule(t, module+"@v1.10.0")
 	replace(t, dir, "integration_test.go", "j < 10000;", "j < 500;") // the newest release runs it in full
-	names := slices.DeleteFunc(testNames(t, dir, 60, "connection_test.go", "integration_test.go"), func(name string) bool { return needs[name] != "" })
-	for name, v := range runShipped(t, buildShipped(t, dir), node, chunks(names)) {
-		if v.action != "pass" {
-			t.Errorf("%s: %s\n%s", name, v.action, v.output)
-		}
-	}
-	t.Logf("ran %d shipped tests", len(names))
+	passShipped(t, dir, node, testNames(t, dir, 60, "connection_test.go", "integration_test.go"))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -32,41 +33,30 @@ var alone = []string{"TestChannelCounterShouldNotPanicIssue136"}
 // verdict is what a shipped test came to: pass, fail, skip, or none when its process ended before.
 type verdict struct{ action, output string }
 
-func TestShippedIntegrationTestsPassButForThoseThatAreListed(t *testing.T) {
+// alarming names the shipped test that raises a memory alarm with rabbitmqctl. It runs last.
+const alarming = "TestConnection_Close_WhenMemoryAlarmIsActive"
+
+func TestShippedIntegrationTestsPass(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	dir := copyModule(t, node)
-	names := testNames(t, dir, 90, shippedFiles...)
-	verdicts := runShipped(t, buildShipped(t, dir), node, chunks(names))
-	passed := 0
-	for _, name := range names {
-		v, reason := verdicts[name], needs[name]
-		switch {
-		case reason == "" && v.action != "pass":
-			t.Errorf("%s: %s\n%s", name, v.action, v.output)
-		case reason != "" && v.action == "pass":
-			t.Errorf("%s passes: take it off the list in shipped.go and README.md (it was said to need %s)", name, reason)
-		case v.action == "pass":
-			passed++
-		}
-	}
-	t.Logf("%d of %d shipped tests pass, %d are listed", passed, len(names), len(needs))
-	for name := range needs {
-		if !slices.Contains(names, name) {
-			t.Errorf("%s is listed and is not in the module", name)
-		}
-	}
+	passShipped(t, dir, node, testNames(t, dir, 90, shippedFiles...))
 }
 
-func TestReadmeNamesEveryListedTest(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
+// passShipped runs the named tests of the module in dir, which must all pass.
+func passShipped(t *testing.T, dir string, node *harness.Node, names []string) {
+	t.Helper()
+	binary := buildShipped(t, dir)
+	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "rabbitmqctl")); err != nil {
 		t.Fatal(err)
 	}
-	for name := range needs {
-		if !bytes.Contains(readme, []byte("`"+name+"`")) {
-			t.Errorf("README.md does not name %s", name)
+	verdicts := runShipped(t, binary, node, chunks(slices.DeleteFunc(names, func(name string) bool { return name == alarming })))
+	maps.Copy(verdicts, runShipped(t, binary, node, [][]string{{alarming}}))
+	for name, v := range verdicts {
+		if v.action != "pass" {
+			t.Errorf("%s: %s\n%s", name, v.action, v.output)
 		}
 	}
+	t.Logf("ran %d shipped tests", len(verdicts))
 }
 
 // copyModule copies the client's module and patches the port of the HTTP API.
@@ -132,12 +122,12 @@ func testNames(t *testing.T, dir string, countMin int, files ...string) []string
 	return names
 }
 
-// chunks splits the tests into groups, each for a process: slow and listed ones alone, the others by eights.
+// chunks splits the tests into groups, each for a process: slow ones alone, the others by eights.
 func chunks(names []string) [][]string {
 	var single, rest [][]string
 	var open []string
 	for _, name := range names {
-		if needs[name] != "" || slices.Contains(alone, name) {
+		if slices.Contains(alone, name) {
 			single = append(single, []string{name})
 			continue
 		}
@@ -145,7 +135,10 @@ func chunks(names []string) [][]string {
 			rest, open = append(rest, open), nil
 		}
 	}
-	return append(append(single, rest...), open)
+	if len(open) > 0 {
+		rest = append(rest, open)
+	}
+	return append(single, rest...)
 }
 
 // runShipped runs the groups, several at a time: most of them wait more than they work.
@@ -163,7 +156,7 @@ func runShipped(t *testing.T, binary string, node *harness.Node, groups [][]stri
 			defer func() { <-turns }()
 			cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.run", "^("+strings.Join(group, "|")+")$", "-test.timeout", "8m")
 			cmd.Dir = filepath.Dir(binary)
-			cmd.Env = append(os.Environ(), "AMQP_URL="+node.URL())
+			cmd.Env = append(os.Environ(), "AMQP_URL="+node.URL(), "UNDERSTUDY_DATA="+node.Data, "RABBITMQ_RABBITMQCTL_PATH="+filepath.Join(cmd.Dir, "rabbitmqctl"))
 			out, _ := cmd.CombinedOutput() // the verdicts are in the output
 			mu.Lock()
 			defer mu.Unlock()

@@ -201,4 +201,25 @@ rabbitmqctl list_queues -t soon
 rabbitmqctl -n other delete_user ann
 rabbitmqctl --dry-run delete_user ann
 rabbitmqctl list_users -s
+
+rabbitmqctl set_vm_memory_high_watermark 0
+eventually '! rabbitmq-diagnostics check_local_alarms'
+rabbitmqctl set_vm_memory_high_watermark absolute 64GB
+eventually 'rabbitmq-diagnostics check_local_alarms'
+rabbitmqctl set_vm_memory_high_watermark 1.5
+rabbitmqctl set_vm_memory_high_watermark absolute
+rabbitmqctl set_vm_memory_high_watermark absolute lots
+rabbitmqctl set_vm_memory_high_watermark 0.5 0.6
+rabbitmqctl set_disk_free_limit 1000000GB
+eventually '! rabbitmq-diagnostics check_local_alarms'
+rabbitmqctl set_disk_free_limit mem_relative 0.0
+eventually 'rabbitmq-diagnostics check_local_alarms'
+rabbitmqctl set_disk_free_limit much
+rabbitmqctl stop_app
+rabbitmqctl stop_app
+rabbitmq-diagnostics -q ping
+rabbitmq-diagnostics check_running
+rabbitmq-diagnostics is_running
+rabbitmqctl -n "$NODE" start_app
+rabbitmqctl start_app
 END

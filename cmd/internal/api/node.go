@@ -1,0 +1,22 @@
+package api
+
+// Paths that only the data directory's socket serves.
+const (
+	// StopPath stops the node but not its process, on POST. While the node is stopped, GET returns
+	// its name, and every other path 503.
+	StopPath = "/api/node/stop"
+	// StartPath starts a stopped node, on POST.
+	StartPath = "/api/node/start"
+)
+
+// AlarmLimits changes when a node blocks publishers. An omitted limit stays as it is.
+type AlarmLimits struct {
+	MemoryHigh  *Amount `json:"memory_high,omitempty"`   // 0 blocks the node's publishers
+	DiskFreeMin *Amount `json:"disk_free_min,omitempty"` // 0 is no limit
+}
+
+// Amount is a size, given by exactly one of its fields.
+type Amount struct {
+	Bytes         *uint64  `json:"bytes,omitempty"`
+	ShareOfMemory *float64 `json:"share_of_memory,omitempty"` // of the host's or cgroup's
+}
