@@ -172,6 +172,7 @@ type Stats struct{ Attached atomic.Uint64 }
 
 type group struct {
 	node      uint64
+	log       *slog.Logger
 	submitter Submitter
 	contents  Contents
 	published func(string, *Event)
@@ -217,7 +218,7 @@ func New(o Options) *Broker {
 	}
 	for id, s := range o.Submit {
 		b.groups[id] = &group{
-			node: o.Node, submitter: s, contents: o.Contents[id], published: o.Published, withheld: o.Withheld, reason: "node is starting",
+			node: o.Node, submitter: s, contents: o.Contents[id], published: o.Published, withheld: o.Withheld, log: o.Logger, reason: "node is starting",
 			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{}, closing: map[uint64]chan *Error{},
 			read: func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
 		}
@@ -245,6 +246,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		return nil, err
 	}
 	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level, reports: b.reports}
+	s.links = a.Client != nil && a.Client.Links
 	if a.Lease != nil {
 		if err := b.useLease(ctx, s, a.Lease); err != nil {
 			return nil, err

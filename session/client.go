@@ -10,6 +10,9 @@ import (
 // Client has the machine know a session's Attach.ClientID, where the feature level allows it
 // (Grant.Identified). A taken id is refused with core.CodePreconditionFailed.
 type Client struct {
+	// Links means that each consumer has its own channel, and that the endpoint closes a channel
+	// after a refusal. A revoked read permission then ends only those channels.
+	Links  bool
 	Sole   bool   // no other connection to the vhost may have the id
 	Parent uint64 // of an Attach.Part: the session of its connection
 }

@@ -13,7 +13,7 @@
 // on a majority's disks and applied. No event of an attachment follows Detached. Every command is
 // checked against the user's permissions. A refusal closes the channel at the command's position in
 // the log, so commands pipelined after it have no effect. After Reauthorize, no session remains
-// that the registry does not allow.
+// that the registry does not allow, and each revoked consumer's endpoint has a refusal.
 //
 // Not guaranteed: that a command is applied. If the node loses its registration, the endpoint is
 // closed instead.

@@ -3,6 +3,8 @@ package session
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -175,6 +177,30 @@ func TestARevokedSessionIsClosedAndHearsNothingMore(t *testing.T) {
 		if len(e.events) != 0 || e.closed != nil {
 			t.Errorf("%s: after the close: %+v, closed again %v", name, e.events, e.closed)
 		}
+	}
+}
+
+func TestARevokedLinkEndsAloneUnlessItsChannelStaysOpen(t *testing.T) {
+	for _, closes := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			s, _, b, e := guarded(t, core.PermissionInfo{Read: ".*"})
+			s.links = true
+			s.Do(&entry.Consume{Ref: entry.Ref{Channel: 1}, Queue: "q", Tag: "t"})
+			s.Do(&entry.Consume{Ref: entry.Ref{Channel: 2}, Queue: "other", Tag: "t"})
+			allow(b, 2, &core.PermissionInfo{Read: "^other$"})
+			b.Reauthorize()
+			if len(e.events) != 1 || e.events[0].Kind != core.EffectRefused || e.events[0].Channel != 1 || e.closed != nil {
+				t.Fatalf("events %+v, closed %v: want a refusal on channel 1 only", e.events, e.closed)
+			}
+			if closes {
+				s.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: 1}})
+			}
+			time.Sleep(linkGrace)
+			synctest.Wait()
+			if (e.closed == nil) != closes {
+				t.Errorf("channel closed: %v; session closed with %v", closes, e.closed)
+			}
+		})
 	}
 }
 

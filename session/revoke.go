@@ -3,9 +3,11 @@ package session
 import (
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -45,22 +47,34 @@ func (r *reading) removeAll(channel uint16) {
 	delete(r.queues, channel)
 }
 
-// refused answers the text for a queue that may not be read any more, "" if all may.
-func (r *reading) refused(a *auth.Access) string {
+// refused returns a refusal for each channel with a consumer that may no longer read its queue.
+func (r *reading) refused(a *auth.Access) (refusals []Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, consumers := range r.queues {
+	for channel, consumers := range r.queues {
 		for _, queue := range consumers {
 			if text := a.StillReads(queue); text != "" {
-				return text
+				refusals = append(refusals, Event{Kind: core.EffectRefused, Channel: channel, Code: core.CodeAccessRefused, Text: text})
+				break
 			}
 		}
 	}
-	return ""
+	return refusals
 }
 
-// outlawed answers why a session may not go on, nil if it may.
+// outlawed returns why a session may not go on, or nil.
 func (s *Session) outlawed() *Error {
+	if why := s.excluded(); why != nil || s.access == nil {
+		return why
+	}
+	if refusals := s.reading.refused(s.access); refusals != nil {
+		return &Error{Code: core.CodeAccessRefused, Text: refusals[0].Text}
+	}
+	return nil
+}
+
+// excluded returns why the session's user may no longer be in its vhost, or nil.
+func (s *Session) excluded() *Error {
 	if s.access == nil {
 		return nil
 	}
@@ -78,9 +92,6 @@ func (s *Session) outlawed() *Error {
 	case auth.Outside:
 		return &Error{Code: core.CodeAccessRefused, Text: noEntry(s.user, s.vhost)}
 	}
-	if text := s.reading.refused(s.access); text != "" {
-		return &Error{Code: core.CodeAccessRefused, Text: text}
-	}
 	return nil
 }
 
@@ -91,7 +102,7 @@ func noEntry(user, vhost string) string {
 
 // Reauthorize closes the sessions that the registry does not allow any more: the client is told why, no event reaches it
 // from now on, and the session leaves the machine without waiting for the client. To be called when the registry has
-// changed.
+// changed. With Client.Links, a consumer that may no longer read ends alone.
 func (b *Broker) Reauthorize() {
 	for _, g := range b.groups {
 		g.reauthorize()
@@ -106,8 +117,34 @@ func (g *group) reauthorize() {
 	}
 }
 
-// reauthorizeSession closes a session if it may not go on. The caller holds g.mu.
+// linkGrace is the time that an endpoint has to close the channels of revoked consumers. A client
+// that does not read its socket can delay that, and then loses its connection.
+const linkGrace = 5 * time.Second
+
+// reauthorizeSession ends the parts of a session that may not go on. The caller holds g.mu, so no
+// channel's number is reused before its refusal is queued.
 func (g *group) reauthorizeSession(s *Session) {
+	if !s.links || s.cut || s.access == nil || s.excluded() != nil {
+		g.closeIfOutlawed(s)
+		return
+	}
+	refusals := s.reading.refused(s.access)
+	if refusals == nil {
+		return
+	}
+	s.endpoint.Events(refusals)
+	time.AfterFunc(linkGrace, func() {
+		defer panics.Recover(g.log, panics.Connection, nil)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.sessions[s.id] == s {
+			g.closeIfOutlawed(s)
+		}
+	})
+}
+
+// closeIfOutlawed closes a session if it may not go on. The caller holds g.mu.
+func (g *group) closeIfOutlawed(s *Session) {
 	if s.cut {
 		return
 	}

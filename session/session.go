@@ -59,6 +59,7 @@ type Session struct {
 	access     *auth.Access // nil allows everything
 	external   *external    // nil for a local user
 	reading    reading
+	links      bool // Client.Links
 	share      share
 	reports    Reports // may be nil
 	denied     func(user, vhost, text string)

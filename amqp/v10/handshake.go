@@ -109,7 +109,7 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	r.shared.FrameMax.Store(min(x.MaxFrameSize, frameMax))
 	properties := convert.Table(x.Properties)
 	about := endpoint.Info{Title: x.ContainerID, Container: x.ContainerID, Properties: message.AppendTable(nil, session.Presentable(properties)), ChannelMax: min(x.ChannelMax, channelMax)}
-	client := &session.Client{Sole: slices.Contains(x.DesiredCapabilities, soleConnection)}
+	client := &session.Client{Links: true, Sole: slices.Contains(x.DesiredCapabilities, soleConnection)}
 	s, f := r.attachConnection(session.Attach{Vhost: r.vhost, User: r.user, Properties: properties, ClientID: x.ContainerID, Client: client, Level: feature}, about)
 	if f != nil {
 		return f

@@ -48,7 +48,7 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 		return refuse(invalidField, "a request needs a message-id")
 	}
 	var badToken error
-	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look, SetToken: func(token string) { badToken = r.world.Refresh(token) }}
+	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look, SetToken: func(token string) { badToken = r.refresh(token) }}
 	in.Path, _ = textOf(path)
 	in.Method, _ = textOf(method)
 	q := &request{link: l.link, to: to.link}
@@ -64,6 +64,22 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 		r.step(q, step)
 	} else {
 		r.out.Notify(responseNotice{q, response})
+	}
+	return nil
+}
+
+// refresh replaces the connection's secret. As in RabbitMQ, senders that have lost their permission
+// end now, and not only at their next message.
+func (r *receiver) refresh(token string) error {
+	if err := r.world.Refresh(token); err != nil {
+		return err
+	}
+	for _, l := range r.attached.byChannel {
+		if l.publisher {
+			if f := r.mayPublish(&l.at); f != nil {
+				r.refuseLink(l.session, l, f)
+			}
+		}
 	}
 	return nil
 }

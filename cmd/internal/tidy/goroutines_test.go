@@ -33,7 +33,7 @@ var unguarded = map[string]string{
 	"replication.arm":                 "the timer sets flags and wakes the group",
 	"session.attached":                "it only submits a command that is encoded already",
 	"session.leave":                   "it only submits a command that is encoded already",
-	"session.reauthorizeSession":      "it only submits a command that is encoded already",
+	"session.closeIfOutlawed":         "it only submits a command that is encoded already",
 	"replication.env":                 "the timers only wake a group",
 }
 
