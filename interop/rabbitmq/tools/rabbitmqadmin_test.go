@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // commands are what rabbitmqadmin is told, and what it has to print somewhere.
@@ -78,8 +80,8 @@ var reading = regexp.MustCompile(`(^|-.* )(list|show|export) `)
 // seconds behind what was done.
 func untilItPrints(want string, again bool, run func() string) string {
 	out := run()
-	for end := time.Now().Add(20 * time.Second); again && !strings.Contains(out, want) && time.Now().Before(end); out = run() {
-		time.Sleep(200 * time.Millisecond)
+	for end := time.Now().Add(harness.Patience); again && !strings.Contains(out, want) && time.Now().Before(end); out = run() {
+		time.Sleep(time.Second)
 	}
 	return out
 }

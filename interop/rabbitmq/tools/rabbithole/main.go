@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 	"time"
 
 	rabbithole "github.com/michaelklishin/rabbit-hole/v2"
@@ -29,7 +30,7 @@ func main() {
 	}
 	c.SetTimeout(20 * time.Second)
 	r := &run{Client: c}
-	for _, step := range []func(){r.cluster, r.vhosts, r.users, r.exchangesAndQueues, r.policies, r.limits, r.clients, r.health, r.definitions, r.leave} {
+	for _, step := range []func(){r.cluster, r.vhosts, r.users, r.exchangesAndQueues, r.policies, r.limits, r.clients, r.health, r.olderHealth, r.definitions, r.leave} {
 		step()
 	}
 	if r.faults > 0 {
@@ -193,16 +194,24 @@ func (r *run) health() {
 	r.want(err == nil && vhosts.Ok(), "virtual hosts", vhosts, err)
 	critical, err := r.HealthCheckNodeIsQuorumCritical()
 	r.want(err == nil && critical.Ok(), "quorum critical", critical, err)
-	mirror, err := r.HealthCheckNodeIsMirrorSyncCritical()
-	r.want(err == nil && mirror.Ok(), "mirror sync critical", mirror, err)
 	certificates, err := r.HealthCheckCertificateExpiration(1, rabbithole.DAYS)
 	r.want(err == nil && certificates.Ok(), "certificates", certificates, err)
 	amqp, err := r.HealthCheckProtocolListener(rabbithole.AMQP091)
 	r.want(err == nil && amqp.Ok(), "AMQP listener", amqp, err)
-	mqtt, err := r.HealthCheckProtocolListener(rabbithole.MQTT)
-	r.want(err == nil && !mqtt.Ok() && mqtt.Missing == "mqtt" && len(mqtt.Protocols) > 0, "no MQTT listener", mqtt, err)
 	port, err := r.HealthCheckPortListener(1)
 	r.want(err == nil && !port.Ok() && port.Missing == 1 && len(port.Ports) > 0, "no listener on port 1", port, err)
+}
+
+// olderHealth has the checks that this version of rabbit-hole cannot make on RabbitMQ 4.2, which
+// lacks the first and has changed the response to the second. Understudy still serves both.
+func (r *run) olderHealth() {
+	if o, err := r.Overview(); err == nil && !strings.HasPrefix(o.Node, "understudy@") {
+		return
+	}
+	mirror, err := r.HealthCheckNodeIsMirrorSyncCritical()
+	r.want(err == nil && mirror.Ok(), "mirror sync critical", mirror, err)
+	mqtt, err := r.HealthCheckProtocolListener(rabbithole.MQTT)
+	r.want(err == nil && !mqtt.Ok() && mqtt.Missing == "mqtt" && len(mqtt.Protocols) > 0, "no MQTT listener", mqtt, err)
 }
 
 func (r *run) definitions() {
