@@ -16,7 +16,7 @@ import (
 )
 
 // rabbitMQBoot is how long RabbitMQ may take to start on a busy machine.
-const rabbitMQBoot = 2 * time.Minute
+const rabbitMQBoot = 10 * time.Minute
 
 // RabbitMQ is a node of the RabbitMQ that is installed, in folders and on ports of its own. It ends with the test.
 type RabbitMQ struct {
@@ -125,9 +125,8 @@ func (r *RabbitMQ) Start() {
 		if n := strings.Count(string(text), `"os_pid"`); err == nil && n > 0 && n == strings.Count(string(text), `"name"`) {
 			return
 		}
-		if time.Now().After(end) {
-			text, _ := os.ReadFile(log.Name())
-			t.Fatalf("RabbitMQ has not started in %v:\n%s", rabbitMQBoot, text)
+		if out, _ := os.ReadFile(log.Name()); time.Now().After(end) || strings.Contains(string(out), "BOOT FAILED") {
+			t.Fatalf("RabbitMQ has failed, or has not started in %v:\n%s", rabbitMQBoot, out)
 		}
 	}
 }

@@ -32,6 +32,11 @@ converse admin:secret
 administer
 dpkg -L understudy | grep -v ^/usr/lib/understudy/ >/tmp/files
 unsaid rabbitmq /tmp/files # none can conflict with rabbitmq-server
+[ "$(readlink -f "$(command -v rabbitmqctl)")" != /usr/bin/understudy ]
+
+# The manual's command for after a migration takes precedence over rabbitmq-server's /usr/sbin.
+ln -s /usr/lib/understudy/bin/* /usr/local/bin
+PATH=/usr/local/sbin:/usr/local/bin:$PATH rabbitmqctl list_users | grep '^admin'
 
 # The admin port is this machine's, and the password's file is as the package says.
 grep -q '^admin: 127.0.0.1:15672' /etc/understudy/understudy.yaml
