@@ -49,6 +49,7 @@ var httpDeclarations = []declaration{
 	{"HTTP status", `^(GET /definitions/missing|PUT /(permissions|topic-permissions|user-limits)/)`, `^404$`, `^400$`, false},
 	{"HTTP status", `^GET /(exchanges|queues)/\S+/bindings`, `^404$`, `^200 json \[(\{[^}]*\}[^}]*"source":""[^}]*\})?\]$`, false},
 	{"HTTP status", `^DELETE /exchanges/.vhost./amq.default`, `^404$`, `^401$`, false},
+	{"HTTP status", `^POST /auth/hash_password/`, `^200 json \{"ok":"string"\}$`, `^405$`, false},
 	{"HTTP status", `^DELETE /topic-permissions/`, `^204$`, `^404$`, false},
 	{"HTTP status", `^PUT /topic-permissions/\S+ as`, `^201$`, `^204$`, false},
 

@@ -34,7 +34,7 @@ var readings = routesOf(`
 	GET /health/checks/quorum-queues-without-elected-leaders/all-vhosts /health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}
 	GET /health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/q /health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/q
 	PUT /feature-flags/quorum_queue/enable /feature-flags/khepri_db/enable /feature-flags/nothing/enable
-	POST /rebalance/queues`)
+	POST /rebalance/queues /auth/hash_password/x`)
 
 // playFields compares the fields of responses and their types. Consecutive seeds take consecutive
 // routes.
