@@ -13,7 +13,7 @@ import (
 var guardedDirs = []string{
 	"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
 	"replication", "replication/transport", "cmd/internal/admin", "cmd/internal/audit", "cmd/internal/management",
-	"cmd/internal/bridge", "cmd/internal/failover/driver", "cmd/internal/witness", "cmd/internal/node", "cmd/internal/rejoin", "cmd/internal/standby", "cmd/internal/telemetry", "cmd/internal/tracing",
+	"cmd/internal/bridge", "cmd/internal/identity/ldap", "cmd/internal/failover/driver", "cmd/internal/witness", "cmd/internal/node", "cmd/internal/rejoin", "cmd/internal/standby", "cmd/internal/telemetry", "cmd/internal/tracing",
 }
 
 // unguarded are the functions that may start goroutines without a guard, each with its reason.

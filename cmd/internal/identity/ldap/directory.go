@@ -45,7 +45,7 @@ type Directory struct {
 	flights singleflight.Group
 	wake    chan struct{}
 	life    context.Context // ends when Run returns
-	end     context.CancelFunc
+	stop    context.CancelFunc
 
 	mu      sync.Mutex
 	text    []byte
@@ -90,7 +90,7 @@ func New(host identity.Host, s Settings) (*Directory, error) {
 		}
 		d.servers.list = append(d.servers.list, at)
 	}
-	d.life, d.end = context.WithCancel(context.Background())
+	d.life, d.stop = context.WithCancel(context.Background())
 	return d, nil
 }
 

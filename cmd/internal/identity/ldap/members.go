@@ -194,7 +194,7 @@ func (d *Directory) reread(r *Rules, name string) (*member, error) {
 
 // Run implements identity.Backend: it keeps the rights of connected users current.
 func (d *Directory) Run(ctx context.Context) {
-	context.AfterFunc(ctx, d.end)
+	context.AfterFunc(ctx, d.stop)
 	var notifier sync.WaitGroup
 	defer notifier.Wait()
 	changed := make(chan struct{}, 1)
