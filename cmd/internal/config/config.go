@@ -228,7 +228,7 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LoadDefinitions, "load-definitions", c.LoadDefinitions, "file or directory of RabbitMQ definitions (JSON), imported at the first start and at each start after a change; at the first start its users replace --default-user")
 	f.BoolVar(&c.SkipRefused, "skip-refused", c.SkipRefused, "skip and log the invalid entries of --load-definitions, and import the rest")
 	f.StringVar(&c.BridgeHosts, "bridge-hosts", c.BridgeHosts, "hosts that shovels and federation may connect to, HOST,...: names, *.DOMAIN, addresses and networks such as 10.0.0.0/8 (default: any; link-local addresses are never allowed)")
-	f.StringVar(&c.LDAPServers, "ldap-servers", c.LDAPServers, "LDAP servers in the order in which to try them, ldaps://HOST[:PORT],...; ldap:// uses StartTLS, except on loopback without an --ldap-tls setting; the global parameter ldap has the rules")
+	f.StringVar(&c.LDAPServers, "ldap-servers", c.LDAPServers, "LDAP servers in the order in which to try them, ldaps://HOST[:PORT],...; ldap:// uses StartTLS, except on loopback without --ldap-tls-ca or --ldap-tls-cert; the global parameter ldap has the rules")
 	f.StringVar(&c.LDAPBindDN, "ldap-bind-dn", c.LDAPBindDN, "account that searches the directory for users and groups (default: anonymous)")
 	f.StringVar(&c.LDAPBindPasswordFile, "ldap-bind-password-file", c.LDAPBindPasswordFile, "file with the password of --ldap-bind-dn (reloaded when it changes)")
 	f.StringVar(&c.LDAPTLSCA, "ldap-tls-ca", c.LDAPTLSCA, "CA that verifies the LDAP servers (PEM; default: the system's CAs)")
