@@ -11,8 +11,6 @@ import (
 )
 
 // errRefresh is RabbitMQ's text.
-//
-//lint:ignore ST1005 clients show it
 var errRefresh = errors.New("New secret was refused by one of the backends")
 
 // Refresh checks the new secret of a connected AMQP client, and renews its lease. A local user has
