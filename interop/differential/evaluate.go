@@ -23,6 +23,7 @@ type Pair struct {
 	Ours, Theirs Broker
 	Patience     time.Duration // how long they may take to say the same
 	played       int
+	reset        func() error // empties both vhosts before a conversation; may be nil
 }
 
 // Result is what became of a conversation.
@@ -81,7 +82,11 @@ func (b both) each(do func(s *side) error) error {
 func (b both) same() bool { return maps.EqualFunc(b[0].said, b[1].said, slices.Equal) }
 
 func (p *Pair) play(next func(v view, done int) (move, bool)) (r Result, err error) {
-	p.played++
+	if p.played++; p.reset != nil {
+		if err := p.reset(); err != nil {
+			return r, err
+		}
+	}
 	var b both
 	for i, broker := range []Broker{p.Ours, p.Theirs} {
 		if b[i], err = newSide(broker, fmt.Sprintf(".%d", p.played)); err != nil {

@@ -3,9 +3,13 @@
 package differential
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -46,6 +50,9 @@ func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 			}
 		}
 		p := &Pair{Ours: Broker{URL: n.URL() + vhost}, Theirs: Broker{URL: rabbitURL + vhost}}
+		p.reset = func() error {
+			return errors.Join(deleteQueues(t.Context(), "http://"+n.Admin, vhost), deleteQueues(t.Context(), rabbit, vhost))
+		}
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < uint64(*runs) && failures.Load() < failuresShown; i = next.Add(1) - 1 {
 				r, err := confirmedWalk(t, p, *firstSeed+i)
@@ -79,6 +86,23 @@ func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 			t.Errorf("no walk has sent %s", c.method)
 		}
 	}
+}
+
+// deleteQueues empties a vhost. A walk leaves queues behind if it differs or declares them without
+// a reply, and their dead letters would reach the next walk through the built-in exchanges.
+func deleteQueues(ctx context.Context, admin, vhost string) error {
+	v := &visit{dialogue: &dialogue{target: target{admin: admin}, ctx: ctx}, user: "guest"}
+	return harness.Await(harness.Patience, func(context.Context) error {
+		r, err := v.send("GET /queues/"+vhost+"?disable_stats=true&columns=name", nil)
+		var queues []struct{ Name string }
+		if err := errors.Join(err, json.Unmarshal(r.body, &queues)); err != nil || len(queues) == 0 {
+			return err
+		}
+		for _, q := range queues { // an exclusive queue refuses, but soon ends with its connection
+			_, _ = v.send("DELETE /queues/"+vhost+"/"+url.PathEscape(q.Name), nil)
+		}
+		return fmt.Errorf("%s still has the queues %q", admin, queues)
+	})
 }
 
 // confirmedWalk plays the walk of a seed. A difference that it returns is confirmed and minimized.
