@@ -1,6 +1,8 @@
 package config
 
 import (
+	"fmt"
+
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
 )
@@ -8,9 +10,17 @@ import (
 // LDAP returns this node's settings for its directory.
 func (c Config) LDAP() ldap.Settings {
 	return ldap.Settings{
-		Servers: list(c.LDAPServers), BindDN: c.LDAPBindDN, PasswordFile: c.LDAPBindPasswordFile,
+		Servers: list(c.LDAPServers), BindDN: c.LDAPBindDN, Password: c.ldapPassword,
 		TLS: certs.Files{CA: c.LDAPTLSCA, Cert: c.LDAPTLSCert, Key: c.LDAPTLSKey},
 	}
+}
+
+func (c Config) ldapPassword() (string, error) {
+	password, err := passwordIn(c.LDAPBindPasswordFile)
+	if err != nil {
+		return "", fmt.Errorf("--ldap-bind-password-file: %w", err)
+	}
+	return password, nil
 }
 
 func (c Config) checkLDAP(f *Faults) {

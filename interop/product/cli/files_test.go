@@ -62,6 +62,7 @@ var fileSettings = map[string]string{
 	"tls-cert": "cert", "tls-key": "key", "tls-ca": "cert", "admin-tls-cert": "cert", "admin-tls-key": "key", "admin-ca": "cert",
 	"peer-tls-cert": "cert", "peer-tls-key": "key", "peer-tls-ca": "cert", "link-tls-cert": "cert", "link-tls-key": "key", "link-tls-ca": "cert",
 	"witness-token-file": "token", "witness-tls-cert": "cert", "witness-tls-key": "key", "witness-tls-ca": "cert",
+	"ldap-bind-password-file": "password", "ldap-tls-cert": "cert", "ldap-tls-key": "key", "ldap-tls-ca": "cert",
 }
 
 const password = "pä ss#1"
@@ -143,7 +144,8 @@ func settings(t *testing.T, files map[string]string, addresses []string) string 
 	for i, key := range []string{"admin", "link", "amqp", "amqps", "peer"} {
 		text += key + ": " + addresses[i] + "\n"
 	}
-	text += "witness: consul://" + addresses[1] + "/mq\n" // unused while failover is off
+	text += "witness: consul://" + addresses[1] + "/mq\n"                       // unused while failover is off
+	text += "ldap-servers: ldaps://" + addresses[1] + "\nldap-bind-dn: cn=mq\n" // unused without rules
 	for key, kind := range fileSettings {
 		text += key + ": " + files[kind] + "\n"
 	}

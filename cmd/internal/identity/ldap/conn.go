@@ -12,8 +12,6 @@ import (
 	"time"
 
 	goldap "github.com/go-ldap/ldap/v3"
-
-	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 const (
@@ -25,12 +23,12 @@ const (
 
 // dialer connects to servers as the bind account.
 type dialer struct {
-	tls          func(host string) *tls.Config
-	alwaysTLS    bool // also on loopback
-	bindDN       string
-	passwordFile string
-	timeout      time.Duration
-	connect      func(ctx context.Context, network, address string) (net.Conn, error)
+	tls       func(host string) *tls.Config
+	alwaysTLS bool // also on loopback
+	bindDN    string
+	password  func() (string, error)
+	timeout   time.Duration
+	connect   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // conn is a connection to one server. It serves one goroutine.
@@ -144,20 +142,6 @@ func (c *conn) describe(err error) error {
 	return err
 }
 
-// readPassword returns the content of the password file without its final line end. The file is
-// read for each bind, so that a new password needs no restart.
-func (d *dialer) readPassword() (string, error) {
-	text, err := textfile.Read(d.passwordFile)
-	if err != nil {
-		return "", fmt.Errorf("--ldap-bind-password-file: %w", err)
-	}
-	password := strings.TrimRight(string(text), "\n")
-	if password == "" {
-		return "", fmt.Errorf("--ldap-bind-password-file: %s is empty", d.passwordFile)
-	}
-	return password, nil
-}
-
 // bindAccount binds as the bind account, or anonymously if there is none.
 func (c *conn) bindAccount() (err error) {
 	if c.asAccount {
@@ -165,7 +149,7 @@ func (c *conn) bindAccount() (err error) {
 	}
 	request := &goldap.SimpleBindRequest{Username: c.dialer.bindDN, AllowEmptyPassword: c.dialer.bindDN == ""}
 	if request.Username != "" {
-		if request.Password, err = c.dialer.readPassword(); err != nil {
+		if request.Password, err = c.dialer.password(); err != nil {
 			return err
 		}
 	}

@@ -31,9 +31,11 @@ const (
 
 // Settings are a node's own part of the configuration.
 type Settings struct {
-	Servers              []string // URLs, in the order in which they are tried
-	TLS                  certs.Files
-	BindDN, PasswordFile string // empty for anonymous searches
+	Servers []string // URLs, in the order in which they are tried
+	TLS     certs.Files
+	BindDN  string // empty for anonymous searches
+	// Password returns that of BindDN. It is called for each bind, so a new one needs no restart.
+	Password func() (string, error)
 }
 
 // Directory is the login backend for LDAP.
@@ -70,11 +72,11 @@ func New(host identity.Host, s Settings) (*Directory, error) {
 		return nil, fmt.Errorf("--ldap-tls-ca, --ldap-tls-cert or --ldap-tls-key: %w", err)
 	}
 	dial := &dialer{
-		tls: tlsFor, alwaysTLS: s.TLS != certs.Files{}, bindDN: s.BindDN, passwordFile: s.PasswordFile,
+		tls: tlsFor, alwaysTLS: s.TLS != certs.Files{}, bindDN: s.BindDN, password: s.Password,
 		timeout: answerTimeout, connect: new(net.Dialer).DialContext,
 	}
 	if s.BindDN != "" {
-		if _, err := dial.readPassword(); err != nil {
+		if _, err := s.Password(); err != nil {
 			return nil, err
 		}
 	}

@@ -2,7 +2,6 @@ package ldap
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -252,9 +251,7 @@ func TestTheBindPasswordIsReloadedAndProbed(t *testing.T) {
 			t.Errorf("with an outdated password: %v", err)
 		}
 		w.expect("alice", "alice-secret", "unavailable", "--ldap-bind-password-file")
-		if err := os.WriteFile(w.servers.dialer.passwordFile, []byte("rotated-secret"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		w.with(func() { w.passwordFile = "rotated-secret" })
 		w.expect("alice", "alice-secret", "alice [monitoring]")
 		w.setRules(strings.ReplaceAll(standard, "dc=x", "dc=y"))
 		if err := w.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "check group_lookup_base") {

@@ -1,13 +1,12 @@
 package ldap
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -50,6 +49,8 @@ type world struct {
 	scripts map[string]script
 	remote  net.IP // the servers' address
 	tls     *tls.Config
+	// passwordFile is the bind password of the node, if it has changed.
+	passwordFile string
 }
 
 type script func(c net.Conn, id int64, request *ber.Packet) bool
@@ -62,9 +63,10 @@ func newWorld(t *testing.T, rules string, change ...func(*Settings)) *world {
 		passwords: map[string]string{account: "account-secret", person("alice"): "alice-secret", person("bob"): "bob-secret"},
 		groups:    map[string][]string{"cn=ops,dc=x": {person("alice")}},
 	}
-	s := Settings{Servers: []string{"ldap://one", "ldap://two"}, BindDN: account, PasswordFile: filepath.Join(t.TempDir(), "password")}
-	if err := os.WriteFile(s.PasswordFile, []byte("account-secret\r\n"), 0o600); err != nil {
-		t.Fatal(err)
+	s := Settings{Servers: []string{"ldap://one", "ldap://two"}, BindDN: account}
+	s.Password = func() (password string, _ error) {
+		w.with(func() { password = cmp.Or(w.passwordFile, "account-secret") })
+		return password, nil
 	}
 	for _, f := range change {
 		f(&s)
