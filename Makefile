@@ -147,7 +147,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 	@grep -rlE '^func Fuzz' --include='*_test.go' . | sort | while read -r file; do \
 	  for target in $$(grep -oE '^func Fuzz[A-Za-z0-9_]*' "$$file" | cut -d' ' -f2); do \
 	    echo "== $$file $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(T) "$$(dirname "$$file")"; \
+	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(T) -fuzzminimizetime 2s "$$(dirname "$$file")"; \
 	  done; \
 	done
 	$(GO) test ./core -count=1 -timeout 0 -run '^(TestWorkIsBounded|TestEventsThatConcernManyObjectsStayWithinBudget)$$' -args -work-seed=0 -work-for=$(T)

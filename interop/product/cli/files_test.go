@@ -63,6 +63,7 @@ var fileSettings = map[string]string{
 	"peer-tls-cert": "cert", "peer-tls-key": "key", "peer-tls-ca": "cert", "link-tls-cert": "cert", "link-tls-key": "key", "link-tls-ca": "cert",
 	"witness-token-file": "token", "witness-tls-cert": "cert", "witness-tls-key": "key", "witness-tls-ca": "cert",
 	"ldap-bind-password-file": "password", "ldap-tls-cert": "cert", "ldap-tls-key": "key", "ldap-tls-ca": "cert",
+	"encryption-key-file": "master keys",
 }
 
 const password = "pä ss#1"
@@ -78,8 +79,9 @@ func cleanFiles(t *testing.T) map[string]string {
 	must(t, err)
 	return map[string]string{
 		"password": password + "\n", "token": "the-token-that-may-read\n", "fence": "the-token-that-may-fence\n", "definitions": definitionsOf("büro"),
-		"cert": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})),
-		"key":  string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})),
+		"master keys": strings.Repeat("0123456789abcdef", 4) + "\n",
+		"cert":        string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})),
+		"key":         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})),
 	}
 }
 
