@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"filippo.io/age"
+
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 const (
@@ -73,7 +75,7 @@ func readKeys(path string) (string, error) {
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, keyFileBytes))
-	return string(b), err
+	return string(textfile.Decode(b)), err
 }
 
 // Identities are age private keys.

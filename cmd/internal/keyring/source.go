@@ -1,7 +1,6 @@
 package keyring
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
 const (
@@ -150,7 +150,7 @@ func Parse(text []byte) (m Masters, err error) {
 	if len(text) > textBytesMax {
 		return m, fmt.Errorf("it has more than %d bytes, so it is not a list of keys", textBytesMax)
 	}
-	for i, line := range strings.Split(string(bytes.TrimPrefix(text, []byte("\ufeff"))), "\n") {
+	for i, line := range strings.Split(string(textfile.Decode(text)), "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		line = strings.TrimSpace(line)
 		k, ok := decode(line)
