@@ -90,12 +90,12 @@ func (c *Cluster) ownRow() api.Node {
 }
 
 // Certificates returns the certificates that the node presents to clients, other nodes, the other
-// site and the witness. One that cannot be read counts as expired.
+// site, the witness and LDAP servers. One that cannot be read counts as expired.
 func (c *Cluster) Certificates() []api.Expiring {
 	rows := []api.Expiring{}
 	for _, x := range []struct{ listener, file string }{
 		{ProtocolAMQPS, c.cfg.TLSCert}, {"https", c.cfg.AdminTLSCert}, {ProtocolClustering, c.cfg.PeerTLSCert}, {"link", c.cfg.LinkTLSCert},
-		{"witness", c.cfg.WitnessTLSCert},
+		{"witness", c.cfg.WitnessTLSCert}, {"ldap", c.cfg.LDAPTLSCert},
 	} {
 		if x.file == "" {
 			continue

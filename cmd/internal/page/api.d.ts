@@ -889,6 +889,14 @@ declare namespace api {
     left: number;
     why?: string;
   }
+  interface AlarmLimits {
+    memory_high?: Amount;
+    disk_free_min?: Amount;
+  }
+  interface Amount {
+    bytes?: number;
+    share_of_memory?: number;
+  }
   interface NewQueue {
     durable: Bool | null;
     auto_delete: Bool;
