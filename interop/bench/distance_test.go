@@ -25,7 +25,7 @@ func distantPair(nodes int, wan *harness.WAN) harness.PairOptions {
 func TestDistantSites(t *testing.T) {
 	steady := load{name: "steady", queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 250}
 	full := load{name: "full", queues: 1, bytes: 256, window: 1000, prefetch: 2000, ackEvery: 1}
-	pair := func(n int, binary string, wan *harness.WAN) broker {
+	pair := func(t *testing.T, n int, binary string, wan *harness.WAN) broker {
 		o := distantPair(n, wan)
 		o.SourceBinary, o.StandbyBinary = binary, binary
 		p := harness.StartPair(t, o)
@@ -33,31 +33,35 @@ func TestDistantSites(t *testing.T) {
 		return nodes{p.Source}
 	}
 	if !*measuring {
-		alternate(t, &condition{name: "sync", load: steady, broker: pair(1, "", nil)})
+		alternate(t, &condition{name: "sync", load: steady, broker: pair(t, 1, "", nil)})
 		return
 	}
 	if !harness.InNamespace(t) {
 		return
 	}
 	wan := harness.StartWAN(t)
-	var all []*condition
-	for _, v := range versions() {
-		b := pair(3, v[1], wan)
-		for _, c := range []struct {
-			load         load
-			millis, loss int
-		}{{steady, 40, 0}, {full, 40, 0}, {full, 40, 1}, {full, 100, 0}} {
-			all = append(all, &condition{
-				name: fmt.Sprintf("%s, %d ms, %.1f %% loss, %s", c.load.name, c.millis, float64(c.loss)/10, v[0]), load: c.load, broker: b,
-				during: func() func() {
-					wan.SetRoundTrip(time.Duration(c.millis) * time.Millisecond)
-					wan.SetLoss(c.loss)
-					return func() {}
-				},
-			})
-		}
+	for _, millis := range []int{40, 100} {
+		t.Run(fmt.Sprint(millis, "ms"), func(t *testing.T) {
+			// New connections for each distance: TCP sizes its window by the shortest round trip so far.
+			wan.SetLoss(0)
+			wan.SetRoundTrip(time.Duration(millis) * time.Millisecond)
+			var all []*condition
+			for _, v := range versions() {
+				b := pair(t, 3, v[1], wan)
+				add := func(l load, loss int) {
+					all = append(all, &condition{
+						name: fmt.Sprintf("%s, %d ms, %.1f %% loss, %s", l.name, millis, float64(loss)/10, v[0]), load: l, broker: b,
+						during: func() func() { wan.SetLoss(loss); return func() {} },
+					})
+				}
+				if add(full, 0); millis == 40 {
+					add(full, 1)
+					add(steady, 0)
+				}
+			}
+			alternate(t, all...)
+		})
 	}
-	alternate(t, all...)
 }
 
 // TestLargeState measures, over 40 ms, how long a standby takes to start from a primary with -state
