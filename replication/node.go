@@ -222,6 +222,9 @@ func (n *Node) ReadOnly() (bool, string) {
 // Stats are the log's counters: bytes, writes, syncs.
 func (n *Node) Stats() log.Stats { return n.log.Stats() }
 
+// LogReads returns the number of reads from the log's files so far.
+func (n *Node) LogReads() uint64 { return n.log.Reads() }
+
 // Stop moves leadership away, makes a checkpoint and stops. ctx bounds the first two; stopping itself is always done.
 func (n *Node) Stop(ctx context.Context) error {
 	n.HandOver(ctx)

@@ -157,6 +157,9 @@ func awaitStop(n *node.Node, signals <-chan os.Signal) stopCause {
 		select {
 		case <-started:
 			fmt.Println("ready:", n.Describe())
+			if os.Getenv("GOMAXPROCS") == "" {
+				go fitProcessors(up, watchPauses(n.LogReads))
+			}
 		case <-signals:
 			return signalled
 		case <-n.Rejoining():

@@ -55,8 +55,8 @@ type Log struct {
 	keeperDone chan struct{}
 
 	stats struct {
-		bytes, writes, syncs atomic.Uint64
-		tail                 atomic.Int64
+		bytes, writes, syncs, reads atomic.Uint64
+		tail                        atomic.Int64
 	}
 }
 

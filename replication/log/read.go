@@ -175,6 +175,9 @@ func makeEntry(i uint64, s slot, data []byte) *raftpb.Entry {
 	return &raftpb.Entry{Index: new(i), Term: new(s.term), Type: &t, Data: data}
 }
 
+// Reads returns the number of reads from the log's files so far. It is safe from any goroutine.
+func (l *Log) Reads() uint64 { return l.stats.reads.Load() }
+
 // read fills b from a segment's file. A segment that is gone answers raft.ErrCompacted.
 func (l *Log) read(id uint32, offset int64, b []byte) error {
 	if len(b) == 0 {
@@ -189,6 +192,7 @@ func (l *Log) read(id uint32, offset int64, b []byte) error {
 	if s.file == nil {
 		return raft.ErrCompacted
 	}
+	l.stats.reads.Add(1)
 	n, err := s.file.ReadAt(b, offset)
 	if n == len(b) {
 		return nil

@@ -134,6 +134,9 @@ func (c complaints) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// LogReads returns the number of reads from the log's files so far. The node must have started.
+func (n *Node) LogReads() uint64 { return n.raft.LogReads() }
+
 // Listeners are the open ports.
 func (n *Node) Listeners() []api.Listener {
 	rows := make([]api.Listener, 0, len(n.listeners)+1)
