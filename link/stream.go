@@ -16,7 +16,7 @@ import (
 const (
 	// ackInterval is the longest pause between the acknowledgements of an idle stream.
 	ackInterval = time.Second
-	// watchInterval is how often a stream checks whether it should go on.
+	// watchInterval is how often a stream checks whether it should continue.
 	watchInterval = 2 * idlePause
 )
 

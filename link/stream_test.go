@@ -222,7 +222,7 @@ func TestAStreamEndsWhenItsReaderIsNoLongerAdmitted(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			revoked.Store(true)
 			if time.Sleep(2 * time.Second); m.reads.Load() < 2 {
-				t.Errorf("%s, and the stream goes on", name)
+				t.Errorf("%s, and the stream continues", name)
 			}
 		})
 	}

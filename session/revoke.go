@@ -62,7 +62,7 @@ func (r *reading) refused(a *auth.Access) (refusals []Event) {
 	return refusals
 }
 
-// outlawed returns why a session may not go on, or nil.
+// outlawed returns why a session must end, or nil.
 func (s *Session) outlawed() *Error {
 	if why := s.excluded(); why != nil || s.access == nil {
 		return why
@@ -121,7 +121,7 @@ func (g *group) reauthorize() {
 // that does not read its socket can delay that, and then loses its connection.
 const linkGrace = 5 * time.Second
 
-// reauthorizeSession ends the parts of a session that may not go on. The caller holds g.mu, so no
+// reauthorizeSession ends the parts of a session that must end. The caller holds g.mu, so no
 // channel's number is reused before its refusal is queued.
 func (g *group) reauthorizeSession(s *Session) {
 	if !s.links || s.cut || s.access == nil || s.excluded() != nil {
@@ -143,7 +143,7 @@ func (g *group) reauthorizeSession(s *Session) {
 	})
 }
 
-// closeIfOutlawed closes a session if it may not go on. The caller holds g.mu.
+// closeIfOutlawed closes a session if it must end. The caller holds g.mu.
 func (g *group) closeIfOutlawed(s *Session) {
 	if s.cut {
 		return

@@ -79,7 +79,7 @@ func TestALeaseEndsAtItsLatestExpiry(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 		if synctest.Wait(); !ended.Load() || a.May(Read, Queue, "q") == "" || lease.Renew(external("", time.Hour)) == nil {
-			t.Error("it has not ended for good")
+			t.Error("the lease has not ended permanently")
 		}
 	})
 }

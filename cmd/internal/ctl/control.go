@@ -65,7 +65,7 @@ func startApp(c *call) error {
 			return err
 		}
 	}
-	// The socket is missing while the node opens its data, and for good if the start fails.
+	// The socket is missing while the node opens its data, and permanently if the start fails.
 	grace, cancel := context.WithTimeout(context.Background(), defaultTimeout)
 	defer cancel()
 	return c.awaitReady(grace)

@@ -41,7 +41,7 @@ type Host struct {
 	// Connected returns the identities of the external users that have a session on this node.
 	Connected func() []*auth.Identity
 	// Changed makes every session ask its auth.Origin for the current rights, and closes those that
-	// may not go on. The caller must not hold a lock that its Origin takes.
+	// must end. The caller must not hold a lock that its Origin takes.
 	Changed func()
 	Logger  *slog.Logger
 }
