@@ -140,6 +140,7 @@ func TestAPrimaryThatDoesNotStreamIsReadInTurn(t *testing.T) {
 		h, r := newHistory(), newReplica()
 		m := serveInMemory(t, h, func(r *http.Request) { r.Header = http.Header{} }, nil)
 		m.follow(t, r, true)
+		synctest.Wait() // or the first heartbeat may report its older position after a read's
 		for range 5 {
 			h.many(2, 3)
 			if synctest.Wait(); !same(r, h) || m.notes.of("reader").Position != h.last() {
