@@ -337,7 +337,7 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 	if h.Confirm {
 		s.counters().answered(kind)
 	}
-	if !h.Confirm || m.fx.Node != 0 && m.fx.Node != s.Node {
+	if !h.Confirm || !m.fx.collects(s.Node) {
 		return nil
 	}
 	if s.lastEffect < len(m.fx.List) {

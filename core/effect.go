@@ -111,7 +111,11 @@ type Content struct {
 type Effects struct {
 	// Node limits what is gathered to sessions attached at that node; 0 gathers all (tests).
 	Node uint64
-	List []Effect
+	// Voters, if not nil, adds the effects of every node that is not among them: those may have no
+	// replica. Foreign is set when there may be such an effect in List.
+	Voters  []uint64
+	Foreign bool
+	List    []Effect
 	// Linked says that an EffectLink is among them: they are rare, and nobody should have to look for them.
 	Linked bool
 	// Unread says that there are dead letters whose records are to be read: Machine.Unread.

@@ -51,7 +51,7 @@ func (s *sessionRow) code(c *rowCoder) {
 // emit appends an effect for a session and returns it. It returns nil if this node does not collect
 // the effects of the session's node.
 func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
-	if m.fx.Node != 0 && m.fx.Node != s.Node {
+	if !m.fx.collects(s.Node) {
 		return nil
 	}
 	s.lastEffect = len(m.fx.List)

@@ -70,7 +70,7 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 }
 
 func (m *Machine) refuseAttach(x *entry.Attach, code Code, text string) {
-	if m.fx.Node == 0 || m.fx.Node == m.batch.Node {
+	if m.fx.collects(m.batch.Node) {
 		m.fx.List = append(m.fx.List, Effect{Kind: EffectRefused, Command: entry.KindAttach, Code: code,
 			Text: text, Request: x.Request, Node: m.batch.Node})
 	}

@@ -47,6 +47,10 @@ type Options struct {
 	// ClusterID answers the cluster's UUID, "" while none is known (a cluster that is forming). Safe from any goroutine.
 	ClusterID func() string
 
+	// Placed reports whether the caller decides where leaders are; until then the node balances
+	// them. May be nil. Safe from any goroutine.
+	Placed func() bool
+
 	// Image copies the machines' states, as of their newest checkpoints or newer, to a folder that is not there yet. For the time that
 	// a standby follows, images of states that it has reached are kept in ImageDir, with what of the log belongs to them: should it be
 	// promoted, this node can be wound back to where it was cut. nil: none are kept. Fenced says whether this cluster is behind a
@@ -96,7 +100,7 @@ type Status struct {
 	Commit      uint64            `json:"commit"`
 	Applied     uint64            `json:"applied"`
 	Fingerprint uint64            `json:"fingerprint"`
-	Role        string            `json:"role"` // leader, follower, candidate, learner
+	Role        string            `json:"role"` // leader, follower, candidate, learner, remote
 	Voters      []uint64          `json:"voters"`
 	Learners    []uint64          `json:"learners"`
 	Removed     []uint64          `json:"removed,omitempty"` // former members
@@ -106,6 +110,9 @@ type Status struct {
 	Standby     bool              `json:"standby,omitempty"`  // the group originates nothing
 	Position    uint64            `json:"position,omitempty"` // of a standby: the source's entry replayed last
 	Error       string            `json:"error,omitempty"`    // why the group stopped
+	// Remote is set if this node has no replica. The other fields are then as the leader last
+	// reported them, and empty before that.
+	Remote bool `json:"remote,omitempty"`
 	// CommitLatency is how long the newest of this node's batches took until it was applied here; 0 where none was yet.
 	CommitLatency time.Duration `json:"commit_latency"`
 }

@@ -19,6 +19,7 @@ type work struct {
 	conf      []byte // of install
 	responses []*pb.Message
 	held      bool          // responses of the log that had to wait for an install
+	feed      func() error  // concerns the feed or the backlogs; an error stops the group
 	task      func(Machine) // gets nil once the group has stopped: its machine may be halfway through an entry
 }
 
@@ -41,6 +42,7 @@ type report struct {
 	since     uint64 // own index at which the group was promoted
 	installed *pb.SnapshotMetadata
 	conf      []byte
+	fed       bool // the feed was active during the installation
 	err       error
 }
 
@@ -60,11 +62,20 @@ type applier struct {
 	steps  atomic.Uint64 // counts the entries and items done
 	logger *slog.Logger
 
+	feed     feed
+	backlogs backlogs
+
 	spare  []work
 	failed error
 }
 
-func newApplier(m Machine) *applier { return &applier{machine: m, wake: make(chan struct{}, 1)} }
+func newApplier(m Machine) *applier {
+	feeder, _ := m.(Feeder)
+	return &applier{
+		machine: m, wake: make(chan struct{}, 1),
+		feed: feed{machine: m, feeder: feeder}, backlogs: backlogs{machine: m, feeder: feeder},
+	}
+}
 
 func (a *applier) put(w work) {
 	a.mu.Lock()
@@ -118,7 +129,7 @@ func (a *applier) step() bool {
 		}
 		responses = append(responses, w.responses...)
 	}
-	if applied {
+	if applied || a.feed.delivered {
 		a.round()
 	}
 	a.flush(&responses)
@@ -144,7 +155,13 @@ func (a *applier) contained(f func()) {
 
 // round hands on the effects. A machine that has failed may be halfway through an entry, so neither
 // its effects nor its state go anywhere.
-func (a *applier) round() { a.contained(a.machine.Round) }
+func (a *applier) round() {
+	a.feed.delivered = false
+	a.contained(func() {
+		a.backlogs.round()
+		a.machine.Round()
+	})
+}
 
 func (a *applier) flush(responses *[]*pb.Message) {
 	if len(*responses) > 0 {
@@ -166,6 +183,12 @@ func (a *applier) do(w *work, r *report) {
 	case a.failed != nil:
 	case w.task != nil:
 		a.contained(func() { w.task(a.machine) })
+	case w.feed != nil:
+		a.contained(func() {
+			if err := w.feed(); err != nil {
+				a.failed = err
+			}
+		})
 	case w.install != nil:
 		a.contained(func() { a.install(w, r) })
 	case w.entries != nil:
@@ -179,7 +202,14 @@ func (a *applier) do(w *work, r *report) {
 
 func (a *applier) install(w *work, r *report) {
 	index, term := w.install.GetIndex(), w.install.GetTerm()
-	if err := a.machine.Install(index, term); err != nil {
+	if r.fed = a.feed.active.Load(); r.fed {
+		a.machine.Round() // Install drops the effects that wait
+	}
+	err := a.machine.Install(index, term)
+	if err == nil {
+		err = a.backlogs.reset()
+	}
+	if err != nil {
 		a.failed = fmt.Errorf("install the snapshot at %d: %w", index, err)
 		return
 	}
@@ -192,10 +222,15 @@ func (a *applier) apply(w *work, r *report) {
 		index, term := e.GetIndex(), e.GetTerm()
 		var err error
 		if e.GetType() == pb.EntryNormal {
-			err = a.machine.Apply(index, term, e.GetData())
+			a.feed.before(index)
+			if err = a.machine.Apply(index, term, e.GetData()); err == nil {
+				a.backlogs.gather(index)
+			}
 			r.count(term, len(e.GetData()))
 		} else {
-			err = a.machine.ApplyConf(index, term, confs[0])
+			if err = a.machine.ApplyConf(index, term, confs[0]); err == nil {
+				err = a.backlogs.configure(index, confs[0])
+			}
 			confs = confs[1:]
 		}
 		if err != nil {

@@ -12,21 +12,24 @@ func (emptyLog) FirstIndex() (uint64, error) { return 1, nil }
 func (emptyLog) LastIndex() (uint64, error)  { return 0, nil }
 
 func TestTheGroupIsHandedOverThatOwnClientsHaveLatelySentLeastTo(t *testing.T) {
-	n := &Node{opts: Options{NodeID: 1}, groups: map[uint64]*Group{}}
+	n := &Node{opts: Options{NodeID: 1}}
+	n.groups.Store(&groupTable{})
 	for id := range uint64(5) {
 		g, _ := bare(1)
 		g.log = emptyLog{}
 		g.status = Status{Leader: 1, Voters: []uint64{1, 2, 3}}
-		n.groups[id] = g
+		g.id = id
+		g.hasReplica.Store(true)
+		n.addGroups(g)
 	}
 	for quiet := range uint64(5) {
-		for id, g := range n.groups {
+		for id, g := range n.groups.Load().byID {
 			if id != quiet { // less each time: what is long ago must not count
 				g.submits.applied([]batch{{commands: make([]byte, 100-quiet)}})
 			}
 		}
 		n.balance()
-		for id, g := range n.groups {
+		for id, g := range n.groups.Load().byID {
 			if events, _ := g.in.take(nil); (len(events) > 0) != (id == quiet) {
 				t.Errorf("group %d is quiet, and group %d is asked %d times to hand over", quiet, id, len(events))
 			}

@@ -42,17 +42,13 @@ func (n *Node) Readdress(ctx context.Context, address string) error {
 
 // TransferLeader makes a voter lead a group.
 func (n *Node) TransferLeader(ctx context.Context, group, id uint64) error {
-	g := n.groups[group]
-	if g == nil {
-		return fmt.Errorf("there is no group %d", group)
-	}
-	return n.ask(ctx, g, request{verb: verbTransfer, node: id})
+	return n.changeOne(ctx, group, request{verb: verbTransfer, node: id})
 }
 
 func (n *Node) changeAll(ctx context.Context, q request) error {
-	for _, id := range n.opts.Groups {
-		if err := n.ask(ctx, n.groups[id], q); err != nil {
-			return fmt.Errorf("group %d: %w", id, err)
+	for _, g := range n.all() {
+		if err := n.ask(ctx, g, q); err != nil {
+			return fmt.Errorf("group %d: %w", g.id, err)
 		}
 	}
 	return nil
@@ -157,6 +153,10 @@ func (n *Node) answered(payload []byte) error {
 
 // membersChanged connects to new members and lets go of removed ones, once no group has them.
 func (n *Node) membersChanged(group uint64, m membership) {
+	if group == n.opts.Groups[0] {
+		n.cluster.Store(&clusterMembers{m, m.ids()})
+		n.tell(event{kind: eventCall, call: (*Group).rewatch})
+	}
 	n.mu.Lock()
 	old := n.conf[group]
 	n.conf[group] = m
@@ -245,9 +245,7 @@ func (n *Node) admit(h transport.Hello) error {
 }
 
 func (n *Node) wasRegistered(id uint64) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, g := range n.groups {
+	for _, g := range n.all() {
 		if g.seen(id) {
 			return true
 		}
@@ -259,12 +257,12 @@ func (n *Node) wasRegistered(id uint64) bool {
 // lead, or when two elections' time has passed.
 func (n *Node) HandOver(ctx context.Context) {
 	ask := event{kind: eventCall, call: (*Group).giveWay}
-	for _, g := range n.groups {
+	for _, g := range n.all() {
 		g.in.put(ask)
 	}
 	wait, cancel := context.WithTimeout(ctx, 2*time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval)
 	defer cancel()
-	for _, g := range n.groups {
+	for _, g := range n.replicas() {
 		for s := g.Status(); (s.Leader == n.opts.NodeID || s.Leader == 0) && len(s.Voters) > 1 && s.Error == ""; s = g.Status() {
 			select {
 			case <-time.After(n.opts.TickInterval / 4):
@@ -280,8 +278,8 @@ func (n *Node) HandOver(ctx context.Context) {
 // for all of that has to go to another node from then on.
 func (n *Node) balance() {
 	loads, mine, sent := map[uint64]int{}, []*Group{}, map[*Group]int64{}
-	voters := []uint64{}
-	for _, g := range n.groups {
+	voters, groups := []uint64{}, n.replicas()
+	for _, g := range groups {
 		s := g.Status()
 		loads[s.Leader]++
 		sent[g] = g.submits.landed.Swap(0)
@@ -290,7 +288,7 @@ func (n *Node) balance() {
 			mine = append(mine, g)
 		}
 	}
-	if len(voters) < 2 || len(mine) <= (len(n.groups)+len(voters)-1)/len(voters) {
+	if len(voters) < 2 || n.opts.Placed != nil && n.opts.Placed() || len(mine) <= (len(groups)+len(voters)-1)/len(voters) {
 		return
 	}
 	quietest := slices.MinFunc(mine, func(a, b *Group) int { return cmp.Compare(sent[a], sent[b]) })

@@ -47,6 +47,8 @@ func (m membership) alone() bool {
 	return len(m.raft.GetVoters())+len(m.raft.GetVotersOutgoing())+len(m.raft.GetLearners()) <= 1
 }
 
+func (m membership) joint() bool { return len(m.raft.GetVotersOutgoing()) > 0 }
+
 func (m membership) voter(id uint64) bool {
 	return m.raft != nil && slices.Contains(m.raft.GetVoters(), id)
 }
@@ -65,7 +67,7 @@ func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membershi
 		id := c.GetNodeId()
 		if c.GetType() == pb.ConfChangeRemoveNode {
 			delete(next.addresses, id)
-			if !slices.Contains(next.removed, id) {
+			if !slices.Contains(next.removed, id) && string(change.GetContext()) != retired {
 				next.removed = append(next.removed, id)
 			}
 			continue

@@ -28,7 +28,7 @@ func TestFramesBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 	say := func(kind transport.Kind, b []byte) { fmt.Fprintf(&now, "%d kind %d %x\n", transport.Version, kind, b) }
 	say(transport.Expect, expectation{1, 300, 3}.encode())
 	say(transport.Batch, forward{incarnation: 1, seq: 300, commands: []byte("commands")}.encode())
-	say(transport.Request, request{1, 2, 300, "address"}.encode())
+	say(transport.Request, request{number: 1, verb: 2, node: 300, address: "address"}.encode())
 	say(transport.Response, response{300, true, "text"}.encode())
 	say(transport.Retained, notice{term: 1, to: 2, from: 300, sent: 4}.encode())
 	say(transport.Covered, coverage{1, 300, 3, "name"}.encode())

@@ -77,6 +77,13 @@ type Group struct {
 	changed       chan struct{} // closed when status changes; nil if nobody waits for that
 	registrations []uint64      // every node that was ever registered, as far as applied; guarded too
 
+	changedAt  uint64      // no membership change follows this entry
+	bulletin   *bulletin   // the newest, while the group is remote; else nil
+	wanted     bool        // this node registers even without a replica
+	rebuilding bool        // Raft is stopped: see rebuild
+	founding   atomic.Bool // Found is rebuilding the group
+	hasReplica atomic.Bool
+
 	appended appended
 	acked    lastAck
 }
@@ -87,8 +94,9 @@ type target struct {
 	next                      uint64 // seq of the next batch to send
 }
 
-// newGroup opens a group over its log and machine. Its goroutines are the caller's to run.
-func newGroup(id uint64, e *env, l GroupLog, m Machine) (*Group, error) {
+// newGroup opens a group over its log and machine. Its goroutines are the caller's to run. With
+// founding, a group without data begins with Options.Peers.
+func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, error) {
 	g := &Group{
 		id: id, env: e, log: l, machine: m,
 		logger: e.logger.With("group", id),
@@ -98,8 +106,12 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine) (*Group, error) {
 	g.apply.stored, g.apply.logger = g.stored, g.logger
 	g.apply.report = func(r *report) { g.in.put(event{kind: eventReport, report: r}) }
 	g.apply.watch = g.watching
+	g.apply.feed.took = func(f *feedFrame, gap bool) {
+		g.in.put(event{kind: eventCall, call: func(g *Group) { g.fed(f, gap) }})
+	}
+	g.apply.backlogs.send = func(to uint64, payload []byte, rest [][]byte) bool { return g.sendRemote(to, false, payload, rest...) }
 	g.me.renew()
-	if err := g.recover(); err != nil {
+	if err := g.recover(founding); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)
 	}
 	g.publish()
@@ -107,13 +119,21 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine) (*Group, error) {
 }
 
 // recover brings log and machine to the point where raft can start.
-func (g *Group) recover() error {
-	if err := g.bootstrap(); err != nil {
+func (g *Group) recover(founding bool) error {
+	if err := g.bootstrap(founding); err != nil {
 		return err
 	}
 	if err := g.finishInstall(); err != nil {
 		return err
 	}
+	if err := g.apply.backlogs.reset(); err != nil {
+		return err
+	}
+	return g.startRaft()
+}
+
+// startRaft starts Raft from the log and the machine.
+func (g *Group) startRaft() error {
 	members, err := decodeMembership(g.machine.Conf())
 	if err != nil {
 		return err
@@ -125,11 +145,13 @@ func (g *Group) recover() error {
 	}
 	g.blank = last <= firstIndex
 	g.clock.observe(g.machine.Stamp(), g.env.mono())
-	g.last.index = applied
+	g.last.index, g.changedAt = applied, applied
 	g.setMembers(members)
 	g.tickClock()
 	g.apply.survey(&g.last)
-	g.standby = g.standsBy(&g.last)
+	if g.standby = g.standsBy(&g.last); g.bulletin != nil {
+		g.standby = g.bulletin.standby
+	}
 	g.log.SetConfState(members.raft)
 	g.log.SetSnapshot(g.snapshot)
 	hard, _, err := g.log.InitialState()
@@ -271,12 +293,12 @@ func (g *Group) turn() {
 	if g.err != nil {
 		return
 	}
-	if ticks > 0 {
+	if ticks > 0 && !g.rebuilding {
 		g.tick()
 	}
 	for {
 		g.pump()
-		if !g.raw.HasReady() {
+		if g.rebuilding || !g.raw.HasReady() {
 			break
 		}
 		g.ready(g.raw.Ready())
@@ -289,6 +311,9 @@ func (g *Group) handle(e *event) {
 		if e.kind == eventCall {
 			e.call(g)
 		}
+		return
+	}
+	if g.rebuilding && (e.kind == eventStep || e.kind == eventStored || e.kind == eventGone) {
 		return
 	}
 	switch e.kind {
@@ -315,6 +340,9 @@ func (g *Group) handle(e *event) {
 
 // step hands a peer's message to raft. What raft refuses (a message from no member) is none of our business.
 func (g *Group) step(from uint64, m *pb.Message) {
+	if g.remote() && g.intercepts(from, m) {
+		return
+	}
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if m.GetTerm() < g.term {
@@ -354,6 +382,8 @@ func (g *Group) tick() {
 	g.tickDisk()
 	g.tickStall()
 	g.tickRegistration()
+	g.tickRemote()
+	g.tickFeed()
 	g.tickSnapshots()
 	g.tickWaiters()
 	g.tickInquiries()
@@ -454,6 +484,7 @@ func (g *Group) follow(rd raft.Ready) {
 	if leader != 0 {
 		g.contact = 0
 		g.askRegistration()
+		g.requestFeed(true)
 	}
 	switch {
 	case leader != 0:
@@ -512,14 +543,19 @@ func (g *Group) stop(err error) {
 
 func (g *Group) setMembers(m membership) {
 	g.members = m
-	watch := append(m.ids(), m.removed...)
-	if !slices.Contains(watch, g.env.self) {
-		watch = append(watch, g.env.self)
-	}
-	g.watched.Lock()
-	g.watch = watch
-	g.watched.Unlock()
+	g.hasReplica.Store(g.system() || !g.remote() && !g.rebuilding)
 	g.env.peers(g.id, m)
+	g.rewatch()
+}
+
+// rewatch lists the nodes that may have a registration: the cluster's, and former members.
+func (g *Group) rewatch() {
+	cluster := g.env.cluster.Load()
+	watch := slices.Concat(g.members.ids(), g.members.removed, cluster.ids, cluster.members.removed, []uint64{g.env.self})
+	slices.Sort(watch)
+	g.watched.Lock()
+	g.watch = slices.Compact(watch)
+	g.watched.Unlock()
 }
 
 func (g *Group) watching() []uint64 {

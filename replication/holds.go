@@ -362,9 +362,9 @@ func (n *Node) Unhold(name string) { n.holds.drop(name) }
 // Holds describes what is kept for standbys. Safe from any goroutine.
 func (n *Node) Holds() []Hold {
 	firsts := map[uint64]uint64{}
-	for id, g := range n.groups {
+	for _, g := range n.replicas() {
 		if first, err := g.log.FirstIndex(); err == nil {
-			firsts[id] = first
+			firsts[g.id] = first
 		}
 	}
 	return n.holds.report(n.log.Segments(), firsts)

@@ -196,7 +196,7 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 		return
 	}
 	f := following{fenced: n.opts.Fenced(), pressed: n.holds.pressed(), written: written}
-	f.at, f.followed = n.holds.reached(n.opts.Groups)
+	f.at, f.followed = n.holds.reached(idsOf(n.replicas()))
 	drop, more := x.plan(f)
 	for range drop {
 		n.warn("cannot remove a rewind image", x.drop())
@@ -248,8 +248,8 @@ func (n *Node) checkpointNow(ctx context.Context) error {
 
 // durableBefore says whether a group's newest checkpoint is of an entry before these.
 func (n *Node) durableBefore(at map[uint64]uint64) bool {
-	for id, g := range n.groups {
-		if durable, _ := g.machine.Durable(); durable < at[id] {
+	for _, g := range n.replicas() {
+		if durable, _ := g.machine.Durable(); durable < at[g.id] {
 			return true
 		}
 	}
@@ -259,8 +259,8 @@ func (n *Node) durableBefore(at map[uint64]uint64) bool {
 // applied is by group what this node has applied.
 func (n *Node) applied() map[uint64]uint64 {
 	at := map[uint64]uint64{}
-	for id, g := range n.groups {
-		at[id], _ = g.machine.Applied()
+	for _, g := range n.replicas() {
+		at[g.id], _ = g.machine.Applied()
 	}
 	return at
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -61,6 +62,7 @@ type env struct {
 	diskWatchdog *diskWatchdog // of the log's disk
 	clocks       *clocks
 	exclude      func(Fault) // stops all groups of the node
+	cluster      *atomic.Pointer[clusterMembers]
 }
 
 // silence is how long ago the node last heard from a peer.

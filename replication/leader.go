@@ -36,8 +36,9 @@ type leadership struct {
 	entries, entriesBytes int           // proposed by this leader and not yet applied
 	proposedAt            time.Duration // of the latest
 	replays               replays
-	tickStamp             int64 // of a Tick that is proposed and not yet applied, 0 for none
-	alarm                 int64 // the deadline for which a timer is set
+	tickStamp             int64  // of a Tick that is proposed and not yet applied, 0 for none
+	alarm                 int64  // the deadline for which a timer is set
+	announced             uint64 // 1 + the membership change after which bulletins were last sent
 }
 
 // intake tracks the batch that the leader expects next from a node. It advances when a batch is
@@ -139,7 +140,7 @@ func (g *Group) leadApplied(r *report) {
 	if l.tickStamp != 0 && r.stamp >= l.tickStamp {
 		l.tickStamp = 0
 	}
-	if !l.ready || g.standby {
+	if g.tellNews(); !l.ready || g.standby {
 		return
 	}
 	for _, at := range r.nodes {
@@ -150,6 +151,7 @@ func (g *Group) leadApplied(r *report) {
 		case n == nil || n.incarnation != at.incarnation:
 			l.nodes[at.node] = &intake{incarnation: at.incarnation, next: at.seq + 1}
 			g.tell(at.node)
+			g.sendBulletins(func(id uint64) bool { return id == at.node })
 		}
 	}
 }
@@ -161,7 +163,7 @@ func (g *Group) tickLead() {
 	if g.env.readOnly() != nil {
 		g.giveWay() // even if not ready: with a full disk it never applies its LeaderUp
 	}
-	if !l.ready || g.standby {
+	if g.tickBulletins(); !l.ready || g.standby {
 		return
 	}
 	t := g.env.electionTime()
@@ -171,13 +173,14 @@ func (g *Group) tickLead() {
 			g.tell(id)
 		}
 		silent := id != g.env.self && g.env.mono()-max(g.env.heard(id), l.since) > 3*t
-		if !silent && g.members.member(id) {
+		member := g.members.member(id) || slices.Contains(g.env.cluster.Load().ids, id) && !slices.Contains(g.members.removed, id)
+		if !silent && member {
 			continue
 		}
 		if n.downAt == 0 || g.ticks-n.downAt > uint64(g.env.opts.ElectionTicks) {
 			n.downAt = g.ticks
 			reason := "unreachable"
-			if !g.members.member(id) {
+			if !member {
 				reason = "no longer a member"
 			}
 			g.logger.Warn("declaring a node down", "node", id, "reason", reason)

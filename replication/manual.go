@@ -40,29 +40,29 @@ func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func
 
 // appended counts what the groups have given their logs.
 func (n *Node) appended() (sum int64) {
-	for _, g := range n.groups {
+	for _, g := range n.all() {
 		sum += g.appended.bytes
 	}
 	return sum
 }
 
 // Group is the group with this id.
-func (m *Manual) Group(id uint64) *Group { return m.node.groups[id] }
+func (m *Manual) Group(id uint64) *Group { return m.node.Group(id) }
 
 // Tick lets one tick pass in every group.
 func (m *Manual) Tick() {
 	m.node.beat()
 	m.node.tickBeacons()
-	for _, id := range m.node.opts.Groups {
-		m.node.groups[id].in.tick()
+	for _, g := range m.node.all() {
+		g.in.tick()
 	}
 }
 
 // Turn lets a group's goroutine, as it were, deal with all that has come in.
-func (m *Manual) Turn(group uint64) { m.node.groups[group].turn() }
+func (m *Manual) Turn(group uint64) { m.node.Group(group).turn() }
 
 // Apply lets a group's apply goroutine deal with what waits; false if nothing did.
-func (m *Manual) Apply(group uint64) bool { return m.node.groups[group].apply.step() }
+func (m *Manual) Apply(group uint64) bool { return m.node.Group(group).apply.step() }
 
 // Receive takes a frame as if it had come over the network.
 func (m *Manual) Receive(from uint64, f transport.Frame) error {
@@ -80,12 +80,12 @@ func (m *Manual) Full(err error) { m.node.diskFull(err) }
 
 // ReceiveSnapshot takes a snapshot as if it had been streamed.
 func (m *Manual) ReceiveSnapshot(from, group uint64, header []byte, r io.ReadCloser) error {
-	return m.node.groups[group].receiveSnapshot(m.node.ctx, from, header, r)
+	return m.node.Group(group).receiveSnapshot(m.node.ctx, from, header, r)
 }
 
 // Truncate cuts a group's log as far as its followers and the machine's checkpoint allow.
 func (m *Manual) Truncate(group uint64) {
-	g := m.node.groups[group]
+	g := m.node.Group(group)
 	index := g.needless()
 	if first, err := g.log.FirstIndex(); err != nil || index < first {
 		return
@@ -97,22 +97,24 @@ func (m *Manual) Truncate(group uint64) {
 
 // Change asks a group for a membership change, if this node leads it; answer is called once, sooner or later.
 func (m *Manual) Change(group uint64, verb Verb, node uint64, address string, answer func(error)) {
-	g := m.node.groups[group]
+	g := m.node.Group(group)
 	g.change(request{verb: uint64(verb), node: node, address: address}, func(err error, _ bool) { answer(err) })
 }
 
 // Committed is Group.Committed; answer is called once, if ever.
 func (m *Manual) Committed(group uint64, answer func(index uint64)) {
-	m.node.groups[group].inquire(context.Background(), answer)
+	m.node.Group(group).inquire(context.Background(), answer)
 }
 
 // Verb is a membership change.
 type Verb uint64
 
-// The changes that Manual.Change makes.
+// The changes that Node.Change and Manual.Change make. Demote makes a voter a learner, if the other
+// voters keep a quorum.
 const (
 	Add      Verb = verbAdd
 	Promote  Verb = verbPromote
 	Remove   Verb = verbRemove
 	Transfer Verb = verbTransfer
+	Demote   Verb = verbDemote
 )

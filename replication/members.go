@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 )
 
@@ -18,11 +17,15 @@ const (
 	verbRemove
 	verbTransfer
 	verbReaddress
+	verbHost
+	verbSwap
+	verbDemote
+	verbRetire
 )
 
 var (
 	errNotLeader   = errors.New("this node does not lead the group")
-	errCatchingUp  = errors.New("the learner is still catching up: try again later")
+	errCatchingUp  = notYet{errors.New("the learner is still catching up: try again later")}
 	errUnfinished  = errors.New("the membership change timed out: check that a majority of the voters is running")
 	errLostLeading = errors.New("the Raft group's leader changed during the request: try again")
 )
@@ -40,7 +43,7 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 		answer(g.err, false)
 		return
 	}
-	if g.satisfied(q) {
+	if g.satisfied(q) && (g.lead != nil || q.verb < verbHost && !g.remote()) {
 		answer(nil, false)
 		return
 	}
@@ -49,7 +52,7 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 		return
 	}
 	if err := g.admissible(q); err != nil {
-		answer(err, errors.Is(err, errCatchingUp))
+		answer(err, errors.As(err, new(notYet)))
 		return
 	}
 	w := &waiter{request: q, since: g.ticks, answer: answer}
@@ -66,9 +69,17 @@ func (g *Group) satisfied(q request) bool {
 	case verbPromote:
 		return m.voter(q.node)
 	case verbRemove:
-		return !m.member(q.node) && slices.Contains(m.removed, q.node)
+		return !m.member(q.node) && (slices.Contains(m.removed, q.node) || !g.system())
 	case verbTransfer:
 		return g.leader == q.node
+	case verbHost:
+		return m.member(q.node)
+	case verbSwap:
+		return m.voter(q.node) && !m.voter(q.other) && !m.joint()
+	case verbDemote:
+		return !m.voter(q.node) && !m.joint()
+	case verbRetire:
+		return !m.member(q.node)
 	}
 	return false
 }
@@ -107,6 +118,8 @@ func (g *Group) admissible(q request) error {
 		if !slices.Equal(m.raft.GetVoters(), []uint64{q.node}) {
 			return fmt.Errorf("node %d is not the only voter: its address cannot be changed", q.node)
 		}
+	case verbHost, verbSwap, verbDemote, verbRetire:
+		return g.admissibleMove(q)
 	default:
 		return fmt.Errorf("unknown membership change %d from a newer version: upgrade this node", q.verb)
 	}
@@ -115,7 +128,7 @@ func (g *Group) admissible(q request) error {
 
 // caughtUp says whether a learner follows closely enough to vote without holding the group up.
 func (g *Group) caughtUp(node uint64) error {
-	err := errCatchingUp
+	var err error = errCatchingUp
 	g.raw.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id == node && p.State == tracker.StateReplicate {
 			err = nil
@@ -129,15 +142,7 @@ func (g *Group) proposeChange(w *waiter) {
 		g.raw.TransferLeader(w.node)
 		return
 	}
-	kind := map[uint64]pb.ConfChangeType{
-		verbAdd: pb.ConfChangeAddLearnerNode, verbPromote: pb.ConfChangeAddNode, verbRemove: pb.ConfChangeRemoveNode,
-		verbReaddress: pb.ConfChangeAddNode, // of a voter: it changes only the address
-	}[w.verb]
-	c := &pb.ConfChangeV2{
-		Changes: []*pb.ConfChangeSingle{{Type: kind.Enum(), NodeId: new(w.node)}},
-		Context: []byte(w.address),
-	}
-	if err := g.raw.ProposeConfChange(c); err != nil {
+	if err := g.raw.ProposeConfChange(g.confChange(w.request)); err != nil {
 		g.logger.Info("membership change postponed", "error", err)
 	}
 }
@@ -172,7 +177,7 @@ func (g *Group) tickWaiters() {
 		case age > 4*t:
 			w.answer(errUnfinished, true)
 			continue
-		case age > 0 && age%t == 0:
+		case age > 0 && age%t == 0 && g.admissible(w.request) == nil:
 			g.proposeChange(w)
 		}
 		kept = append(kept, w)

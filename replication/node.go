@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,7 +30,10 @@ type Node struct {
 	holds  *holds
 	images *images              // the keeper's
 	wires  *transport.Transport // net, but in a Manual node
-	groups map[uint64]*Group
+
+	groups  atomic.Pointer[groupTable]
+	adding  sync.Mutex // held by AddGroup, and by Stop to exclude it
+	cluster atomic.Pointer[clusterMembers]
 
 	ctx          context.Context // ends with Stop
 	cancel       context.CancelFunc
@@ -97,11 +98,13 @@ func Start(o Options) (*Node, error) {
 func newNode(o Options) *Node {
 	n := &Node{
 		opts: o, logger: o.Logger, holds: newHolds(&o), images: newImages(&o), start: time.Now(),
-		groups: map[uint64]*Group{}, conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{},
+		conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{},
 		pins: map[*pinned]struct{}{}, calls: map[uint64]chan response{},
 		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
 	n.opened = make(chan struct{})
+	n.groups.Store(&groupTable{})
+	n.cluster.Store(&clusterMembers{})
 	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -130,17 +133,16 @@ func (n *Node) open() error {
 }
 
 func (n *Node) openGroups(e *env, logOf func(uint64) GroupLog) error {
-	groups := map[uint64]*Group{}
+	var groups []*Group
 	for _, id := range n.opts.Groups {
-		g, err := newGroup(id, e, logOf(id), n.opts.Machines[id])
+		// Once the system group has entries, a group without data was added later or has moved.
+		g, err := newGroup(id, e, logOf(id), n.opts.Machines[id], len(groups) == 0 || groups[0].blank || n.opts.Seeded)
 		if err != nil {
 			return err
 		}
-		groups[id] = g
+		groups = append(groups, g)
 	}
-	n.mu.Lock()
-	n.groups = groups
-	n.mu.Unlock()
+	n.addGroups(groups...)
 	return nil
 }
 
@@ -156,6 +158,7 @@ func (n *Node) env() *env {
 		diskWatchdog: &n.diskWatchdog,
 		clocks:       n.clocks,
 		exclude:      n.exclude,
+		cluster:      &n.cluster,
 	}
 }
 
@@ -171,10 +174,8 @@ func (n *Node) spawn(f func(context.Context)) (stop func()) {
 }
 
 func (n *Node) run() {
-	for _, g := range n.groups {
-		n.wait.Go(func() { n.guard(g, g.run) })
-		n.wait.Go(func() { n.guard(g, g.runApply) })
-		g.in.signal()
+	for _, g := range n.all() {
+		n.runGroup(g)
 	}
 	n.wait.Go(n.tick)
 	n.wait.Go(func() { (&keeper{n: n}).run(n.ctx) })
@@ -198,7 +199,7 @@ func (n *Node) tick() {
 		case <-t.C:
 			n.beat()
 			n.tickBeacons()
-			for _, g := range n.groups {
+			for _, g := range n.all() {
 				g.in.tick()
 			}
 		case <-n.ctx.Done():
@@ -206,9 +207,6 @@ func (n *Node) tick() {
 		}
 	}
 }
-
-// Group is the group with this id, nil if the node has none.
-func (n *Node) Group(id uint64) *Group { return n.groups[id] }
 
 // ReadOnly says whether the log has to wait, and why: the disk is full, or no file can be opened. Leadership is given
 // up then, and nothing is written until the log goes on.
@@ -231,10 +229,12 @@ func (n *Node) Stop(ctx context.Context) error {
 	if n.faults.own().Kind == 0 {
 		n.checkpoint(ctx)
 	}
-	for _, g := range n.groups {
+	n.adding.Lock()
+	for _, g := range n.all() {
 		g.submits.close(ErrUnregistered)
 	}
 	n.cancel()
+	n.adding.Unlock()
 	err := n.wires.Close()
 	n.wait.Wait()
 	return errors.Join(err, n.holds.save(true), n.log.Close())
@@ -333,9 +333,12 @@ func (n *Node) take(from uint64, f transport.Frame) error {
 	case transport.Tell:
 		return n.takeTell(from, f.Payload)
 	}
-	g := n.group(f.Group)
+	g := n.Group(f.Group &^ remoteFlag)
 	if g == nil {
 		return nil // still starting, or a group that only newer nodes have
+	}
+	if f.Group&remoteFlag != 0 {
+		return g.receiveRemote(from, f.Payload)
 	}
 	if f.Kind == transport.Request {
 		q, err := decodeRequest(f.Payload)
@@ -384,12 +387,6 @@ func received(from uint64, f transport.Frame) (e event, err error) {
 	return e, nil
 }
 
-func (n *Node) group(id uint64) *Group {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.groups[id]
-}
-
 func (n *Node) connected(peer uint64) {
 	n.sendBeacon(peer, false)
 	n.tell(event{kind: eventPeer, from: peer})
@@ -403,16 +400,13 @@ func (n *Node) hungUp(peer uint64) {
 
 // tell puts an event into every group's inbox.
 func (n *Node) tell(e event) {
-	n.mu.Lock()
-	groups := slices.Collect(maps.Values(n.groups))
-	n.mu.Unlock()
-	for _, g := range groups {
+	for _, g := range n.all() {
 		g.in.put(e)
 	}
 }
 
 func (n *Node) receiveSnapshot(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error {
-	g := n.group(group)
+	g := n.Group(group)
 	if g == nil {
 		return fmt.Errorf("this node has no group %d (yet)", group)
 	}

@@ -244,7 +244,7 @@ func (n *Node) needless(ctx context.Context, segments []log.SegmentInfo) bool {
 		after += s.Bytes
 	}
 	for _, r := range segments[0].Groups {
-		g := n.groups[r.Group]
+		g := n.Group(r.Group)
 		if g == nil {
 			return false
 		}
@@ -277,7 +277,7 @@ func (n *Node) live(ctx context.Context, s log.SegmentInfo) (sum usage, ok bool)
 	sum.bytes = s.Bytes
 	for _, r := range s.Groups {
 		part := make(chan usage, 1)
-		n.groups[r.Group].apply.put(work{task: func(m Machine) {
+		n.Group(r.Group).apply.put(work{task: func(m Machine) {
 			if m == nil {
 				close(part)
 				return
@@ -304,7 +304,7 @@ func (n *Node) live(ctx context.Context, s log.SegmentInfo) (sum usage, ok bool)
 func (n *Node) evacuate(ctx context.Context, s log.SegmentInfo) bool {
 	for _, r := range s.Groups {
 		done := make(chan error, 1)
-		n.groups[r.Group].apply.put(work{task: func(m Machine) {
+		n.Group(r.Group).apply.put(work{task: func(m Machine) {
 			if m == nil {
 				done <- errStoppedGroup
 				return
@@ -332,7 +332,7 @@ type checkpointPreparer interface {
 
 // checkpoint has every machine write what has changed, and waits for it.
 func (n *Node) checkpoint(ctx context.Context) {
-	for _, g := range n.groups {
+	for _, g := range n.all() {
 		done := make(chan error, 1)
 		var task func(Machine)
 		task = func(m Machine) {

@@ -14,13 +14,15 @@ import (
 
 // registration is this node's standing in a group.
 type registration struct {
-	nonce       uint64 // what the node now registers with; new after each loss
-	incarnation uint64 // 0: not registered
-	askedAt     uint64 // tick of the last NodeUp
-	lost        bool   // there was one, and people were told that it is lost
+	nonce              uint64 // what the node now registers with; new after each loss
+	incarnation        uint64 // 0: not registered
+	askedAt            uint64 // tick of the last NodeUp
+	index              uint64 // of the newest entry at which it was seen
+	fedAt, restartedAt uint64 // ticks of the feed's last frame, and of its last restart
+	lost               bool   // there was one, and people were told that it is lost
 }
 
-func (r *registration) renew() { *r = registration{nonce: nonce(), lost: r.lost} }
+func (r *registration) renew() { *r = registration{nonce: nonce(), lost: r.lost, index: r.index} }
 
 // nonce is a random number, not 0.
 func nonce() uint64 {
@@ -44,24 +46,35 @@ func (g *Group) tickRegistration() {
 
 // askRegistration sends NodeUp to the leader, if there is one and it is needed.
 func (g *Group) askRegistration() {
-	if g.standby || g.blank || g.leader == 0 || g.me.incarnation != 0 || !g.members.member(g.env.self) {
+	able := !g.blank && g.members.member(g.env.self) || g.remote() && g.wanted && g.apply.feed.feeder != nil
+	if g.standby || g.leader == 0 || g.me.incarnation != 0 || !able {
 		return
 	}
 	g.me.askedAt = g.ticks
 	g.sendControl(g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce))
 }
 
-// registered looks at the node's own registration as applied: it came, it is as before (with batches applied), or it
-// was lost.
+// registered takes the node's own registration from a report.
 func (g *Group) registered(r *report) {
-	me, known := r.node(g.env.self)
-	if !known {
+	if me, known := r.node(g.env.self); known {
+		g.registration(r.index, me)
+	}
+}
+
+// registration takes the node's own registration as of an entry: it came, it is as before (with
+// batches applied), or it was lost. The replica, bulletins and the feed may overtake each other.
+func (g *Group) registration(index uint64, me registered) {
+	if index < g.me.index {
 		return
 	}
+	g.me.index = index
 	switch {
 	case me.nonce == g.me.nonce && g.me.incarnation == 0:
 		g.me.incarnation = me.incarnation
-		g.flight = nil
+		g.flight, g.me.fedAt = nil, g.ticks
+		if g.remote() {
+			g.beginFeed(index)
+		}
 		g.submits.register(me.incarnation, me.seq)
 		g.tellRegistered()
 		if f := g.env.opts.Observer.Registered; f != nil {
@@ -115,6 +128,9 @@ func (g *Group) unregister(reason string, err error) {
 		return
 	}
 	g.me.lost = true
+	if g.apply.feed.feeder != nil {
+		g.apply.put(work{feed: func() error { g.apply.feed.end(); return nil }})
+	}
 	g.logger.Warn("out of service", "reason", reason)
 	if f := g.env.opts.Observer.Unregistered; f != nil {
 		f(g.id, reason)
@@ -136,7 +152,9 @@ func (g *Group) peerUp(peer uint64) {
 	}
 	if peer == g.leader {
 		g.askRegistration()
+		g.requestFeed(true)
 	}
+	g.sendBulletins(func(id uint64) bool { return id == peer })
 	if peer == g.target.leader {
 		g.target.next = 0
 	}
@@ -151,7 +169,9 @@ func (g *Group) pump() {
 	g.flight = append(g.flight, g.taken...)
 	clear(g.taken)
 	g.sendFlight()
-	g.beginRound()
+	if !g.rebuilding {
+		g.beginRound()
+	}
 	if g.lead != nil {
 		g.proposeTick()
 		g.packReplays()

@@ -250,7 +250,7 @@ func (s *snapshots) begin(r io.Closer) bool {
 }
 
 func (g *Group) stepSnapshot(from uint64, m *pb.Message) {
-	if g.err != nil {
+	if g.err != nil || g.remote() && m.GetSnapshot().GetMetadata().GetIndex() <= g.last.index { // older than the discarded replica
 		g.snapshots.release()
 		return
 	}
@@ -284,8 +284,8 @@ func (s *snapshots) release() {
 	s.busy, s.staged, s.conf, s.incoming = false, 0, nil, nil
 }
 
-// installed: the machine is now the snapshot's. Clients are closed, for effects between the two states never happened
-// here; their sessions resume.
+// installed: the machine is now the snapshot's. Unless the feed supplies them, the effects between
+// the two states never happened here, so clients are closed; their sessions resume.
 func (g *Group) installed(r *report) {
 	g.snapshots.release()
 	m, err := decodeMembership(r.conf)
@@ -294,7 +294,10 @@ func (g *Group) installed(r *report) {
 		return
 	}
 	g.setMembers(m)
+	g.changedAt, g.bulletin = r.installed.GetIndex(), nil
 	g.logger.Info("a snapshot was installed", "index", r.installed.GetIndex())
-	g.unregister("a snapshot was installed", ErrUnregistered)
+	if !r.fed {
+		g.unregister("a snapshot was installed", ErrUnregistered)
+	}
 	g.askRegistration()
 }

@@ -85,6 +85,8 @@ func (g *Group) Changed() <-chan struct{} {
 	return g.changed
 }
 
+const reasonStandby = "this cluster is now the standby of another"
+
 // standsBy reports whether the group originates nothing as of the last applied entry: it is a
 // standby, or will be one when it attaches to its primary.
 func (g *Group) standsBy(r *report) bool {
@@ -144,7 +146,7 @@ func (g *Group) standing(r *report) {
 	switch {
 	case g.standby == was:
 	case g.standby:
-		g.unregister("this cluster is now the standby of another", ErrUnregistered)
+		g.unregister(reasonStandby, ErrUnregistered)
 		if l := g.lead; l != nil {
 			l.control, l.pending, l.bytes = nil, nil, 0
 			clear(l.nodes)

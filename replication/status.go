@@ -29,9 +29,9 @@ func (g *Group) Status() Status {
 
 // Statuses are all groups as this node sees them, by id.
 func (n *Node) Statuses() []Status {
-	list := make([]Status, len(n.opts.Groups))
-	for i, id := range n.opts.Groups {
-		list[i] = n.groups[id].Status()
+	var list []Status
+	for _, g := range n.all() {
+		list = append(list, g.Status())
 	}
 	return list
 }
@@ -44,10 +44,13 @@ func (g *Group) publish() {
 	s.Group, s.Leader, s.Term = g.id, g.leader, g.term
 	s.Commit = g.commit
 	s.Applied, s.Fingerprint = g.last.index, g.last.print
-	s.Voters, s.Learners, s.Removed = g.members.raft.GetVoters(), g.members.raft.GetLearners(), g.members.removed
-	s.Addresses = g.members.addresses
-	s.Role = g.roleName()
 	s.Standby, s.Position = g.standby, g.last.position
+	s.Remote, s.Role = g.remote() && !g.system(), g.roleName()
+	m := g.members
+	if b := g.bulletin; s.Remote && b != nil {
+		m, s.Commit, s.Applied, s.Fingerprint, s.Position = b.members, b.index, b.index, b.print, b.position
+	}
+	s.Voters, s.Learners, s.Removed, s.Addresses = m.raft.GetVoters(), m.raft.GetLearners(), m.removed, m.addresses
 	if g.changed != nil {
 		close(g.changed)
 		g.changed = nil
@@ -67,6 +70,8 @@ func (g *Group) roleName() string {
 	switch {
 	case g.role == raft.StateLeader:
 		return "leader"
+	case g.remote() && !g.system():
+		return "remote"
 	case g.members.learner(g.env.self):
 		return "learner"
 	case g.role == raft.StateFollower:

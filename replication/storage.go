@@ -43,24 +43,23 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 
 // bootstrap writes the first membership where there is no data yet. Every first member does the same, so no entry is
 // needed; a crash between the two writes is made good at the next start.
-func (g *Group) bootstrap() error {
+func (g *Group) bootstrap(founding bool) error {
 	o := g.env.opts
 	applied, _ := g.machine.Applied()
 	last, err := g.log.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the log's end: %w", err)
 	}
-	if last == 0 && applied > firstIndex && o.Seeded {
+	first, _ := g.log.FirstIndex()
+	interrupted := applied >= first && (g.machine.Conf() == nil || applied == firstIndex) // see rebuild
+	if interrupted || last == 0 && applied > firstIndex && o.Seeded {
 		return g.beginAfter(applied)
 	}
-	if last != 0 || applied > firstIndex || o.Join {
+	if last != 0 || applied > firstIndex || o.Join || !founding {
 		return nil
 	}
-	if applied == 0 {
-		first := firstMembership(o.Peers)
-		if err := g.machine.ApplyConf(firstIndex, firstTerm, first.encode()); err != nil {
-			return fmt.Errorf("write the first membership: %w", err)
-		}
+	if err := g.machine.ApplyConf(firstIndex, firstTerm, firstMembership(o.Peers).encode()); err != nil {
+		return fmt.Errorf("write the first membership: %w", err)
 	}
 	return g.beginAfter(firstIndex)
 }
@@ -69,10 +68,7 @@ func (g *Group) bootstrap() error {
 func (g *Group) beginAfter(index uint64) error {
 	_, term := g.machine.Applied()
 	done := make(chan struct{})
-	g.log.Append(log.Write{
-		HardState:     &pb.HardState{Term: new(term), Vote: new(uint64(0)), Commit: new(index)},
-		SnapshotIndex: index, SnapshotTerm: term, Sync: true,
-	}, func() { close(done) })
+	g.log.Append(g.marker(index, term), func() { close(done) })
 	<-done
 	return nil
 }
@@ -191,6 +187,7 @@ func (g *Group) storageApply(m *pb.Message) {
 		}
 		cs := g.raw.ApplyConfChange(change)
 		g.setMembers(g.members.changed(cs, change))
+		g.changedAt = e.GetIndex()
 		confs = append(confs, g.members.encode())
 		g.checkWaiters()
 	}

@@ -54,18 +54,26 @@ type request struct {
 	verb    uint64
 	node    uint64
 	address string
+	other   uint64 // optional: the voter of verbSwap, the index of verbHost
 }
 
 func (q request) encode() []byte {
 	b := binary.AppendUvarint(nil, q.number)
 	b = binary.AppendUvarint(b, q.verb)
 	b = binary.AppendUvarint(b, q.node)
-	return appendString(b, q.address)
+	if b = appendString(b, q.address); q.other != 0 {
+		b = binary.AppendUvarint(b, q.other)
+	}
+	return b
 }
 
 func decodeRequest(b []byte) (request, error) {
 	r := reader{b: b}
-	return request{r.uvarint(), r.uvarint(), r.uvarint(), string(r.bytes())}, r.end()
+	q := request{number: r.uvarint(), verb: r.uvarint(), node: r.uvarint(), address: string(r.bytes())}
+	if len(r.b) > 0 {
+		q.other = r.uvarint()
+	}
+	return q, r.end()
 }
 
 type response struct {
@@ -208,8 +216,9 @@ func (r *reader) octet() byte {
 	return v
 }
 
-func (r *reader) bytes() []byte {
-	n := r.uvarint()
+func (r *reader) bytes() []byte { return r.next(r.uvarint()) }
+
+func (r *reader) next(n uint64) []byte {
 	if n > uint64(len(r.b)) {
 		r.failed, r.b = true, nil
 		return nil

@@ -124,6 +124,9 @@ type Options struct {
 	// Admit returns nil if clients may connect now, and otherwise an *Error. It may block until ctx
 	// ends. A nil Admit admits everyone. Safe from any goroutine.
 	Admit func(ctx context.Context) error
+	// Enter waits until the node is registered in a group of which it has no replica, or returns the
+	// reason why it is not. May be nil. Safe from any goroutine.
+	Enter func(ctx context.Context, group uint64) error
 	// Level returns a group's feature level and, if that will not rise soon, the reason. nil means
 	// the newest level. Safe from any goroutine.
 	Level func(group uint64) (level uint64, held string)
@@ -156,6 +159,7 @@ type Broker struct {
 	usage   *usage
 	flow    Flow
 	admit   func(context.Context) error
+	reach   func(context.Context, uint64) error
 	level   func(group uint64) (uint64, string)
 	policy  func(vhost, user, connectionName string) core.SessionPolicy
 	bounds  struct{ expiry, sessions uint32 }
@@ -202,7 +206,7 @@ type attempt struct {
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere), groups: map[uint64]*group{}}
 	b.level, b.trace, b.log, b.reports = o.Level, o.Trace, o.Logger, o.Reports
-	b.exchangeType, b.heldFrom = o.ExchangeType, o.HeldFrom
+	b.exchangeType, b.heldFrom, b.reach = o.ExchangeType, o.HeldFrom, o.Enter
 	b.admit, b.policy, b.bounds.expiry, b.bounds.sessions = o.Admit, o.Policy, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
@@ -241,6 +245,11 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	g := b.groups[home.Group]
 	if !ok || g == nil {
 		return nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
+	}
+	if b.reach != nil {
+		if err := b.reach(ctx, home.Group); err != nil {
+			return nil, &Error{Code: core.CodeConnectionForced, Text: err.Error()}
+		}
 	}
 	if err := b.awaitLevel(ctx, home.Group, a.Level); err != nil {
 		return nil, err

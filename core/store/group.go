@@ -71,6 +71,7 @@ type Group struct {
 	partial  bool // an entry was applied in part
 	fx       core.Effects
 	job      *job // the newest checkpoint, finished or running
+	others   gathering
 	prepared prepared
 	refs     references
 	kept     keeper
@@ -155,9 +156,11 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
 	next := g.after(index, term, data) // first, because hashing loads the data into the CPU cache
+	g.others.from = len(g.fx.List)
 	if err := g.applyContained(index, data); err != nil {
 		return fmt.Errorf("group %d: entry %d: %w", g.id, index, err)
 	}
+	g.separate()
 	if kept := g.m.Kept(); len(kept) > 0 {
 		if g.o.OnKept != nil {
 			g.o.OnKept(g.id, index, kept)

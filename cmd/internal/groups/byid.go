@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
@@ -30,11 +31,11 @@ func (s *Set) TryView(id uint64, read func(*core.Machine)) bool {
 
 // Content reads a stored message of a group.
 func (s *Set) Content(id uint64, loc message.Loc, size uint32) ([]byte, error) {
-	r, ok := s.Local(id)
-	if !ok {
+	r := s.Replica(id)
+	if r == nil {
 		return nil, ErrNoReplica
 	}
-	return r.State.Content(loc, size)
+	return r.Content(loc, size)
 }
 
 // Link returns a group's replication state as applied here, or the zero value without a replica.
@@ -52,10 +53,11 @@ func (s *Set) Level(id uint64) (level uint64) {
 	return level
 }
 
-// Raft returns a running Raft group. Errors: ErrNoReplica; the node is still starting.
+// Raft returns a running Raft group, which may be remote. Errors: ErrNoReplica for an unknown
+// group; the node is still starting.
 func (s *Set) Raft(id uint64) (*replication.Group, error) {
-	r, ok := s.Local(id)
-	if !ok {
+	r := s.Replica(id)
+	if r == nil {
 		return nil, ErrNoReplica
 	}
 	if g := r.Raft(); g != nil {
@@ -75,12 +77,39 @@ func (s *Set) Status(id uint64) replication.Status {
 
 // Statuses returns the Status of every group of All.
 func (s *Set) Statuses() []replication.Status {
-	list := make([]replication.Status, len(s.ids))
-	for i, id := range s.ids {
+	ids := s.All()
+	list := make([]replication.Status, len(ids))
+	for i, id := range ids {
 		list[i] = s.Status(id)
 	}
 	return list
 }
+
+// Elsewhere reports whether a group is known to have its replicas on other nodes only.
+func (s *Set) Elsewhere(id uint64) bool {
+	status := s.Status(id)
+	known := len(status.Voters) > 0 || status.LastIndex > 0
+	return status.Remote && known && !slices.Contains(status.Voters, s.self)
+}
+
+// Enter registers this node in a remote group, and waits for that. It returns at once if the node
+// has a replica, which registers by itself.
+func (s *Set) Enter(ctx context.Context, id uint64) error {
+	g, err := s.Raft(id)
+	if err != nil || g.HasReplica() || s.Registered(id) {
+		return nil
+	}
+	g.Use()
+	ctx, cancel := context.WithTimeout(ctx, enterTimeout)
+	defer cancel()
+	if g.Await(ctx, func() bool { return s.Registered(id) }) != nil {
+		return s.NotServing(id)
+	}
+	return nil
+}
+
+// enterTimeout covers an election.
+const enterTimeout = 5 * time.Second
 
 // Leads reports whether this node is the leader of a group.
 func (s *Set) Leads(id uint64) bool { return s.Status(id).Leader == s.self }
@@ -89,7 +118,7 @@ func (s *Set) Leads(id uint64) bool { return s.Status(id).Leader == s.self }
 // returns the system group's.
 func (s *Set) Now(id uint64) time.Time {
 	g, err := s.Raft(id)
-	if err != nil {
+	if err != nil || !g.HasReplica() {
 		g = s.System().Raft()
 	}
 	return g.Now()
@@ -141,7 +170,6 @@ func (s *Set) Await(ctx context.Context, id uint64, holds func() bool) error {
 // NotServing returns the reason why a group has no leader here, or has not registered this node.
 func (s *Set) NotServing(id uint64) error {
 	status := s.Status(id)
-	_, local := s.Local(id)
 	reachable := 0
 	for _, voter := range status.Voters {
 		if voter == s.self || s.node.Reachable(voter) {
@@ -149,7 +177,7 @@ func (s *Set) NotServing(id uint64) error {
 		}
 	}
 	switch voters := len(status.Voters); {
-	case !local:
+	case s.Replica(id) == nil:
 		return fmt.Errorf("group %d: %w", id, ErrNoReplica)
 	case voters == 0:
 		return fmt.Errorf("this node is waiting for the other nodes to add it to Raft group %d", id)

@@ -10,25 +10,39 @@ import (
 )
 
 // Replica is one group on this node. Its state is opened before its Raft group starts, so it can
-// be handed to the broker early.
+// be handed to the broker early. While the group is remote, State is empty.
 type Replica struct {
 	ID    uint64
 	State *store.Group
 
+	set         *Set
 	raft        atomic.Pointer[replication.Group]
 	lastAtStart uint64 // last index of the log when the process started; written before raft
 	registered  atomic.Bool
+	opened      atomic.Bool
 }
 
 var (
-	_ session.Submitter = (*Replica)(nil)
-	_ session.Joiner    = (*Replica)(nil)
+	_ session.Submitter  = (*Replica)(nil)
+	_ session.Joiner     = (*Replica)(nil)
+	_ replication.Feeder = (*store.Group)(nil)
 )
 
 var errStarting = errors.New("node is starting")
 
 // Raft returns the running Raft group, or nil before Set.Attach.
 func (r *Replica) Raft() *replication.Group { return r.raft.Load() }
+
+func (r *Replica) attach(g *replication.Group) {
+	r.lastAtStart = g.Status().LastIndex
+	r.raft.Store(g)
+}
+
+// Local reports whether this node has the group's state. That is assumed before Set.Attach.
+func (r *Replica) Local() bool {
+	g := r.Raft()
+	return g == nil || g.HasReplica()
+}
 
 // IsNew reports whether an entry was added to the log after this process started.
 func (r *Replica) IsNew(index uint64) bool { return r.Raft() != nil && index > r.lastAtStart }

@@ -3,6 +3,7 @@ package groups
 import (
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/core"
@@ -18,30 +19,78 @@ var ErrNoReplica = errors.New("unavailable: this node has no replica of the Raft
 
 // Set is the groups of a cluster, as one node has them.
 type Set struct {
-	self     uint64                    // this node's id
-	ids      []uint64                  // 0 to N
-	replicas []atomic.Pointer[Replica] // by id; nil where there is none
-	node     *replication.Node         // set by Attach
+	self  uint64 // this node's id
+	table atomic.Pointer[table]
+	node  *replication.Node // set by Attach
+
+	adding  sync.Mutex // guards the fields below
+	db      *store.DB
+	options store.GroupOptions
+	added   []func(*Replica)
+}
+
+// table is the cluster's groups. It never changes: Grow replaces it.
+type table struct {
+	ids      []uint64   // 0 to N
+	replicas []*Replica // by id
 }
 
 // New returns the groups of node self in a cluster with the given number of data groups.
 func New(self uint64, dataGroups int) *Set {
-	s := &Set{self: self, replicas: make([]atomic.Pointer[Replica], dataGroups+1)}
-	for id := range s.replicas {
-		s.ids = append(s.ids, uint64(id))
+	s, t := &Set{self: self}, &table{}
+	for id := range uint64(dataGroups + 1) {
+		t.ids, t.replicas = append(t.ids, id), append(t.replicas, &Replica{ID: id, set: s})
 	}
+	s.table.Store(t)
 	return s
 }
 
 // Open opens the state of every group. It fills in the fields of o that depend on the group.
-func (s *Set) Open(db *store.DB, o store.GroupOptions) (err error) {
-	for _, id := range s.ids {
-		r := &Replica{ID: id}
-		o.Node, o.ReadEntry, o.Checksum = s.self, r.readEntry, r.checksum
-		if r.State, err = db.Group(id, o); err != nil {
+func (s *Set) Open(db *store.DB, o store.GroupOptions) error {
+	s.db, s.options = db, o
+	for _, r := range s.Replicas() {
+		if err := s.open(r); err != nil {
 			return err
 		}
-		s.replicas[id].Store(r)
+	}
+	return nil
+}
+
+func (s *Set) open(r *Replica) (err error) {
+	o := s.options
+	o.Node, o.ReadEntry, o.Checksum = s.self, r.readEntry, r.checksum
+	if r.State, err = s.db.Group(r.ID, o); err == nil {
+		r.opened.Store(true)
+	}
+	return err
+}
+
+// OnAdded registers a function that Grow calls for each new group, before that runs or is listed.
+func (s *Set) OnAdded(f func(*Replica)) {
+	s.adding.Lock()
+	defer s.adding.Unlock()
+	s.added = append(s.added, f)
+}
+
+// Grow opens further data groups, up to the given number, while the node runs. They are remote
+// until they are founded or get a replica here.
+func (s *Set) Grow(dataGroups int) error {
+	s.adding.Lock()
+	defer s.adding.Unlock()
+	for t := s.table.Load(); len(t.ids) <= dataGroups; t = s.table.Load() {
+		r := &Replica{ID: uint64(len(t.ids)), set: s}
+		if err := s.open(r); err != nil {
+			return err
+		}
+		for _, f := range s.added {
+			f(r)
+		}
+		g, err := s.node.AddGroup(r.ID, r.State)
+		if err != nil {
+			return err
+		}
+		r.attach(g)
+		s.table.Store(&table{append(slices.Clip(t.ids), r.ID), append(slices.Clip(t.replicas), r)})
 	}
 	return nil
 }
@@ -49,17 +98,15 @@ func (s *Set) Open(db *store.DB, o store.GroupOptions) (err error) {
 // Attach connects the replicas to their running Raft groups.
 func (s *Set) Attach(node *replication.Node) {
 	s.node = node
-	for _, r := range s.Locals() {
-		g := node.Group(r.ID)
-		r.lastAtStart = g.Status().LastIndex
-		r.raft.Store(g)
+	for _, r := range s.Replicas() {
+		r.attach(node.Group(r.ID))
 	}
 }
 
 // Hide makes Local report no replica of a data group from now on. The replica keeps running.
 func (s *Set) Hide(id uint64) {
 	if id != System {
-		s.replicas[id].Store(nil)
+		s.Replicas()[id].opened.Store(false)
 	}
 }
 
@@ -70,24 +117,36 @@ func (s *Set) Self() uint64 { return s.self }
 func (s *Set) Node() *replication.Node { return s.node }
 
 // All returns the ids of the cluster's groups, the system group first. Do not change the slice.
-func (s *Set) All() []uint64 { return s.ids }
+func (s *Set) All() []uint64 { return s.table.Load().ids }
 
 // Data returns the ids of the cluster's data groups. Do not change the slice.
-func (s *Set) Data() []uint64 { return s.ids[1:] }
+func (s *Set) Data() []uint64 { return s.All()[1:] }
+
+// Replicas returns a Replica for each group of All, including those that are remote. Each stays
+// valid while its group comes to this node and leaves it. Do not change the slice.
+func (s *Set) Replicas() []*Replica { return s.table.Load().replicas }
+
+// Replica returns the Replica of a group, whether or not that is remote, or nil if there is no such
+// group.
+func (s *Set) Replica(id uint64) *Replica {
+	if all := s.Replicas(); id < uint64(len(all)) && all[id].opened.Load() {
+		return all[id]
+	}
+	return nil
+}
 
 // Local returns this node's replica of a group, and reports whether there is one.
 func (s *Set) Local(id uint64) (*Replica, bool) {
-	if id >= uint64(len(s.replicas)) {
-		return nil, false
+	if r := s.Replica(id); r != nil && r.Local() {
+		return r, true
 	}
-	r := s.replicas[id].Load()
-	return r, r != nil
+	return nil, false
 }
 
 // Locals returns this node's replicas, that of the system group first.
 func (s *Set) Locals() []*Replica {
-	list := make([]*Replica, 0, len(s.ids))
-	for _, id := range s.ids {
+	var list []*Replica
+	for _, id := range s.All() {
 		if r, ok := s.Local(id); ok {
 			list = append(list, r)
 		}
@@ -96,24 +155,25 @@ func (s *Set) Locals() []*Replica {
 }
 
 // System returns this node's replica of the system group.
-func (s *Set) System() *Replica { return s.replicas[System].Load() }
+func (s *Set) System() *Replica { return s.Replica(System) }
 
 // Registered reports whether this node may submit commands to a group.
 func (s *Set) Registered(id uint64) bool {
-	r, ok := s.Local(id)
-	return ok && r.registered.Load()
+	r := s.Replica(id)
+	return r != nil && r.registered.Load()
 }
 
 // SetRegistered records whether this node may submit commands to a group.
 func (s *Set) SetRegistered(id uint64, registered bool) {
-	if r, ok := s.Local(id); ok {
+	if r := s.Replica(id); r != nil {
 		r.registered.Store(registered)
 	}
 }
 
-// Unregistered returns the first group in which this node is not registered, if there is one.
+// Unregistered returns the first group in which this node is not registered, if there is one. Groups
+// whose replicas are known to be on other nodes do not count: see Enter.
 func (s *Set) Unregistered() (id uint64, found bool) {
-	i := slices.IndexFunc(s.ids, func(id uint64) bool { return !s.Registered(id) })
+	i := slices.IndexFunc(s.All(), func(id uint64) bool { return !s.Registered(id) && !s.Elsewhere(id) })
 	return uint64(max(i, 0)), i >= 0
 }
 
@@ -129,7 +189,7 @@ func (s *Set) IsStandby() bool { return s.Status(System).Standby }
 // Fenced reports whether every group is fenced. The system group is fenced first, and no client is
 // admitted from then on.
 func (s *Set) Fenced() bool {
-	return !slices.ContainsFunc(s.ids, func(id uint64) bool { return !s.Link(id).Fence.Fenced })
+	return !slices.ContainsFunc(s.All(), func(id uint64) bool { return !s.Link(id).Fence.Fenced })
 }
 
 // ClusterID returns the cluster's id as the system group has it, or "" before it has one.

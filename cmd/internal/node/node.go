@@ -315,8 +315,8 @@ func (n *Node) openStore() error {
 	submit := make(map[uint64]session.Submitter)
 	contents := make(map[uint64]session.Contents)
 	streams := make(map[uint64]*store.Group)
-	for _, r := range n.groups.Locals()[1:] {
-		submit[r.ID], contents[r.ID], streams[r.ID] = r, r.State, r.State
+	for _, r := range n.groups.Replicas()[1:] {
+		submit[r.ID], contents[r.ID], streams[r.ID] = r, r, r.State
 	}
 	n.openAccounts()
 	trace, published := n.trace()
@@ -333,6 +333,7 @@ func (n *Node) openStore() error {
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.isTopic, ExchangeType: n.exchangeType, HeldFrom: n.heldFrom, Logger: n.log, Reports: n.reports,
+		Enter: n.groups.Enter,
 		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
 	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker
@@ -353,7 +354,7 @@ func (n *Node) startRaft(listen string) error {
 		return err
 	}
 	machines := make(map[uint64]replication.Machine)
-	for _, r := range n.groups.Locals() {
+	for _, r := range n.groups.Replicas() {
 		machines[r.ID] = r.State
 	}
 	n.raft, err = replication.Start(replication.Options{
@@ -382,6 +383,9 @@ func (n *Node) startRaft(listen string) error {
 		Fatal:  n.o.Fatal,
 		Wall:   n.o.Wall,
 		Answer: func(from uint64, question []byte) []byte {
+			if answer, about := n.groups.Answer(question); about {
+				return answer
+			}
 			if answer, about := n.site.Failover().AnswerPeer(from, question); about {
 				return answer
 			}

@@ -96,7 +96,7 @@ func New(o Options) *Site {
 	s := &Site{o: o, cfg: o.Config, log: o.Logger, dir: o.Dir, groups: o.Groups}
 	s.switchover = &switchover{s: s}
 	data := map[uint64]gate.Group{}
-	for _, r := range s.groups.Locals()[1:] {
+	for _, r := range s.groups.Replicas()[1:] {
 		data[r.ID] = r.State
 	}
 	s.gate = gate.New(gate.Options{

@@ -1,0 +1,179 @@
+package replication
+
+import "slices"
+
+const (
+	// backlogBytesMax limits the effects that a replica keeps for one other node.
+	backlogBytesMax = 32 << 20
+	// fedEntryBytes is the approximate memory of a fedEntry without its effects.
+	fedEntryBytes = 64
+	// feedBytes is the size at which a frame of the feed is closed.
+	feedBytes = 1 << 20
+)
+
+// fedEntry is the effects of one entry for one node.
+type fedEntry struct {
+	index   uint64
+	effects []byte
+	bodies  []byte // kept only for the round that applied the entry
+}
+
+// backlog is the effects that a node has not acknowledged.
+type backlog struct {
+	since   uint64 // it has the effects of all later entries
+	entries []fedEntry
+	bytes   int
+
+	subscribed bool
+	sent       uint64     // the last index that was sent
+	told       registered // in the last frame
+}
+
+// backlogs keeps the effects for the nodes that are no voters. Every replica does so, so a new
+// leader continues each feed at the next entry. It belongs to the apply goroutine.
+type backlogs struct {
+	machine Machine
+	feeder  Feeder // nil if the machine is none
+	send    func(to uint64, payload []byte, rest [][]byte) bool
+
+	voters []uint64
+	since  uint64            // the index of the state from which this process applies
+	left   map[uint64]uint64 // by node: the entry that ended its time as a voter
+	nodes  map[uint64]*backlog
+	swept  uint64 // the applied index at the last sweep
+}
+
+// reset forgets all effects, because the machine has a new state.
+func (s *backlogs) reset() error {
+	s.since, _ = s.machine.Applied()
+	s.voters, s.left, s.nodes = nil, map[uint64]uint64{}, map[uint64]*backlog{}
+	return s.configure(s.since, s.machine.Conf())
+}
+
+// configure takes over the membership as of an entry.
+func (s *backlogs) configure(index uint64, conf []byte) error {
+	m, err := decodeMembership(conf)
+	if err != nil || s.feeder == nil {
+		return err
+	}
+	for _, id := range s.voters {
+		s.left[id] = index
+	}
+	s.voters = m.raft.GetVoters()
+	for _, id := range s.voters {
+		delete(s.nodes, id)
+	}
+	s.feeder.Gather(s.voters)
+	return nil
+}
+
+func (s *backlogs) of(node uint64) *backlog {
+	b := s.nodes[node]
+	if b == nil {
+		b = &backlog{since: max(s.since, s.left[node])}
+		s.nodes[node] = b
+	}
+	return b
+}
+
+// gather takes the effects of the entry that was just applied.
+func (s *backlogs) gather(index uint64) {
+	if s.feeder == nil {
+		return
+	}
+	for _, node := range s.feeder.Gathered() {
+		b := s.of(node)
+		e := fedEntry{index: index}
+		e.effects, e.bodies = s.feeder.Effects(node, b.subscribed)
+		b.entries, b.bytes = append(b.entries, e), b.bytes+fedEntryBytes+len(e.effects)
+		for b.bytes > backlogBytesMax {
+			b.trim(b.entries[0].index)
+		}
+	}
+}
+
+// trim forgets the effects up to an entry.
+func (b *backlog) trim(index uint64) {
+	n := b.after(index)
+	for _, e := range b.entries[:n] {
+		b.bytes -= fedEntryBytes + len(e.effects)
+	}
+	clear(b.entries[:n])
+	b.entries, b.since = b.entries[n:], max(b.since, index)
+}
+
+// after returns the position of the first entry after index.
+func (b *backlog) after(index uint64) int {
+	n, _ := slices.BinarySearchFunc(b.entries, index, func(e fedEntry, index uint64) int {
+		if e.index <= index {
+			return -1
+		}
+		return 1
+	})
+	return n
+}
+
+// serve takes a node's acknowledgement, and starts, continues or ends its feed.
+func (s *backlogs) serve(node uint64, q feedRequest) {
+	if s.feeder == nil || len(s.voters) == 0 {
+		return
+	}
+	if slices.Contains(s.voters, node) {
+		return // this replica may be behind; if it is not, the node soon has the entries itself
+	}
+	b := s.of(node)
+	if q.restart || !b.subscribed {
+		b.sent = q.cursor
+	}
+	if b.subscribed = q.subscribe; b.subscribed {
+		s.push(node, b, true)
+	}
+	b.trim(q.cursor)
+}
+
+// round sends the new effects to the subscribers, and forgets nodes that are no longer registered.
+func (s *backlogs) round() {
+	for node, b := range s.nodes {
+		if b.subscribed {
+			s.push(node, b, false)
+		}
+		for i := len(b.entries) - 1; i >= 0 && b.entries[i].index > s.swept; i-- {
+			b.entries[i].bodies = nil
+		}
+		if _, nonce, _ := s.machine.Incarnation(node); nonce == 0 {
+			s.left[node], _ = s.machine.Applied()
+			delete(s.nodes, node)
+		}
+	}
+	if len(s.nodes) > 0 {
+		s.swept, _ = s.machine.Applied()
+	}
+}
+
+// push sends a node its effects since the last frame. Without any, it sends a frame only if the
+// node's registration has changed, or if always is set.
+func (s *backlogs) push(node uint64, b *backlog, always bool) {
+	applied, _ := s.machine.Applied()
+	if applied < b.sent {
+		return
+	}
+	f := feedFrame{index: applied, lost: b.sent < b.since}
+	f.yours.incarnation, f.yours.nonce, f.yours.seq = s.machine.Incarnation(node)
+	for rest := b.entries[b.after(b.sent):]; always || len(rest) > 0 || f.yours != b.told; always = false {
+		n := 0
+		for size := 0; n < len(rest) && size < feedBytes && !f.lost; n++ {
+			size += len(rest[n].effects) + len(rest[n].bodies)
+		}
+		f.from, f.to, f.entries, rest = b.sent, applied, rest[:n], rest[n:]
+		if n > 0 && len(rest) > 0 {
+			f.to = f.entries[n-1].index
+		}
+		if payload, pieces := f.encode(); !s.send(node, payload, pieces) {
+			return // the next round or request continues here
+		}
+		if b.sent, b.told = f.to, f.yours; f.lost {
+			b.subscribed = false
+			return
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package replication
+
+import (
+	"encoding/binary"
+	"sync/atomic"
+)
+
+// A registered node without a replica gets the effects of its clients from the leader: its feed.
+// The node takes each entry's effects once, from the feed or from its own replica, so it can gain
+// or lose a replica while its clients work.
+
+// catchUpEntries is how far a new replica may be behind the feed when it takes over.
+const catchUpEntries = 256
+
+// Feeder is an optional interface of Machine. Without it, a node needs a replica to have clients.
+// All calls come from the apply goroutine.
+type Feeder interface {
+	// Gather makes Apply also collect the effects of every node that is not among voters.
+	Gather(voters []uint64)
+	// Gathered returns the other nodes for which the last Apply has collected effects. It must be
+	// called after each Apply.
+	Gathered() []uint64
+	// Effects encodes those of one node. bodies has the message bodies that the entry carries; it
+	// is nil unless requested, and Deliver works without it. Both belong to the caller.
+	Effects(node uint64, withBodies bool) (effects, bodies []byte)
+	// Deliver adds another replica's Effects to those of the next Round. It may keep the slices.
+	Deliver(effects, bodies []byte) error
+	// Mute sets whether Apply discards this node's own effects.
+	Mute(on bool)
+	// Vacate replaces the state by an empty one at index and term, without a membership. It is on
+	// disk when Vacate returns.
+	Vacate(index, term uint64) error
+}
+
+// feed is the receiving end. It belongs to the apply goroutine, except for its atomic fields.
+type feed struct {
+	machine Machine
+	feeder  Feeder
+	took    func(f *feedFrame, gap bool) // tells the group's goroutine
+
+	active    atomic.Bool   // effects come from the feed
+	cursor    atomic.Uint64 // the feed has delivered the effects up to this entry
+	muted     bool
+	delivered bool // effects wait for a Round
+}
+
+// begin takes the effects after an entry from the feed, unless the replica has reached that entry.
+func (f *feed) begin(index uint64) {
+	if applied, _ := f.machine.Applied(); f.feeder != nil && (f.machine.Conf() == nil || applied < index) {
+		f.cursor.Store(index)
+		f.active.Store(true)
+	}
+}
+
+// end takes all further effects from the replica.
+func (f *feed) end() {
+	f.active.Store(false)
+	f.cursor.Store(0)
+}
+
+func (f *feed) take(frame *feedFrame) error {
+	cursor := f.cursor.Load()
+	if !f.active.Load() {
+		return nil
+	}
+	gap := frame.from > cursor
+	if frame.lost = frame.lost && frame.from == cursor; !gap && !frame.lost && frame.to > cursor {
+		for _, e := range frame.entries {
+			if e.index <= cursor {
+				continue
+			}
+			if err := f.feeder.Deliver(e.effects, e.bodies); err != nil {
+				return err
+			}
+			f.delivered = true
+		}
+		f.cursor.Store(frame.to)
+		f.handOver()
+	}
+	frame.entries = nil
+	f.took(frame, gap)
+	return nil
+}
+
+// handOver ends the feed once the replica is close behind it. A replica that is ahead has
+// discarded effects that the feed must still deliver.
+func (f *feed) handOver() {
+	applied, _ := f.machine.Applied()
+	if cursor := f.cursor.Load(); applied <= cursor && cursor-applied <= catchUpEntries && f.machine.Conf() != nil {
+		f.active.Store(false)
+	}
+}
+
+// before prepares the machine for an entry: it is muted if the feed supplies the effects.
+func (f *feed) before(index uint64) {
+	if f.active.Load() {
+		f.handOver()
+	}
+	if mute := f.active.Load() || index <= f.cursor.Load(); mute != f.muted {
+		f.muted = mute
+		f.feeder.Mute(mute)
+	}
+}
+
+// requestFeed acknowledges this node's effects to every replica, and asks the leader for more if
+// the feed is active. With restart, the leader repeats the frames after the cursor.
+func (g *Group) requestFeed(restart bool) {
+	if g.me.incarnation == 0 || g.system() || g.members.voter(g.env.self) || g.apply.feed.feeder == nil {
+		return
+	}
+	members, active := g.members, g.apply.feed.active.Load()
+	if g.remote() && g.bulletin != nil {
+		members = g.bulletin.members
+	}
+	q := feedRequest{cursor: g.apply.feed.cursor.Load(), restart: restart}
+	if !active && g.remote() {
+		return // the feed is about to begin
+	} else if !active {
+		q.cursor = g.last.index
+	}
+	for _, id := range members.ids() {
+		if id != g.env.self && id != g.leader {
+			g.sendRemote(id, false, q.encode())
+		}
+	}
+	if q.subscribe = active; g.leader != 0 && g.leader != g.env.self {
+		g.sendRemote(g.leader, false, q.encode())
+	}
+}
+
+// beginFeed starts the feed after the entry at which this node was registered.
+func (g *Group) beginFeed(index uint64) {
+	g.apply.put(work{feed: func() error {
+		g.apply.feed.begin(index)
+		g.in.put(event{kind: eventCall, call: func(g *Group) { g.requestFeed(true) }})
+		return nil
+	}})
+}
+
+// fed handles a frame that the apply goroutine has taken under a registration.
+func (g *Group) fed(f *feedFrame, gap bool) {
+	switch {
+	case g.err != nil || g.me.incarnation == 0 || f.index < g.me.index && f.yours.nonce != g.me.nonce:
+	case f.lost:
+		g.unregister("the replicas no longer have the results that this node has missed", ErrUnregistered)
+		g.askRegistration()
+	case gap && g.me.restartedAt != g.ticks:
+		g.me.restartedAt = g.ticks
+		g.requestFeed(true)
+	default:
+		g.me.fedAt = g.ticks
+		g.registration(f.index, f.yours)
+	}
+}
+
+// tickFeed repeats the request, and gives up a registration whose feed has stopped.
+func (g *Group) tickFeed() {
+	if !g.apply.feed.active.Load() || g.apply.busy.Load() || g.leader == 0 {
+		g.me.fedAt = g.ticks
+	}
+	if g.me.incarnation != 0 && g.ticks-g.me.fedAt > 4*uint64(g.env.opts.ElectionTicks) {
+		g.unregister("the Raft group's leader sends this node no results", ErrUnregistered)
+	}
+	if g.ticks%bulletinTicks == 0 {
+		g.requestFeed(false)
+	}
+}
+
+// feedRequest acknowledges the effects up to cursor.
+type feedRequest struct {
+	cursor             uint64
+	subscribe, restart bool
+}
+
+func (q feedRequest) encode() []byte {
+	return append(binary.AppendUvarint([]byte{frameFeedRequest}, q.cursor), byte(bit(q.subscribe)), byte(bit(q.restart)))
+}
+
+func decodeFeedRequest(r *reader) (feedRequest, error) {
+	return feedRequest{r.uvarint(), r.octet() != 0, r.octet() != 0}, r.end()
+}
+
+// feedFrame has a node's effects of the entries from < index <= to.
+type feedFrame struct {
+	from, to uint64
+	index    uint64     // the sender's last applied entry
+	yours    registered // the receiver's registration at that entry
+	lost     bool       // the sender lacks effects after from
+	entries  []fedEntry
+}
+
+// encode returns the frame's head, and the entries' bytes without a copy.
+func (f *feedFrame) encode() (payload []byte, rest [][]byte) {
+	payload = append(make([]byte, 0, 48+12*len(f.entries)), frameFeed)
+	for _, n := range []uint64{f.from, f.to, f.index, f.yours.incarnation, f.yours.nonce, f.yours.seq, bit(f.lost), uint64(len(f.entries))} {
+		payload = binary.AppendUvarint(payload, n)
+	}
+	for _, e := range f.entries {
+		for _, n := range []uint64{e.index, uint64(len(e.effects)), uint64(len(e.bodies))} {
+			payload = binary.AppendUvarint(payload, n)
+		}
+		if rest = append(rest, e.effects); len(e.bodies) > 0 {
+			rest = append(rest, e.bodies)
+		}
+	}
+	return payload, rest
+}
+
+// decodeFeedFrame returns a frame whose entries point into the reader's bytes.
+func decodeFeedFrame(r *reader, self uint64) (*feedFrame, error) {
+	f := &feedFrame{from: r.uvarint(), to: r.uvarint(), index: r.uvarint()}
+	f.yours, f.lost = registered{self, r.uvarint(), r.uvarint(), r.uvarint()}, r.uvarint() != 0
+	var sizes [][2]uint64
+	for n := r.count(uint64(len(r.b)) / 3); n > 0; n-- {
+		f.entries, sizes = append(f.entries, fedEntry{index: r.uvarint()}), append(sizes, [2]uint64{r.uvarint(), r.uvarint()})
+	}
+	for i, size := range sizes {
+		f.entries[i].effects, f.entries[i].bodies = r.next(size[0]), r.next(size[1])
+	}
+	return f, r.end()
+}

@@ -1,0 +1,116 @@
+package replication
+
+import (
+	"context"
+	"fmt"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// vacate discards a replica that the group has retired. The term and the vote stay.
+func (g *Group) vacate(b *bulletin) {
+	last, _ := g.log.LastIndex()
+	term, _ := g.log.Term(last)
+	if g.apply.feed.feeder == nil || b.term < term || b.term == term && b.index < last {
+		return // the bulletin is older than this replica
+	}
+	fed := g.me.incarnation != 0
+	started := g.rebuild(b.index, b.term, func() error {
+		f := &g.apply.feed
+		g.apply.round()
+		applied, _ := f.machine.Applied()
+		if err := f.feeder.Vacate(b.index, b.term); err != nil {
+			return fmt.Errorf("discard the replica: %w", err)
+		}
+		if fed && !f.active.Load() {
+			f.begin(max(applied, f.cursor.Load()))
+		}
+		return nil
+	})
+	if started {
+		g.logger.Info("this node's replica has moved to another node, and is discarded")
+		g.bulletin, g.wanted = b, g.wanted || fed
+		g.hasReplica.Store(false) // readers must not see the empty state
+	}
+}
+
+// Found gives a group that was added to a running cluster its first voters, by peer address. Each
+// of them calls it with the same voters. It does nothing on other nodes, or if this node has ever
+// had a replica. Its only error is that of ctx. Safe from any goroutine.
+func (g *Group) Found(ctx context.Context, voters map[uint64]string) error {
+	if _, ok := voters[g.env.self]; !ok {
+		return nil
+	}
+	conf := firstMembership(voters).encode()
+	return g.Insist(ctx, func([]byte) error {
+		g.in.put(event{kind: eventCall, call: func(g *Group) { g.found(conf) }})
+		return nil
+	}, nil, func() bool { return g.Status().LastIndex > 0 && !g.founding.Load() })
+}
+
+func (g *Group) found(conf []byte) {
+	if last, _ := g.log.LastIndex(); g.err != nil || last != 0 || !g.remote() {
+		return
+	}
+	if g.rebuild(firstIndex, firstTerm, func() error { return g.machine.ApplyConf(firstIndex, firstTerm, conf) }) {
+		g.founding.Store(true)
+	}
+}
+
+// rebuild stops Raft, lets change give the machine a state at index and term, and restarts Raft
+// with an empty log after that entry. Raft's unfinished writes and applies complete first, and
+// their responses are discarded. It returns false while a snapshot is being received.
+func (g *Group) rebuild(index, term uint64, change func() error) bool {
+	if g.rebuilding || !g.snapshots.begin(nil) {
+		return false
+	}
+	g.rebuilding = true
+	g.stopLeading()
+	restart := event{kind: eventCall, call: (*Group).rebuilt}
+	changed := event{kind: eventCall, call: func(g *Group) {
+		g.log.Append(g.marker(index, term), func() { g.in.put(restart) })
+	}}
+	g.log.Append(log.Write{}, func() {
+		g.apply.put(work{feed: func() error {
+			if err := change(); err != nil {
+				return err
+			}
+			g.in.put(changed)
+			return g.apply.backlogs.reset()
+		}})
+	})
+	return true
+}
+
+// marker is the write that makes the log empty after an entry. It keeps a later term and its vote.
+func (g *Group) marker(index, term uint64) log.Write {
+	hard, _, _ := g.log.InitialState()
+	vote := uint64(0)
+	if hard.GetTerm() >= term {
+		vote = hard.GetVote()
+	}
+	hard = &pb.HardState{Term: new(max(term, hard.GetTerm())), Vote: new(vote), Commit: new(index)}
+	return log.Write{HardState: hard, SnapshotIndex: index, SnapshotTerm: term, Sync: true}
+}
+
+func (g *Group) rebuilt() {
+	if g.err != nil {
+		return
+	}
+	leader, term := g.leader, g.term
+	g.rebuilding, g.leader, g.role, g.standAt, g.proposed = false, 0, 0, 0, nil
+	g.appended, g.acked = appended{bytes: g.appended.bytes}, lastAck{}
+	g.snapshots.release()
+	if err := g.startRaft(); err != nil {
+		g.fail(err)
+		return
+	}
+	if g.remote() && leader != 0 && term >= g.term {
+		g.hearOf(leader, term)
+	} else if !g.remote() {
+		g.stand(0)
+	}
+	g.founding.Store(false)
+}

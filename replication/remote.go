@@ -1,0 +1,210 @@
+package replication
+
+import (
+	"encoding/binary"
+	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/understudy-mq/understudy/replication/transport"
+)
+
+// A node has a Group for each of the cluster's groups, whether or not it has a replica. Without
+// one, the group is remote: its Raft state has only a term, and the leader's bulletins supply the
+// status. Submit, Control, Replay and Committed work as on a follower.
+
+const (
+	// remoteFlag marks the group id of the frames below. Older releases close the connection on a
+	// frame of an unknown kind, but ignore a frame for an unknown group.
+	remoteFlag = 1 << 62
+	// bulletinTicks is the interval of bulletins to registered nodes, and of their feed requests.
+	bulletinTicks = 5
+	// idleBulletinTicks is the interval of bulletins to the other nodes.
+	idleBulletinTicks = 2 * bulletinTicks
+)
+
+// The first byte of a frame with remoteFlag.
+const (
+	frameBulletin = iota + 1
+	frameFeedRequest
+	frameFeed
+)
+
+func (g *Group) sendRemote(to uint64, urgent bool, payload []byte, rest ...[]byte) bool {
+	return g.env.network.Send(to, transport.Frame{Kind: transport.Retained, Group: g.id | remoteFlag, Urgent: urgent, Payload: payload, Rest: rest})
+}
+
+// receiveRemote takes a frame with remoteFlag. It is safe from any goroutine.
+func (g *Group) receiveRemote(from uint64, payload []byte) error {
+	r := reader{b: slices.Clone(payload)}
+	switch r.octet() {
+	case frameBulletin:
+		b, err := decodeBulletin(&r)
+		if err == nil {
+			g.in.put(event{kind: eventCall, from: from, size: len(payload), call: func(g *Group) { g.takeBulletin(from, b) }})
+		}
+		return err
+	case frameFeedRequest:
+		q, err := decodeFeedRequest(&r)
+		if err == nil {
+			g.apply.put(work{feed: func() error { g.apply.backlogs.serve(from, q); return nil }})
+		}
+		return err
+	case frameFeed:
+		f, err := decodeFeedFrame(&r, g.env.self)
+		if err == nil {
+			g.apply.put(work{feed: func() error { return g.apply.feed.take(f) }})
+		}
+		return err
+	}
+	return nil // from a newer version
+}
+
+// bulletin is a leader's description of its group, for a node that is not a voter.
+type bulletin struct {
+	term, index uint64 // of the leader's last applied entry, which is of its own term
+	print       uint64
+	position    uint64
+	standby     bool
+	yours       registered // the receiver's registration
+	members     membership
+}
+
+func (b *bulletin) encode(members []byte) []byte {
+	out := []byte{frameBulletin}
+	for _, n := range []uint64{b.term, b.index, b.print, b.position, bit(b.standby), b.yours.incarnation, b.yours.nonce, b.yours.seq} {
+		out = binary.AppendUvarint(out, n)
+	}
+	return appendBytes(out, members)
+}
+
+// decodeBulletin ignores trailing bytes, so that a later release can add fields.
+func decodeBulletin(r *reader) (b *bulletin, err error) {
+	b = &bulletin{term: r.uvarint(), index: r.uvarint(), print: r.uvarint(), position: r.uvarint(), standby: r.uvarint() != 0}
+	b.yours = registered{incarnation: r.uvarint(), nonce: r.uvarint(), seq: r.uvarint()}
+	if b.members, err = decodeMembership(r.bytes()); err != nil || r.failed {
+		return nil, errFrame
+	}
+	return b, nil
+}
+
+func bit(set bool) uint64 {
+	if set {
+		return 1
+	}
+	return 0
+}
+
+// sendBulletins sends a bulletin to each node of the cluster that is no voter, and that to accepts.
+// The membership takes effect before it is applied, so bulletins wait for that.
+func (g *Group) sendBulletins(to func(node uint64) bool) {
+	if g.lead == nil || !g.lead.ready || g.system() || g.last.index < g.changedAt {
+		return
+	}
+	var members []byte
+	for _, id := range g.env.cluster.Load().ids {
+		if id == g.env.self || g.members.voter(id) || !to(id) {
+			continue
+		}
+		if members == nil {
+			members = g.members.encode()
+		}
+		b := bulletin{term: g.term, index: g.last.index, print: g.last.print, position: g.last.position, standby: g.standby}
+		b.yours, _ = g.last.node(id)
+		g.sendRemote(id, true, b.encode(members))
+	}
+}
+
+// tellNews sends bulletins at once to a new leader's cluster, and after a membership change.
+func (g *Group) tellNews() {
+	if l := g.lead; l.ready && l.announced <= g.changedAt && g.last.index >= g.changedAt {
+		l.announced = g.changedAt + 1
+		g.sendBulletins(func(uint64) bool { return true })
+	}
+}
+
+func (g *Group) tickBulletins() {
+	if g.ticks%bulletinTicks == 0 {
+		g.sendBulletins(func(id uint64) bool { return g.ticks%idleBulletinTicks == 0 || g.lead.nodes[id] != nil })
+	}
+}
+
+func (g *Group) takeBulletin(from uint64, b *bulletin) {
+	if g.err != nil || g.rebuilding || b.term < g.term {
+		return
+	}
+	member := b.members.member(g.env.self)
+	if !member || g.remote() {
+		g.hearOf(from, b.term)
+	}
+	if g.bulletin != nil && b.index < g.bulletin.index {
+		return
+	}
+	if !g.remote() {
+		if !member && !slices.Contains(b.members.removed, g.env.self) {
+			g.vacate(b)
+		}
+		return
+	}
+	g.bulletin, g.standby = b, b.standby
+	if b.yours.nonce != 0 && !g.wanted { // of an earlier process, whose sessions a new registration ends
+		g.use()
+	}
+	if !b.standby {
+		g.registration(b.index, b.yours)
+	} else if g.me.incarnation != 0 {
+		g.unregister(reasonStandby, ErrUnregistered)
+	}
+}
+
+// hearOf makes Raft follow a leader that has sent it nothing.
+func (g *Group) hearOf(leader, term uint64) {
+	g.contact = 0
+	if g.leader != leader || g.term != term {
+		g.mustStep(&pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader), To: new(g.env.self), Term: new(term)})
+	}
+}
+
+// intercepts keeps messages from Raft while this node has no replica, and reports whether m is one.
+// A node that has discarded its log must not vote: it would accept a candidate that lacks committed
+// entries. Its log continues after a state that it no longer has, so it asks for a snapshot.
+func (g *Group) intercepts(from uint64, m *pb.Message) bool {
+	switch m.GetType() {
+	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
+		return true
+	case pb.MsgApp:
+		if g.last.index == 0 || m.GetTerm() < g.term {
+			return false
+		}
+		g.hearOf(from, m.GetTerm())
+		g.sendRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(from), Term: m.Term, Index: m.Index, Reject: new(true)})
+		return true
+	}
+	return false
+}
+
+// tickRemote forgets a silent leader, which Raft does only for voters.
+func (g *Group) tickRemote() {
+	if g.remote() && g.leader != 0 && g.contact > 2*g.env.opts.ElectionTicks {
+		_ = g.raw.ForgetLeader() // it fails only with leases
+	}
+}
+
+// remote reports whether this node has no replica.
+func (g *Group) remote() bool { return len(g.members.raft.GetVoters()) == 0 }
+
+func (g *Group) system() bool { return g.id == g.env.opts.Groups[0] }
+
+// HasReplica reports whether this node has the group's state. Safe from any goroutine.
+func (g *Group) HasReplica() bool { return g.hasReplica.Load() }
+
+// Use makes this node register in the group from now on, even without a replica. Observer.Registered
+// follows. Safe from any goroutine.
+func (g *Group) Use() { g.in.put(event{kind: eventCall, call: (*Group).use}) }
+
+func (g *Group) use() {
+	if !g.wanted {
+		g.wanted = true
+		g.askRegistration()
+	}
+}
