@@ -70,6 +70,10 @@ type Options struct {
 	// Answer answers what other nodes Ask this one; nil leaves them without an answer. Called from goroutines of their own,
 	// some at once; question is Answer's to keep.
 	Answer func(peer uint64, question []byte) []byte
+	// Summary returns a few bytes about a group's state, which nodes without a replica get from
+	// Group.Summary. With changed, the leader sends them at once. It is called from the apply
+	// goroutine after each run of entries, and must not change the bytes later. May be nil.
+	Summary func(group uint64) (summary []byte, changed bool)
 
 	TickInterval     time.Duration // 100 ms
 	ElectionTicks    int           // 15

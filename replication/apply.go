@@ -43,6 +43,8 @@ type report struct {
 	installed *pb.SnapshotMetadata
 	conf      []byte
 	fed       bool // the feed was active during the installation
+	summary   []byte
+	news      bool // the summary has changed
 	err       error
 }
 
@@ -52,6 +54,7 @@ type applier struct {
 	watch   func() []uint64 // the nodes whose registrations matter
 	stored  func([]*pb.Message)
 	report  func(*report)
+	summary func() ([]byte, bool) // may be nil
 
 	mu    sync.Mutex
 	queue []work
@@ -270,4 +273,7 @@ func (a *applier) survey(r *report) {
 	r.index, r.term = a.machine.Applied()
 	r.standby, r.position, r.since = a.machine.Standing()
 	r.stamp, r.deadline, r.print = a.machine.Stamp(), a.machine.NextDeadline(), a.machine.Fingerprint()
+	if a.summary != nil {
+		r.summary, r.news = a.summary()
+	}
 }

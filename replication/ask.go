@@ -10,12 +10,13 @@ import (
 )
 
 const (
-	asksMax        = 16       // questions of peers that are answered at once; more are not answered
+	asksMax        = 64       // questions of peers that are answered at once; more wait
+	waitingAsksMax = 16 << 10 // questions that wait; more are not answered
 	answerBytesMax = 32 << 20 // of one answer; a longer one is not sent
 )
 
 // Ask puts a question to a peer's Options.Answer and waits for what it says. Questions and answers mean nothing to
-// replication, change nothing in any group and are lost with a connection. Errors: the peer is not connected, or ctx ended.
+// replication, change nothing in any group and are lost with a connection. Errors: the peer is not connected or hangs up, or ctx ended.
 func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
 	answers := make(chan []byte, 1)
 	n.mu.Lock()
@@ -32,7 +33,10 @@ func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, e
 		return nil, fmt.Errorf("node %d is not connected", peer)
 	}
 	select {
-	case a := <-answers:
+	case a, ok := <-answers:
+		if !ok {
+			return nil, fmt.Errorf("node %d has disconnected", peer)
+		}
 		return a, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("node %d does not respond: %w", peer, ctx.Err())
@@ -44,7 +48,19 @@ func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, e
 // asking is a question under way.
 type asking struct {
 	peer    uint64
-	answers chan []byte // holds one
+	answers chan []byte // holds one; closed if the peer hangs up
+}
+
+// abandonAsks ends the questions to a peer that has hung up.
+func (n *Node) abandonAsks(peer uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for number, a := range n.asked {
+		if a.peer == peer {
+			delete(n.asked, number)
+			close(a.answers)
+		}
+	}
 }
 
 var errTooManyAsks = errors.New("a peer has too many concurrent requests")
@@ -58,15 +74,18 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 	if n.opts.Answer == nil {
 		return nil
 	}
-	select {
-	case n.answering <- struct{}{}:
-	default:
+	if n.waitingAsks.Add(1) > waitingAsksMax {
+		n.waitingAsks.Add(-1)
 		n.logger.Warn("cannot answer a peer's request", "peer", from, "error", errTooManyAsks)
 		return nil
 	}
 	n.wait.Go(func() {
 		defer panics.Recover(n.logger, panics.Peer, nil)
+		n.answering <- struct{}{}
 		defer func() { <-n.answering }()
+		if n.waitingAsks.Add(-1); n.ctx.Err() != nil {
+			return
+		}
 		answer := n.opts.Answer(from, q.text)
 		if len(answer) > answerBytesMax {
 			n.logger.Warn("the response to a peer's request is too large", "peer", from, "bytes", len(answer))

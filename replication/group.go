@@ -83,6 +83,7 @@ type Group struct {
 	rebuilding bool        // Raft is stopped: see rebuild
 	founding   atomic.Bool // Found is rebuilding the group
 	hasReplica atomic.Bool
+	newest     atomic.Pointer[bulletin] // it stays when a replica arrives
 
 	appended appended
 	acked    lastAck
@@ -106,6 +107,9 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	g.apply.stored, g.apply.logger = g.stored, g.logger
 	g.apply.report = func(r *report) { g.in.put(event{kind: eventReport, report: r}) }
 	g.apply.watch = g.watching
+	if f := e.opts.Summary; f != nil {
+		g.apply.summary = func() ([]byte, bool) { return f(id) }
+	}
 	g.apply.feed.took = func(f *feedFrame, gap bool) {
 		g.in.put(event{kind: eventCall, call: func(g *Group) { g.fed(f, gap) }})
 	}
@@ -519,6 +523,9 @@ func (g *Group) reported(r *report) {
 	g.registered(r)
 	if g.lead != nil {
 		g.leadApplied(r)
+	}
+	if r.news {
+		g.sendBulletins(func(uint64) bool { return true })
 	}
 }
 

@@ -56,7 +56,8 @@ type Node struct {
 	asked   map[uint64]asking
 	number  uint64
 
-	answering chan struct{} // holds what is answered at once
+	answering   chan struct{} // holds what is answered at once
+	waitingAsks atomic.Int64
 }
 
 type pinned struct{ group, index uint64 }
@@ -394,6 +395,7 @@ func (n *Node) connected(peer uint64) {
 
 func (n *Node) hungUp(peer uint64) {
 	n.clocks.forget(peer)
+	n.abandonAsks(peer)
 	n.faults.notePeer(peer, 0)
 	n.tell(event{kind: eventGone, from: peer})
 }

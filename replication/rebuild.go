@@ -17,10 +17,15 @@ func (g *Group) vacate(b *bulletin) {
 		return // the bulletin is older than this replica
 	}
 	fed := g.me.incarnation != 0
+	hide := func() { // readers must not see the empty state
+		g.newest.Store(b)
+		g.hasReplica.Store(false)
+	}
 	started := g.rebuild(b.index, b.term, func() error {
 		f := &g.apply.feed
 		g.apply.round()
 		applied, _ := f.machine.Applied()
+		hide() // this goroutine may be ahead of the group's
 		if err := f.feeder.Vacate(b.index, b.term); err != nil {
 			return fmt.Errorf("discard the replica: %w", err)
 		}
@@ -32,7 +37,7 @@ func (g *Group) vacate(b *bulletin) {
 	if started {
 		g.logger.Info("this node's replica has moved to another node, and is discarded")
 		g.bulletin, g.wanted = b, g.wanted || fed
-		g.hasReplica.Store(false) // readers must not see the empty state
+		hide()
 	}
 }
 

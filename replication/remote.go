@@ -68,6 +68,7 @@ type bulletin struct {
 	standby     bool
 	yours       registered // the receiver's registration
 	members     membership
+	summary     []byte // of Options.Summary
 }
 
 func (b *bulletin) encode(members []byte) []byte {
@@ -75,14 +76,15 @@ func (b *bulletin) encode(members []byte) []byte {
 	for _, n := range []uint64{b.term, b.index, b.print, b.position, bit(b.standby), b.yours.incarnation, b.yours.nonce, b.yours.seq} {
 		out = binary.AppendUvarint(out, n)
 	}
-	return appendBytes(out, members)
+	return appendBytes(appendBytes(out, members), b.summary)
 }
 
 // decodeBulletin ignores trailing bytes, so that a later release can add fields.
 func decodeBulletin(r *reader) (b *bulletin, err error) {
 	b = &bulletin{term: r.uvarint(), index: r.uvarint(), print: r.uvarint(), position: r.uvarint(), standby: r.uvarint() != 0}
 	b.yours = registered{incarnation: r.uvarint(), nonce: r.uvarint(), seq: r.uvarint()}
-	if b.members, err = decodeMembership(r.bytes()); err != nil || r.failed {
+	b.members, err = decodeMembership(r.bytes())
+	if b.summary = r.bytes(); err != nil || r.failed {
 		return nil, errFrame
 	}
 	return b, nil
@@ -109,7 +111,7 @@ func (g *Group) sendBulletins(to func(node uint64) bool) {
 		if members == nil {
 			members = g.members.encode()
 		}
-		b := bulletin{term: g.term, index: g.last.index, print: g.last.print, position: g.last.position, standby: g.standby}
+		b := bulletin{term: g.term, index: g.last.index, print: g.last.print, position: g.last.position, standby: g.standby, summary: g.last.summary}
 		b.yours, _ = g.last.node(id)
 		g.sendRemote(id, true, b.encode(members))
 	}
@@ -147,6 +149,7 @@ func (g *Group) takeBulletin(from uint64, b *bulletin) {
 		return
 	}
 	g.bulletin, g.standby = b, b.standby
+	g.newest.Store(b)
 	if b.yours.nonce != 0 && !g.wanted { // of an earlier process, whose sessions a new registration ends
 		g.use()
 	}
@@ -197,6 +200,25 @@ func (g *Group) system() bool { return g.id == g.env.opts.Groups[0] }
 
 // HasReplica reports whether this node has the group's state. Safe from any goroutine.
 func (g *Group) HasReplica() bool { return g.hasReplica.Load() }
+
+// Summary returns Options.Summary as the leader last reported it while this node had no replica,
+// and its entry. The index is 0 before the first report. Safe from any goroutine.
+func (g *Group) Summary() (summary []byte, index uint64) {
+	if b := g.newest.Load(); b != nil {
+		return b.summary, b.index
+	}
+	return nil, 0
+}
+
+// Seen returns the last entry of which this node has learnt from a bulletin or its feed, or 0. Safe
+// from any goroutine.
+func (g *Group) Seen() uint64 {
+	index := g.apply.feed.cursor.Load()
+	if b := g.newest.Load(); b != nil {
+		return max(index, b.index)
+	}
+	return index
+}
 
 // Use makes this node register in the group from now on, even without a replica. Observer.Registered
 // follows. Safe from any goroutine.

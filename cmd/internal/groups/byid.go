@@ -13,20 +13,34 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// View calls read with a group's state, and reports whether this node has a replica. The group
-// applies no entries meanwhile.
+// View calls read with a group's state if this node has a replica, and reports whether it has. The
+// group applies no entries meanwhile. A Query works without a replica.
 func (s *Set) View(id uint64, read func(*core.Machine)) bool {
-	r, ok := s.Local(id)
-	if ok {
-		r.State.View(read)
-	}
-	return ok
+	r := s.Replica(id)
+	return r != nil && r.view(true, read) == nil
 }
 
 // TryView is View for monitoring: it also returns false while the group is stuck in an entry.
 func (s *Set) TryView(id uint64, read func(*core.Machine)) bool {
-	r, ok := s.Local(id)
-	return ok && r.State.TryView(read)
+	r := s.Replica(id)
+	return r != nil && r.view(false, read) == nil
+}
+
+// view checks for the replica under the machine's lock, so read never sees a discarded one.
+func (r *Replica) view(wait bool, read func(*core.Machine)) error {
+	err := ErrNoReplica
+	locked := func(m *core.Machine) {
+		if r.Local() {
+			read(m)
+			err = nil
+		}
+	}
+	if wait {
+		r.State.View(locked)
+	} else if !r.State.TryView(locked) {
+		return errStuck
+	}
+	return err
 }
 
 // Content reads a stored message of a group.
@@ -36,21 +50,6 @@ func (s *Set) Content(id uint64, loc message.Loc, size uint32) ([]byte, error) {
 		return nil, ErrNoReplica
 	}
 	return r.Content(loc, size)
-}
-
-// Link returns a group's replication state as applied here, or the zero value without a replica.
-// It does not wait for a group that is stuck.
-func (s *Set) Link(id uint64) (l core.Link) {
-	if r, ok := s.Local(id); ok {
-		l, _ = r.State.Link()
-	}
-	return l
-}
-
-// Level returns a group's feature level, or 0 without a replica.
-func (s *Set) Level(id uint64) (level uint64) {
-	s.View(id, func(m *core.Machine) { level = m.Level() })
-	return level
 }
 
 // Raft returns a running Raft group, which may be remote. Errors: ErrNoReplica for an unknown
@@ -151,20 +150,64 @@ func (s *Set) ProposeLocal(id uint64, cmd entry.Command) error {
 
 // CommitLocal repeats ProposeLocal until done returns true or ctx ends.
 func (s *Set) CommitLocal(ctx context.Context, id uint64, cmd entry.Command, done func() bool) error {
+	return s.insist(ctx, id, (*replication.Group).ControlLocal, entry.Append(nil, cmd), done)
+}
+
+// Commit proposes idempotent commands again and again, until done returns true or ctx ends. done
+// may ask a Query.
+func (s *Set) Commit(ctx context.Context, id uint64, commands []byte, done func() bool) error {
+	return s.insist(ctx, id, (*replication.Group).Control, commands, done)
+}
+
+// insistAgain is the time after which commands that have shown no effect are proposed again.
+const insistAgain = time.Second
+
+func (s *Set) insist(ctx context.Context, id uint64, send func(*replication.Group, []byte) error, commands []byte, done func() bool) error {
 	g, err := s.Raft(id)
 	if err != nil {
 		return err
 	}
-	return g.Insist(ctx, g.ControlLocal, entry.Append(nil, cmd), done)
+	for {
+		if err := send(g, commands); err != nil {
+			return err
+		}
+		once, cancel := context.WithTimeout(ctx, insistAgain)
+		err := s.Await(once, id, done)
+		if cancel(); err == nil || ctx.Err() != nil {
+			return err
+		}
+	}
 }
 
+// The first and the longest interval at which Await looks at a remote group.
+const (
+	firstPoll = 2 * time.Millisecond
+	slowPoll  = 200 * time.Millisecond
+)
+
 // Await waits until holds returns true or ctx ends. It calls holds after each change of the group.
+// A remote group does not report every change, so holds is also called at growing intervals.
 func (s *Set) Await(ctx context.Context, id uint64, holds func() bool) error {
 	g, err := s.Raft(id)
 	if err != nil {
 		return err
 	}
-	return g.Await(ctx, holds)
+	for pause := firstPoll; ; pause = min(2*pause, slowPoll) {
+		changed := g.Changed() // before holds, so that no change is missed
+		if holds() {
+			return nil
+		}
+		var poll <-chan time.Time
+		if !s.Replica(id).current() {
+			poll = time.After(pause)
+		}
+		select {
+		case <-changed:
+		case <-poll:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // NotServing returns the reason why a group has no leader here, or has not registered this node.

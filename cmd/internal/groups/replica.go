@@ -20,6 +20,9 @@ type Replica struct {
 	lastAtStart uint64 // last index of the log when the process started; written before raft
 	registered  atomic.Bool
 	opened      atomic.Bool
+	answered    atomic.Uint64 // the last entry that another node's answer to a Query reflected
+
+	sent, received atomic.Pointer[codedSummary] // the last ones
 }
 
 var (

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,9 @@ type Set struct {
 	self  uint64 // this node's id
 	table atomic.Pointer[table]
 	node  *replication.Node // set by Attach
+	log   *slog.Logger
+
+	served sync.Map // the functions of Query.Serve, by name
 
 	adding  sync.Mutex // guards the fields below
 	db      *store.DB
@@ -36,8 +40,8 @@ type table struct {
 }
 
 // New returns the groups of node self in a cluster with the given number of data groups.
-func New(self uint64, dataGroups int) *Set {
-	s, t := &Set{self: self}, &table{}
+func New(self uint64, dataGroups int, log *slog.Logger) *Set {
+	s, t := &Set{self: self, log: log}, &table{}
 	for id := range uint64(dataGroups + 1) {
 		t.ids, t.replicas = append(t.ids, id), append(t.replicas, &Replica{ID: id, set: s})
 	}

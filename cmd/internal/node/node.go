@@ -276,7 +276,7 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	if err := n.dir.Claim(want); err != nil {
 		return err
 	}
-	n.groups = groups.New(n.cfg.NodeID, want.Groups)
+	n.groups = groups.New(n.cfg.NodeID, want.Groups, n.log)
 	id := n.dir.Identity().ClusterID
 	n.clusterID.Store(&id)
 	n.newTasks()
@@ -382,7 +382,12 @@ func (n *Node) startRaft(listen string) error {
 		Logger: n.log,
 		Fatal:  n.o.Fatal,
 		Wall:   n.o.Wall,
+
+		Summary: n.groups.Summarize,
 		Answer: func(from uint64, question []byte) []byte {
+			if answer, about := n.groups.AnswerQuery(question); about {
+				return answer
+			}
 			if answer, about := n.groups.Answer(question); about {
 				return answer
 			}

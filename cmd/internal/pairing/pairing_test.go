@@ -143,7 +143,7 @@ func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *t
 		if l = NewPort(server, &cfg).Share(l); scheme == "https" {
 			l = tls.NewListener(l, server.ShareTLS(certificate.serverTLS()))
 		}
-		s := New(Options{Keys: server, Groups: groups.New(1, 1), Logger: slog.New(slog.DiscardHandler)})
+		s := New(Options{Keys: server, Groups: groups.New(1, 1, nil), Logger: slog.New(slog.DiscardHandler)})
 		web := &http.Server{Handler: s.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})), ErrorLog: log.New(io.Discard, "", 0)}
 		go web.Serve(l)
 		defer web.Close()

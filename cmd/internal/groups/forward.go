@@ -1,0 +1,288 @@
+package groups
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// A request is queryQuestion and a gob stream: a request, then the arguments. The response is a gob
+// stream too: for each group in order a verdict and, unless that has an error, the result. It may
+// end early, and the caller asks again for the rest.
+
+const queryQuestion = "\x00query"
+
+const (
+	// catchUpTimeout is how long a replica may take to apply the entries that the caller has seen.
+	catchUpTimeout = 2 * time.Second
+	// replicaTimeout is the time for one node's response.
+	replicaTimeout = 2 * catchUpTimeout
+	// responseBytesMax bounds a response. It is below the limit of replication.Node.Ask.
+	responseBytesMax = 30 << 20
+)
+
+type request struct {
+	Query  string
+	Groups []uint64
+	Seen   []uint64 // for each group, the last entry that the caller knows of
+}
+
+type verdict struct {
+	Applied uint64
+	Error   string
+}
+
+// search gets an answer for each group, and returns the errors of those that have none. It asks in
+// rounds: each group goes to its best node that has not failed yet.
+func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, take func(group, node uint64, result R)) map[uint64]error {
+	failed, tried, down := map[uint64]error{}, map[uint64][]uint64{}, map[uint64]error{}
+	for len(ids) > 0 {
+		byNode := map[uint64][]uint64{}
+		for _, id := range ids {
+			if node := s.nextReplica(id, tried[id], down); node != 0 && (node == s.self || ctx.Err() == nil) {
+				byNode[node] = append(byNode[node], id)
+			} else {
+				failed[id] = unavailable(id, cmp.Or(failed[id], ctx.Err(), s.firstDown(id, down)))
+			}
+		}
+		ids = nil
+		responses := make(chan response[R], len(byNode))
+		for node, asked := range byNode {
+			if node == s.self {
+				continue
+			}
+			go func() {
+				x := response[R]{node: node, asked: asked, err: errors.New("internal error")}
+				defer func() { responses <- x }()
+				defer panics.Recover(s.log, panics.Request, nil)
+				x.outcomes, x.err = q.askNode(ctx, s, node, asked, args)
+			}()
+		}
+		if asked := byNode[s.self]; asked != nil {
+			responses <- q.askSelf(s, asked, args)
+		}
+		for range byNode {
+			x := <-responses
+			if x.err != nil {
+				down[x.node] = x.err
+			}
+			ids = append(ids, x.asked[len(x.outcomes):]...)
+			for i, o := range x.outcomes {
+				if id := x.asked[i]; o.err == nil {
+					delete(failed, id)
+					take(id, x.node, o.result)
+				} else {
+					failed[id], tried[id], ids = fmt.Errorf("node %d: %w", x.node, o.err), append(tried[id], x.node), append(ids, id)
+				}
+			}
+		}
+	}
+	return failed
+}
+
+// response is a node's outcomes for the first groups of asked. Without an error it has at least one.
+type response[R any] struct {
+	node     uint64
+	asked    []uint64
+	outcomes []outcome[R]
+	err      error
+}
+
+type outcome[R any] struct {
+	result R
+	err    error
+}
+
+func unavailable(group uint64, cause error) error {
+	return fmt.Errorf("%w: no replica of Raft group %d answers (%w); check its nodes with understudy status", ErrUnavailable, group, cause)
+}
+
+// firstDown returns the error of the first of a group's nodes that has not responded.
+func (s *Set) firstDown(id uint64, down map[uint64]error) error {
+	for _, node := range s.replicaNodes(id) {
+		if err := down[node]; err != nil {
+			return err
+		}
+	}
+	return ErrNoReplica
+}
+
+// nextReplica returns the node to ask next about a group, or 0 if none is left.
+func (s *Set) nextReplica(id uint64, tried []uint64, down map[uint64]error) uint64 {
+	r := s.Replica(id)
+	switch {
+	case r == nil, r.current() && slices.Contains(tried, s.self):
+		return 0
+	case r.current():
+		return s.self
+	}
+	for _, node := range s.replicaNodes(id) {
+		if node != s.self && down[node] == nil && !slices.Contains(tried, node) {
+			return node
+		}
+	}
+	return 0
+}
+
+// replicaNodes returns the nodes that may have a replica of a group, the leader first. A node that
+// has not heard from a leader since its start does not know the group's members.
+func (s *Set) replicaNodes(id uint64) []uint64 {
+	status := s.Status(id)
+	switch {
+	case status.Leader != 0:
+		return slices.Concat([]uint64{status.Leader}, status.Voters, status.Learners)
+	case len(status.Voters) == 0:
+		return s.Members()
+	}
+	return slices.Concat(status.Voters, status.Learners)
+}
+
+func (q *Query[A, R]) askSelf(s *Set, ids []uint64, args A) response[R] {
+	x := response[R]{node: s.self, asked: ids, outcomes: make([]outcome[R], len(ids))}
+	for i, id := range ids {
+		x.outcomes[i].result, x.outcomes[i].err = q.run(s.Replica(id), args, false)
+	}
+	return x
+}
+
+func (q *Query[A, R]) askNode(ctx context.Context, s *Set, node uint64, ids []uint64, args A) (outcomes []outcome[R], err error) {
+	x := request{Query: q.name, Groups: ids}
+	for _, id := range ids {
+		x.Seen = append(x.Seen, s.Replica(id).seen())
+	}
+	question := bytes.NewBufferString(queryQuestion)
+	e := gob.NewEncoder(question)
+	if err := errors.Join(e.Encode(x), e.Encode(&args)); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
+	defer cancel()
+	b, err := s.node.Ask(ctx, node, question.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	rest := bytes.NewReader(b)
+	for d := gob.NewDecoder(rest); len(outcomes) < len(ids) && (rest.Len() > 0 || len(outcomes) == 0); {
+		var v verdict
+		var o outcome[R]
+		if err = d.Decode(&v); err == nil && v.Error == "" {
+			err = d.Decode(&o.result)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("node %d runs another version, which does not support query %s: %w", node, q.name, err)
+		}
+		if v.Error != "" {
+			o.err = errors.New(v.Error)
+		}
+		s.Replica(ids[len(outcomes)]).see(v.Applied)
+		outcomes = append(outcomes, o)
+	}
+	return outcomes, nil
+}
+
+// answerer is a Query of any types.
+type answerer interface {
+	answer(s *Set, x request, args *gob.Decoder) []byte
+}
+
+// AnswerQuery answers another node's Query, and reports whether the question was one.
+func (s *Set) AnswerQuery(question []byte) (answer []byte, known bool) {
+	rest, ok := bytes.CutPrefix(question, []byte(queryQuestion))
+	if !ok {
+		return nil, false
+	}
+	var x request
+	d := gob.NewDecoder(bytes.NewReader(rest))
+	if d.Decode(&x) != nil || queries[x.Query] == nil || len(x.Seen) != len(x.Groups) {
+		return nil, true
+	}
+	return queries[x.Query].answer(s, x, d), true
+}
+
+func (q *Query[A, R]) answer(s *Set, x request, d *gob.Decoder) []byte {
+	var args A
+	if d.Decode(&args) != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
+	defer cancel()
+	var out bytes.Buffer
+	e := gob.NewEncoder(&out)
+	for i, id := range x.Groups {
+		var result R
+		var v verdict
+		r := s.Replica(id)
+		err := r.catchUp(ctx, x.Seen[i])
+		if err == nil {
+			result, err = q.run(r, args, false)
+			v.Applied, _ = r.State.Applied()
+		}
+		before := out.Len()
+		if err != nil {
+			err = e.Encode(verdict{Error: err.Error()})
+		} else if err = errors.Join(e.Encode(v), e.Encode(&result)); out.Len() > responseBytesMax {
+			err = fmt.Errorf("the result exceeds %d MiB", responseBytesMax>>20)
+		}
+		if err == nil {
+			continue
+		}
+		if out.Truncate(before); i == 0 {
+			_ = gob.NewEncoder(&out).Encode(verdict{Error: err.Error()}) // a buffer does not fail
+		}
+		break
+	}
+	return out.Bytes()
+}
+
+// catchUp waits until this node's replica has applied an entry. r may be nil.
+func (r *Replica) catchUp(ctx context.Context, index uint64) error {
+	switch {
+	case r == nil || !r.Local():
+		return ErrNoReplica
+	case r.Raft() == nil:
+		return errStarting
+	case r.Raft().Status().Error != "":
+		return errors.New("the replica has stopped")
+	}
+	err := r.Raft().Await(ctx, func() bool {
+		applied, _ := r.State.Applied()
+		return applied >= index || !r.Local()
+	})
+	if err != nil {
+		return errBehind
+	}
+	return nil
+}
+
+// seen returns the last entry whose result this node has got from another node.
+func (r *Replica) seen() uint64 {
+	if g := r.Raft(); g != nil {
+		return max(g.Seen(), r.answered.Load())
+	}
+	return 0
+}
+
+// see records that an answer has shown the state at an entry, so that later ones are not older.
+func (r *Replica) see(index uint64) {
+	for was := r.answered.Load(); was < index && !r.answered.CompareAndSwap(was, index); {
+		was = r.answered.Load()
+	}
+}
+
+// current reports whether this node has a replica with every entry that it has seen elsewhere. A
+// new replica is behind at first.
+func (r *Replica) current() bool {
+	if seen := r.seen(); seen != 0 {
+		if applied, _ := r.State.Applied(); applied < seen {
+			return false
+		}
+	}
+	return r.Local()
+}

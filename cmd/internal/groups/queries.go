@@ -1,0 +1,26 @@
+package groups
+
+import "github.com/understudy-mq/understudy/core"
+
+// The queries that several packages ask. Others are declared where they are used.
+
+// Object names a queue or an exchange.
+type Object struct{ Vhost, Name string }
+
+// Found is the result of a lookup.
+type Found[T any] struct {
+	Value T
+	OK    bool
+}
+
+// Find makes a Found of a lookup's results.
+func Find[T any](value T, ok bool) Found[T] { return Found[T]{value, ok} }
+
+// Each of these is the method of core.Machine with the same name.
+var (
+	Queue        = NewQuery("queue", func(m *core.Machine, x Object) Found[core.QueueInfo] { return Find(m.Queue(x.Vhost, x.Name)) })
+	ExchangeType = NewQuery("exchange-type", func(m *core.Machine, x Object) Found[string] { return Find(m.ExchangeType(x.Vhost, x.Name)) })
+	HeldVhosts   = NewQuery("held-vhosts", func(m *core.Machine, _ struct{}) []core.HeldVhost { return m.HeldVhosts() })
+	// Link is up to date, unlike Set.Link for a remote group.
+	Link = NewQuery("link", func(m *core.Machine, _ struct{}) core.Link { return m.Link() })
+)

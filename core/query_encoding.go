@@ -1,0 +1,32 @@
+package core
+
+import "fmt"
+
+// Place and Lineage are opaque, but travel between nodes when a node without a replica asks another.
+
+const (
+	placeFormat   = "%q %d %d %d %t %t"
+	lineageFormat = "%q %d %d %q %d %q"
+)
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (p Place) MarshalBinary() ([]byte, error) {
+	return fmt.Appendf(nil, placeFormat, p.name, p.id, p.in, p.tag, p.begun, p.ended), nil
+}
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler.
+func (p *Place) UnmarshalBinary(b []byte) error {
+	_, err := fmt.Sscanf(string(b), placeFormat, &p.name, &p.id, &p.in, &p.tag, &p.begun, &p.ended)
+	return err
+}
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (l Lineage) MarshalBinary() ([]byte, error) {
+	return fmt.Appendf(nil, lineageFormat, l.name, l.next, l.present.Number, l.present.Cluster, l.previous.Number, l.previous.Cluster), nil
+}
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler.
+func (l *Lineage) UnmarshalBinary(b []byte) error {
+	_, err := fmt.Sscanf(string(b), lineageFormat, &l.name, &l.next, &l.present.Number, &l.present.Cluster, &l.previous.Number, &l.previous.Cluster)
+	return err
+}
