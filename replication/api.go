@@ -47,6 +47,12 @@ type Options struct {
 	// ClusterID answers the cluster's UUID, "" while none is known (a cluster that is forming). Safe from any goroutine.
 	ClusterID func() string
 
+	// Memory reports whether a data group has the memory class: an entry counts once it is written,
+	// and is synced within 100 ms. It is polled. May be nil. Safe from any goroutine.
+	Memory func(group uint64) bool
+	// Boot identifies the host's current boot. If it is "", every crash counts as a loss of power.
+	Boot string
+
 	// Placed reports whether the caller decides where leaders are; until then the node balances
 	// them. May be nil. Safe from any goroutine.
 	Placed func() bool
@@ -116,7 +122,8 @@ type Status struct {
 	Error       string            `json:"error,omitempty"`    // why the group stopped
 	// Remote is set if this node has no replica. The other fields are then as the leader last
 	// reported them, and empty before that.
-	Remote bool `json:"remote,omitempty"`
+	Remote     bool       `json:"remote,omitempty"`
+	Durability Durability `json:"durability,omitzero"`
 	// CommitLatency is how long the newest of this node's batches took until it was applied here; 0 where none was yet.
 	CommitLatency time.Duration `json:"commit_latency"`
 }

@@ -42,7 +42,6 @@ type report struct {
 	since     uint64 // own index at which the group was promoted
 	installed *pb.SnapshotMetadata
 	conf      []byte
-	fed       bool // the feed was active during the installation
 	summary   []byte
 	news      bool // the summary has changed
 	err       error
@@ -205,8 +204,9 @@ func (a *applier) do(w *work, r *report) {
 
 func (a *applier) install(w *work, r *report) {
 	index, term := w.install.GetIndex(), w.install.GetTerm()
-	if r.fed = a.feed.active.Load(); r.fed {
+	if a.feed.feeder != nil {
 		a.machine.Round() // Install drops the effects that wait
+		a.feed.resume()
 	}
 	err := a.machine.Install(index, term)
 	if err == nil {

@@ -45,6 +45,9 @@ type backlogs struct {
 
 // reset forgets all effects, because the machine has a new state.
 func (s *backlogs) reset() error {
+	if s.feeder == nil {
+		return nil
+	}
 	s.since, _ = s.machine.Applied()
 	s.voters, s.left, s.nodes = nil, map[uint64]uint64{}, map[uint64]*backlog{}
 	return s.configure(s.since, s.machine.Conf())

@@ -46,9 +46,17 @@ type feed struct {
 
 // begin takes the effects after an entry from the feed, unless the replica has reached that entry.
 func (f *feed) begin(index uint64) {
-	if applied, _ := f.machine.Applied(); f.feeder != nil && (f.machine.Conf() == nil || applied < index) {
+	if applied, _ := f.machine.Applied(); f.active.Load() || f.machine.Conf() == nil || applied < index {
 		f.cursor.Store(index)
 		f.active.Store(true)
+	}
+}
+
+// resume takes the effects from the feed, because the replica's state is about to be replaced.
+func (f *feed) resume() {
+	if f.feeder != nil && !f.active.Swap(true) {
+		applied, _ := f.machine.Applied()
+		f.cursor.Store(max(applied, f.cursor.Load()))
 	}
 }
 
@@ -64,7 +72,10 @@ func (f *feed) take(frame *feedFrame) error {
 		return nil
 	}
 	gap := frame.from > cursor
-	if frame.lost = frame.lost && frame.from == cursor; !gap && !frame.lost && frame.to > cursor {
+	if frame.lost && frame.from != cursor { // it answers an earlier request
+		frame.lost, gap = false, true
+	}
+	if !gap && !frame.lost && frame.to > cursor {
 		for _, e := range frame.entries {
 			if e.index <= cursor {
 				continue
@@ -137,6 +148,12 @@ func (g *Group) beginFeed(index uint64) {
 	}})
 }
 
+func (g *Group) endFeed() {
+	if g.apply.feed.feeder != nil {
+		g.apply.put(work{feed: func() error { g.apply.feed.end(); return nil }})
+	}
+}
+
 // fed handles a frame that the apply goroutine has taken under a registration.
 func (g *Group) fed(f *feedFrame, gap bool) {
 	switch {
@@ -149,7 +166,7 @@ func (g *Group) fed(f *feedFrame, gap bool) {
 		g.requestFeed(true)
 	default:
 		g.me.fedAt = g.ticks
-		g.registration(f.index, f.yours)
+		g.registration(f.index, 0, f.yours)
 	}
 }
 

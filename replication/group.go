@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -85,6 +86,12 @@ type Group struct {
 	hasReplica atomic.Bool
 	newest     atomic.Pointer[bulletin] // it stays when a replica arrives
 
+	syncing  syncing
+	doubt    *doubt   // nil unless this replica may have lost entries
+	suspects []uint64 // the voters that have had a doubt since the last leader
+	lostAt   time.Time
+	lostTerm uint64 // the term at that time
+
 	appended appended
 	acked    lastAck
 }
@@ -117,6 +124,9 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 	g.me.renew()
 	if err := g.recover(founding); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)
+	}
+	if g.syncing.recorded = e.marks.of(id); g.syncing.recorded == markDoubtful {
+		g.beginDoubt()
 	}
 	g.publish()
 	return g, nil
@@ -344,7 +354,7 @@ func (g *Group) handle(e *event) {
 
 // step hands a peer's message to raft. What raft refuses (a message from no member) is none of our business.
 func (g *Group) step(from uint64, m *pb.Message) {
-	if g.remote() && g.intercepts(from, m) {
+	if g.remote() && g.intercepts(from, m) || g.doubt != nil && g.doubts(from, m) {
 		return
 	}
 	switch m.GetType() {
@@ -353,6 +363,9 @@ func (g *Group) step(from uint64, m *pb.Message) {
 			break
 		}
 		if f, found := g.contradiction(m); found {
+			if g.outlivedLoss(f) {
+				return
+			}
 			g.env.exclude(f)
 			g.withdraw(f)
 			return
@@ -388,6 +401,8 @@ func (g *Group) tick() {
 	g.tickRegistration()
 	g.tickRemote()
 	g.tickFeed()
+	g.tickDoubt()
+	g.tickSyncing()
 	g.tickSnapshots()
 	g.tickWaiters()
 	g.tickInquiries()
@@ -449,6 +464,9 @@ func (g *Group) ready(rd raft.Ready) {
 		case raft.LocalApplyThread:
 			g.storageApply(m)
 		default:
+			if g.doubt != nil && campaigns(m) {
+				continue
+			}
 			if !g.sendRaft(m) && m.GetType() == pb.MsgApp {
 				unreachable = m.GetTo()
 			}
@@ -507,6 +525,9 @@ func (g *Group) reported(r *report) {
 		g.fail(r.err)
 		return
 	}
+	if g.rebuilding { // the report may describe the empty machine
+		return
+	}
 	if r.installed != nil {
 		g.installed(r)
 	}
@@ -521,6 +542,7 @@ func (g *Group) reported(r *report) {
 		g.askRegistration()
 	}
 	g.registered(r)
+	g.clearSuspects(r)
 	if g.lead != nil {
 		g.leadApplied(r)
 	}

@@ -62,6 +62,8 @@ type env struct {
 	diskWatchdog *diskWatchdog // of the log's disk
 	clocks       *clocks
 	exclude      func(Fault) // stops all groups of the node
+	marks        *syncMarks
+	syncSoon     func() // schedules a sync of the log
 	cluster      *atomic.Pointer[clusterMembers]
 }
 

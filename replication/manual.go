@@ -35,6 +35,11 @@ func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func
 	e.written = n.appended
 	n.letGoAtOnce = true
 	m := &Manual{node: n, now: mono}
+	if o.Memory != nil {
+		if err := n.marks.load(); err != nil {
+			return nil, err
+		}
+	}
 	return m, n.openGroups(e, func(id uint64) GroupLog { return logs[id] })
 }
 
@@ -101,6 +106,13 @@ func (m *Manual) Change(group uint64, verb Verb, node uint64, address string, an
 	g.change(request{verb: uint64(verb), node: node, address: address}, func(err error, _ bool) { answer(err) })
 }
 
+// Move is Change for a step of a move. other is the voter that Swap replaces, or for Host the
+// applied index in the new node's Status.
+func (m *Manual) Move(group uint64, verb Verb, node, other uint64, answer func(error)) {
+	q := request{verb: uint64(verb), node: node, other: other}
+	m.node.Group(group).change(q, func(err error, _ bool) { answer(err) })
+}
+
 // Committed is Group.Committed; answer is called once, if ever.
 func (m *Manual) Committed(group uint64, answer func(index uint64)) {
 	m.node.Group(group).inquire(context.Background(), answer)
@@ -117,4 +129,11 @@ const (
 	Remove   Verb = verbRemove
 	Transfer Verb = verbTransfer
 	Demote   Verb = verbDemote
+)
+
+// The steps of Manual.Move: see Node.AddReplica, Node.SwapVoters and Node.RetireReplica.
+const (
+	Host   Verb = verbHost
+	Swap   Verb = verbSwap
+	Retire Verb = verbRetire
 )

@@ -43,6 +43,7 @@ type Node struct {
 	diskWatchdog diskWatchdog           // of the log's disk
 	clocks       *clocks
 	faults       faults
+	marks        syncMarks
 	ticks        uint64 // belongs to the goroutine that ticks
 
 	opened      chan struct{} // closed once the groups, and with them the members, are known
@@ -104,6 +105,7 @@ func newNode(o Options) *Node {
 		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
 	n.opened = make(chan struct{})
+	n.marks.opts, n.marks.groups = &n.opts, map[uint64]syncMark{}
 	n.groups.Store(&groupTable{})
 	n.cluster.Store(&clusterMembers{})
 	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)
@@ -113,6 +115,9 @@ func newNode(o Options) *Node {
 
 // open starts the transport and then the groups, which send through it.
 func (n *Node) open() error {
+	if err := n.marks.load(); err != nil {
+		return err
+	}
 	t, err := transport.Start(transport.Options{
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS,
 		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Admit: n.admit,
@@ -137,7 +142,7 @@ func (n *Node) openGroups(e *env, logOf func(uint64) GroupLog) error {
 	var groups []*Group
 	for _, id := range n.opts.Groups {
 		// Once the system group has entries, a group without data was added later or has moved.
-		g, err := newGroup(id, e, logOf(id), n.opts.Machines[id], len(groups) == 0 || groups[0].blank || n.opts.Seeded)
+		g, err := newGroup(id, e, logOf(id), n.opts.Machines[id], len(groups) == 0 || groups[0].blank)
 		if err != nil {
 			return err
 		}
@@ -160,6 +165,8 @@ func (n *Node) env() *env {
 		clocks:       n.clocks,
 		exclude:      n.exclude,
 		cluster:      &n.cluster,
+		marks:        &n.marks,
+		syncSoon:     n.syncSoon,
 	}
 }
 
@@ -238,7 +245,11 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.adding.Unlock()
 	err := n.wires.Close()
 	n.wait.Wait()
-	return errors.Join(err, n.holds.save(true), n.log.Close())
+	err = errors.Join(err, n.holds.save(true))
+	if closed := n.log.Close(); closed != nil {
+		return errors.Join(err, closed)
+	}
+	return errors.Join(err, n.marks.close())
 }
 
 func (n *Node) fatal(err error) {

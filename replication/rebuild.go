@@ -16,29 +16,37 @@ func (g *Group) vacate(b *bulletin) {
 	if g.apply.feed.feeder == nil || b.term < term || b.term == term && b.index < last {
 		return // the bulletin is older than this replica
 	}
+	if g.discard(b.index, b.term, b) {
+		g.logger.Info("this node's replica has moved to another node, and is discarded")
+		g.bulletin = b
+	}
+}
+
+// discard begins to replace the replica by an empty state at index and term, and reports whether
+// it could. b describes the group from then on, and may be nil.
+func (g *Group) discard(index, term uint64, b *bulletin) bool {
 	fed := g.me.incarnation != 0
 	hide := func() { // readers must not see the empty state
-		g.newest.Store(b)
+		if b != nil {
+			g.newest.Store(b)
+		}
 		g.hasReplica.Store(false)
 	}
-	started := g.rebuild(b.index, b.term, func() error {
-		f := &g.apply.feed
+	started := g.rebuild(index, term, func() error {
 		g.apply.round()
-		applied, _ := f.machine.Applied()
-		hide() // this goroutine may be ahead of the group's
-		if err := f.feeder.Vacate(b.index, b.term); err != nil {
-			return fmt.Errorf("discard the replica: %w", err)
+		if hide(); fed { // this goroutine may be ahead of the group's
+			g.apply.feed.resume()
 		}
-		if fed && !f.active.Load() {
-			f.begin(max(applied, f.cursor.Load()))
+		if err := g.apply.feed.feeder.Vacate(index, term); err != nil {
+			return fmt.Errorf("discard the replica: %w", err)
 		}
 		return nil
 	})
 	if started {
-		g.logger.Info("this node's replica has moved to another node, and is discarded")
-		g.bulletin, g.wanted = b, g.wanted || fed
+		g.wanted = g.wanted || fed
 		hide()
 	}
+	return started
 }
 
 // Found gives a group that was added to a running cluster its first voters, by peer address. Each

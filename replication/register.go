@@ -18,11 +18,16 @@ type registration struct {
 	incarnation        uint64 // 0: not registered
 	askedAt            uint64 // tick of the last NodeUp
 	index              uint64 // of the newest entry at which it was seen
+	term               uint64 // the group's at that time
 	fedAt, restartedAt uint64 // ticks of the feed's last frame, and of its last restart
+	down, askedDown    uint64 // its newest incarnation that was marked down: now, and at the last NodeUp
+	asked              bool   // a NodeUp was sent
 	lost               bool   // there was one, and people were told that it is lost
 }
 
-func (r *registration) renew() { *r = registration{nonce: nonce(), lost: r.lost, index: r.index} }
+func (r *registration) renew() {
+	*r = registration{nonce: nonce(), lost: r.lost, index: r.index, term: r.term, down: r.down}
+}
 
 // nonce is a random number, not 0.
 func nonce() uint64 {
@@ -50,24 +55,30 @@ func (g *Group) askRegistration() {
 	if g.standby || g.leader == 0 || g.me.incarnation != 0 || !able {
 		return
 	}
-	g.me.askedAt = g.ticks
+	if g.me.asked && g.me.down != g.me.askedDown { // the nonce may have been used up before this node saw it
+		g.me.nonce = nonce()
+	}
+	g.me.asked = true
+	g.me.askedAt, g.me.askedDown = g.ticks, g.me.down
 	g.sendControl(g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce))
 }
 
 // registered takes the node's own registration from a report.
 func (g *Group) registered(r *report) {
 	if me, known := r.node(g.env.self); known {
-		g.registration(r.index, me)
+		g.registration(r.index, r.term, me)
 	}
 }
 
 // registration takes the node's own registration as of an entry: it came, it is as before (with
 // batches applied), or it was lost. The replica, bulletins and the feed may overtake each other.
-func (g *Group) registration(index uint64, me registered) {
-	if index < g.me.index {
+func (g *Group) registration(index, term uint64, me registered) {
+	if index < g.me.index && term <= g.me.term { // a later term may follow lost entries: see doubt
 		return
 	}
-	g.me.index = index
+	if g.me.index, g.me.term = index, max(term, g.term); me.nonce == 0 {
+		g.me.down = me.incarnation
+	}
 	switch {
 	case me.nonce == g.me.nonce && g.me.incarnation == 0:
 		g.me.incarnation = me.incarnation
@@ -124,13 +135,11 @@ func (g *Group) unregister(reason string, err error) {
 	g.me.askedAt = g.ticks
 	g.flight = nil
 	g.submits.close(err)
+	g.endFeed()
 	if !was {
 		return
 	}
 	g.me.lost = true
-	if g.apply.feed.feeder != nil {
-		g.apply.put(work{feed: func() error { g.apply.feed.end(); return nil }})
-	}
 	g.logger.Warn("out of service", "reason", reason)
 	if f := g.env.opts.Observer.Unregistered; f != nil {
 		f(g.id, reason)

@@ -28,6 +28,7 @@ const (
 	frameBulletin = iota + 1
 	frameFeedRequest
 	frameFeed
+	frameLogEnd
 )
 
 func (g *Group) sendRemote(to uint64, urgent bool, payload []byte, rest ...[]byte) bool {
@@ -56,6 +57,8 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 			g.apply.put(work{feed: func() error { return g.apply.feed.take(f) }})
 		}
 		return err
+	case frameLogEnd:
+		return g.receiveLogEnd(from, &r)
 	}
 	return nil // from a newer version
 }
@@ -139,7 +142,7 @@ func (g *Group) takeBulletin(from uint64, b *bulletin) {
 	if !member || g.remote() {
 		g.hearOf(from, b.term)
 	}
-	if g.bulletin != nil && b.index < g.bulletin.index {
+	if old := g.bulletin; old != nil && b.term == old.term && b.index < old.index {
 		return
 	}
 	if !g.remote() {
@@ -154,7 +157,7 @@ func (g *Group) takeBulletin(from uint64, b *bulletin) {
 		g.use()
 	}
 	if !b.standby {
-		g.registration(b.index, b.yours)
+		g.registration(b.index, b.term, b.yours)
 	} else if g.me.incarnation != 0 {
 		g.unregister(reasonStandby, ErrUnregistered)
 	}

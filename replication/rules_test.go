@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,7 +54,7 @@ func (s *sink) batches(t *testing.T) []uint64 {
 // bare is a group that is nothing but its routing: no raft, no log.
 func bare(self uint64) (*Group, *sink) {
 	net := &sink{}
-	o := &Options{NodeID: self, ElectionTicks: 15, TickInterval: 100 * time.Millisecond, Wall: time.Now, Codec: Codec{
+	o := &Options{NodeID: self, Groups: []uint64{0, 1}, ElectionTicks: 15, TickInterval: 100 * time.Millisecond, Wall: time.Now, Codec: Codec{
 		AppendHeader: func(b []byte, _ int64) []byte { return append(b, 'h') },
 		AppendBatch: func(b []byte, node, incarnation, seq uint64, commands []byte) []byte {
 			return append(append(b, byte(node), byte(incarnation), byte(seq)), commands...)
@@ -68,8 +69,10 @@ func bare(self uint64) (*Group, *sink) {
 		mono: func() time.Duration { return 0 }, heard: func(uint64) time.Duration { return 0 },
 		peers: func(uint64, membership) {}, readOnly: func() error { return nil }, pressed: func() bool { return false }, diskWatchdog: new(diskWatchdog),
 	}
+	e.cluster = new(atomic.Pointer[clusterMembers])
+	e.cluster.Store(&clusterMembers{})
 	e.clocks = newClocks(self, o.Wall, e.mono)
-	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox(), clock: stampClock{live: true}}
+	g := &Group{id: 1, env: e, logger: e.logger, in: newInbox(), apply: newApplier(nil), clock: stampClock{live: true}}
 	e.written = func() int64 { return g.appended.bytes }
 	g.submits = newSubmitter(func() {}, noTime)
 	g.setMembers(firstMembership(map[uint64]string{1: "a", 2: "b", 3: "c"}))

@@ -284,8 +284,8 @@ func (s *snapshots) release() {
 	s.busy, s.staged, s.conf, s.incoming = false, 0, nil, nil
 }
 
-// installed: the machine is now the snapshot's. Unless the feed supplies them, the effects between
-// the two states never happened here, so clients are closed; their sessions resume.
+// installed: the machine is now the snapshot's. The effects between the two states never happened
+// here. A learner gets them from the feed. A voter closes its clients, and their sessions resume.
 func (g *Group) installed(r *report) {
 	g.snapshots.release()
 	m, err := decodeMembership(r.conf)
@@ -296,8 +296,10 @@ func (g *Group) installed(r *report) {
 	g.setMembers(m)
 	g.changedAt, g.bulletin = r.installed.GetIndex(), nil
 	g.logger.Info("a snapshot was installed", "index", r.installed.GetIndex())
-	if !r.fed {
-		g.unregister("a snapshot was installed", ErrUnregistered)
+	if g.me.incarnation != 0 && m.learner(g.env.self) && !g.system() && g.apply.feed.feeder != nil {
+		g.requestFeed(true)
+		return
 	}
+	g.unregister("a snapshot was installed", ErrUnregistered)
 	g.askRegistration()
 }

@@ -46,6 +46,7 @@ func (g *Group) publish() {
 	s.Applied, s.Fingerprint = g.last.index, g.last.print
 	s.Standby, s.Position = g.standby, g.last.position
 	s.Remote, s.Role = g.remote() && !g.system(), g.roleName()
+	s.Durability = Durability{Memory: g.syncing.unsynced, Doubtful: g.doubt != nil, LostAt: g.lostAt}
 	m := g.members
 	if b := g.bulletin; s.Remote && b != nil {
 		m, s.Commit, s.Applied, s.Fingerprint, s.Position = b.members, b.index, b.index, b.print, b.position

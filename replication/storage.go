@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -99,7 +100,7 @@ func (g *Group) storageAppend(m *pb.Message) {
 	w := log.Write{Entries: m.GetEntries()}
 	// A commit index alone is not written: it comes back by itself, and on a follower it would cost a sync each.
 	if hard := g.hardState(m); hard != nil || len(w.Entries) > 0 || !raft.IsEmptySnap(m.GetSnapshot()) {
-		w.Sync = true
+		w.Sync = hard != nil || !g.syncing.unsynced || !raft.IsEmptySnap(m.GetSnapshot()) || slices.ContainsFunc(w.Entries, changesMembers)
 		if m.Term != nil {
 			w.HardState = &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 		}
@@ -107,9 +108,12 @@ func (g *Group) storageAppend(m *pb.Message) {
 	g.appended.add(m.GetEntries(), g.env.opts.FollowerLagBytes)
 	responses, snap := g.acked.withoutRepeats(m.GetResponses(), g.ticks), m.GetSnapshot()
 	if raft.IsEmptySnap(snap) {
-		if w.Sync || len(responses) > 0 {
+		if w.Sync || len(w.Entries)+len(responses) > 0 {
 			g.env.diskWatchdog.asked.Add(1)
 			g.log.Append(w, func() { g.logged(responses) })
+		}
+		if !w.Sync && len(w.Entries) > 0 {
+			g.env.syncSoon()
 		}
 		return
 	}
@@ -122,6 +126,8 @@ func (g *Group) storageAppend(m *pb.Message) {
 		g.apply.put(work{install: meta, conf: conf, responses: responses})
 	})
 }
+
+func changesMembers(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
 
 // hardState takes note of a term or vote that differs from what the log has, and answers it; nil if neither does.
 func (g *Group) hardState(m *pb.Message) *pb.HardState {

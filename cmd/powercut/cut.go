@@ -24,6 +24,7 @@ func Cut(root string, seed uint64, keepPercent int) (Loss, error) {
 	for _, step := range []func() error{
 		func() error { return c.undoNames(root) }, func() error { return c.undoBytes(root) },
 		func() error { return os.RemoveAll(c.home.path) }, c.home.make,
+		func() error { return os.WriteFile(c.home.boot(), []byte(strconv.FormatInt(time.Now().UnixNano(), 10)), 0o644) },
 	} {
 		if err := step(); err != nil {
 			return c.loss, fmt.Errorf("powercut: %w", err)
@@ -31,6 +32,14 @@ func Cut(root string, seed uint64, keepPercent int) (Loss, error) {
 	}
 	return c.loss, nil
 }
+
+// Boot returns a text that changes with each Cut of root, like the boot id of a host.
+func Boot(root string) string {
+	id, _ := os.ReadFile(homeOf(root).boot()) // there is none before the first cut
+	return string(id)
+}
+
+func (h home) boot() string { return filepath.Join(h.path, "boot") }
 
 type cutter struct {
 	home home

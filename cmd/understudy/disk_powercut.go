@@ -10,3 +10,6 @@ import (
 
 // disk has a node's data folder, in such a way that a test can take away what was not synced.
 func disk(data string) (vfs.FS, error) { return powercut.Open(data) }
+
+// boot changes with each simulated power cut.
+func boot(data string) string { return hostBoot() + " " + powercut.Boot(data) }

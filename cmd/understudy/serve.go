@@ -230,7 +230,7 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	}
 	var unkept error
 	n, err := node.Start(ctx, withFaults(node.Options{
-		Config: cfg, Version: version(), Logger: logger, FS: fs, Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
+		Config: cfg, Version: version(), Logger: logger, FS: fs, Boot: boot(cfg.Data), Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
 		DrillChild: drillChild, Opened: func() { unkept = keepCrashes(fs, cfg.Data, logger) },
 		MemoryLimitChanged: raiseMemoryLimit,
 	}))

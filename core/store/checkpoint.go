@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -205,8 +206,12 @@ func (d *DB) writeJobs(jobs []*job) {
 	if len(jobs) == 0 {
 		return
 	}
+	var unsynced error
+	if d.o.SyncLog != nil {
+		unsynced = d.o.SyncLog()
+	}
 	for _, j := range jobs {
-		if j.err = d.sync(j.files); j.err == nil {
+		if j.err = errors.Join(unsynced, d.sync(j.files)); j.err == nil {
 			j.err = d.apply(j.batch)
 		}
 		j.batch.Close()

@@ -27,6 +27,9 @@ type Options struct {
 	// a checkpoint is merely late. May be nil, must not call the store.
 	NoSpace func(error)
 	Metrics Metrics
+	// SyncLog returns when every applied entry is on disk. It is called before checkpoints are
+	// written. nil if entries are applied only after their sync.
+	SyncLog func() error
 	// Wanted is called when somebody wants to read messages of a stream that this node lacks: Group.Lacking. May be nil; must not block.
 	Wanted  func()
 	Streams string // folder for the files of streams; the store's with "-streams" behind it

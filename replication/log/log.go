@@ -227,6 +227,9 @@ func (l *Log) requeue(ops []op) {
 	l.queue = slices.Concat(ops, l.queue)
 }
 
+// Sync returns when everything that has been written is on disk.
+func (l *Log) Sync() error { return l.flush() }
+
 // flush waits until everything queued, or on a full disk every truncation, is on disk.
 func (l *Log) flush() error {
 	done := make(chan error, 1)

@@ -48,7 +48,7 @@ func (c *contents) do(o operation) {
 		}
 		return
 	}
-	if w := o.write; w.SnapshotIndex != 0 {
+	if w := o.write; w.SnapshotIndex > c.index {
 		*c = contents{index: w.SnapshotIndex, term: w.SnapshotTerm, hard: c.hard}
 	}
 	if !raft.IsEmptyHardState(o.write.HardState) {

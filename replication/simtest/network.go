@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"math"
 	"math/rand/v2"
 	"slices"
 
@@ -78,7 +79,7 @@ func (w wire) Send(to uint64, f transport.Frame) bool {
 		return false
 	}
 	due := w.step
-	if f.Group == 0 { // else a beacon, which waits only for the frames before it
+	if f.Group != math.MaxUint64 { // else a beacon, which waits only for the frames before it
 		due += w.rng.IntN(w.slow + 1)
 	}
 	if n := len(l.queue); n > 0 {

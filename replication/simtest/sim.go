@@ -39,6 +39,9 @@ type Sim struct {
 	ticks   int
 	source  *source // of a standby; nil for a cluster of its own
 
+	// configure, if set, may change a node's options and logs before it starts.
+	configure func(*simNode, *replication.Options, map[uint64]replication.GroupLog)
+
 	wrongClock uint64 // the node whose wall clock is wrong, 0 for none
 	wrongBy    time.Duration
 
@@ -94,7 +97,7 @@ func newSim(seed uint64) *Sim {
 		debug: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	}
 	if os.Getenv("REPLICATION_LOG") != "" {
-		s.debug = slog.New(slog.NewTextHandler(os.Stderr, nil))
+		s.debug = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	s.net = network{rng: s.rng, links: map[[3]uint64]*link{}, slow: 3, pace: paceMax, sim: s}
 	return s
@@ -143,8 +146,12 @@ func (n *simNode) start() {
 			Unregistered: func(uint64, string) { n.open = nil; s.Unregistered++ },
 		},
 	}
+	logs := map[uint64]replication.GroupLog{0: n.disk}
+	if s.configure != nil {
+		s.configure(n, &o, logs)
+	}
 	n.disk.Immediate = true
-	node, err := replication.StartManual(o, map[uint64]replication.GroupLog{0: n.disk}, wire{&s.net, n.id}, func() time.Duration { return s.now }, n.transfer)
+	node, err := replication.StartManual(o, logs, wire{&s.net, n.id}, func() time.Duration { return s.now }, n.transfer)
 	n.disk.Immediate = false
 	if err != nil {
 		s.fail("start node %d: %v", n.id, err)

@@ -114,6 +114,14 @@ func (s *Set) Hide(id uint64) {
 	}
 }
 
+// SyncLog is replication.Node.SyncLog. Before Attach, every entry is synced before it is applied.
+func (s *Set) SyncLog() error {
+	if r := s.System(); r == nil || r.Raft() == nil {
+		return nil
+	}
+	return s.node.SyncLog()
+}
+
 // Self returns the id of this node.
 func (s *Set) Self() uint64 { return s.self }
 

@@ -56,6 +56,8 @@ type Options struct {
 	Logger  *slog.Logger
 	// FS is the file system of the data directory; nil is the operating system's.
 	FS vfs.FS
+	// Boot identifies the host's current boot: see replication.Options.Boot.
+	Boot string
 	// Opened is called once the data directory is locked and its keys are accepted. May be nil.
 	Opened func()
 	// Gauges measure memory and disk; nil measures the host.
@@ -295,6 +297,7 @@ func (n *Node) openStore() error {
 		FilesMax: n.shares.Store,
 		Level:    n.levels.reads,
 		Skip:     skip,
+		SyncLog: n.groups.SyncLog,
 		Wanted:   n.streams.wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
@@ -382,6 +385,7 @@ func (n *Node) startRaft(listen string) error {
 		Logger: n.log,
 		Fatal:  n.o.Fatal,
 		Wall:   n.o.Wall,
+		Boot: n.o.Boot,
 
 		Summary: n.groups.Summarize,
 		Answer: func(from uint64, question []byte) []byte {

@@ -1,0 +1,220 @@
+package replication
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// doubt is the state of a replica that may have lost entries after acknowledging them. Its term and
+// vote are intact, because those are always synced.
+//
+// Such a replica must not help to elect a leader that lacks those entries. So it first learns a
+// floor: the end of a leader's log, or without a leader the best end among all voters. Either log
+// has every committed entry that still exists. It votes only for a candidate that has reached the
+// floor, and the doubt ends when it has reached the floor itself.
+type doubt struct {
+	term  uint64 // the newest in which it may have acknowledged lost entries
+	ends  map[uint64]logEnd
+	floor *logEnd // nil while unknown
+}
+
+// logEnd is the last entry of a voter's log.
+type logEnd struct{ term, index uint64 }
+
+func (e logEnd) before(o logEnd) bool {
+	return e.term < o.term || e.term == o.term && e.index < o.index
+}
+
+// The flags of a frameLogEnd.
+const (
+	endDoubtful = 1 << iota // the sender has a doubt
+	endLeads
+	endVotes
+	endAsks // it wants the receiver's
+)
+
+func (g *Group) logEnd() logEnd {
+	index, _ := g.log.LastIndex()
+	term, _ := g.log.Term(index)
+	return logEnd{term, index}
+}
+
+func (g *Group) sendLogEnd(to uint64, asks bool) {
+	end, flags := g.logEnd(), bit(g.doubt != nil)*endDoubtful|bit(g.lead != nil)*endLeads|bit(asks)*endAsks
+	out, term := []byte{frameLogEnd}, g.term
+	if g.doubt != nil {
+		term = g.doubt.term
+	}
+	for _, n := range []uint64{term, end.term, end.index, flags | bit(g.members.member(g.env.self) && !g.members.learner(g.env.self))*endVotes} {
+		out = binary.AppendUvarint(out, n)
+	}
+	g.sendRemote(to, true, out)
+}
+
+func (g *Group) receiveLogEnd(from uint64, r *reader) error {
+	term, end, flags := r.uvarint(), logEnd{r.uvarint(), r.uvarint()}, r.uvarint()
+	if err := r.end(); err != nil {
+		return err
+	}
+	g.in.put(event{kind: eventCall, from: from, call: func(g *Group) { g.takeLogEnd(from, term, end, flags) }})
+	return nil
+}
+
+func (g *Group) takeLogEnd(from, term uint64, end logEnd, flags uint64) {
+	if g.err != nil || g.rebuilding {
+		return
+	}
+	if flags&endDoubtful != 0 {
+		g.suspect(from)
+	}
+	if flags&endAsks != 0 {
+		g.sendLogEnd(from, false)
+	}
+	if flags&endDoubtful != 0 && g.lead != nil && term == g.term && g.members.member(from) {
+		g.endTerm(from)
+	}
+	if flags&endVotes == 0 && g.members.learner(from) {
+		end = logEnd{} // no election can reach a learner's log
+	}
+	if d := g.doubt; d != nil && d.floor == nil {
+		if d.ends[from] = end; flags&endLeads != 0 && term >= d.term {
+			d.floor = &end
+		}
+	}
+}
+
+// suspect notes a replica with a doubt. If a majority has had one since the last leader, committed
+// entries may be lost.
+func (g *Group) suspect(node uint64) {
+	if g.lead != nil || !g.members.voter(node) || slices.Contains(g.suspects, node) {
+		return
+	}
+	if g.suspects = append(g.suspects, node); g.lostEntries() && g.lostAt.IsZero() {
+		g.logger.Error("the hosts of a majority have restarted without a clean stop: the group waits for all its replicas, and may have lost its last 100 ms", "nodes", g.suspects)
+	}
+	if g.lostEntries() {
+		g.lostAt, g.lostTerm = g.env.opts.Wall(), g.term
+	}
+}
+
+func (g *Group) lostEntries() bool {
+	return len(g.suspects) > len(g.members.raft.GetVoters())/2
+}
+
+// clearSuspects forgets them once an entry of a later leader is applied. That leader first ends all
+// registrations, because their nodes may have seen results of lost entries.
+func (g *Group) clearSuspects(r *report) {
+	if g.doubt != nil || len(g.suspects) == 0 || r.leadTerm != g.term {
+		return
+	}
+	if g.lostEntries() && r.leadTerm <= g.lostTerm && g.lead == nil {
+		return
+	}
+	if g.lostEntries() && g.lead != nil {
+		for _, n := range r.nodes {
+			if n.nonce != 0 {
+				g.lead.control = append(g.lead.control, g.env.opts.Codec.NodeDown(n.node, n.incarnation)...)
+			}
+		}
+	}
+	g.suspects = nil
+}
+
+// beginDoubt is called before Raft's first message.
+func (g *Group) beginDoubt() {
+	g.doubt = &doubt{term: g.term, ends: map[uint64]logEnd{}}
+	g.logger.Warn("the host has restarted without a clean stop: this replica has no vote until it has caught up")
+	g.suspect(g.env.self)
+}
+
+func (g *Group) tickDoubt() {
+	d := g.doubt
+	if d == nil {
+		return
+	}
+	best, complete := g.logEnd(), true
+	for _, id := range g.members.ids() { // a learner may have become a voter
+		if id == g.env.self {
+			continue
+		}
+		end, known := d.ends[id]
+		if complete = complete && known; best.before(end) {
+			best = end
+		}
+		if g.ticks%bulletinTicks == 1 {
+			g.sendLogEnd(id, true)
+		}
+	}
+	if d.floor == nil && complete {
+		d.floor = &best
+	}
+	if g.remote() || d.floor != nil && !g.logEnd().before(*d.floor) {
+		g.doubt = nil
+		g.logger.Info("this replica has its vote again")
+		if g.leader == 0 {
+			g.stand(0)
+		}
+	}
+}
+
+// doubts reports whether a peer's message must be kept from Raft.
+func (g *Group) doubts(from uint64, m *pb.Message) bool {
+	d := g.doubt
+	switch m.GetType() {
+	case pb.MsgVote, pb.MsgPreVote:
+		return d.floor == nil || logEnd{m.GetLogTerm(), m.GetIndex()}.before(*d.floor)
+	case pb.MsgTimeoutNow:
+		return true
+	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
+		if g.ticks%bulletinTicks == 0 && m.GetType() == pb.MsgHeartbeat {
+			g.sendLogEnd(from, true) // it may be a voter that this replica does not know yet
+		}
+		return m.GetTerm() <= d.term
+	}
+	return false
+}
+
+// endTerm makes way for another term, because Raft never resends entries that a node has
+// acknowledged to this leader.
+func (g *Group) endTerm(node uint64) {
+	targets := slices.DeleteFunc(g.transferTargets(), func(p progress) bool { return p.node == node })
+	switch {
+	case g.raw.BasicStatus().LeadTransferee != 0:
+	case len(targets) > 0:
+		g.raw.TransferLeader(targets[g.ticks%uint64(len(targets))].node)
+	default: // a higher term deposes it
+		g.mustStep(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(node), To: new(g.env.self), Term: new(g.term + 1)})
+		g.stand(0)
+	}
+}
+
+// outlivedLoss discards a learner's replica that has entries which all voters have lost, and reports
+// whether that explains the fault.
+func (g *Group) outlivedLoss(f Fault) bool {
+	if f.Kind != FaultDiverged || g.syncing.recorded == markSynced || !g.members.learner(g.env.self) {
+		return false
+	}
+	const reason = "the group's voters have lost entries that this replica has applied"
+	g.unregister(reason, ErrUnregistered)
+	if end := g.logEnd(); g.discard(end.index, end.term, nil) {
+		g.logger.Warn(reason + ": it is discarded")
+	}
+	return true
+}
+
+// campaigns reports whether m asks for a vote.
+func campaigns(m *pb.Message) bool { return m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgVote }
+
+// Durability describes a group's class on this node.
+type Durability struct {
+	// Memory is set while entries are acknowledged before their sync.
+	Memory bool `json:"memory,omitempty"`
+	// Doubtful is set while this replica has no vote, because its host restarted without a clean stop.
+	Doubtful bool `json:"doubtful,omitempty"`
+	// LostAt is when this process found that a majority was doubtful, so that the group may have
+	// lost its last entries. It is zero if that has not happened.
+	LostAt time.Time `json:"lost_at,omitzero"`
+}

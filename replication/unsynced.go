@@ -1,0 +1,167 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/replication/durable"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// A group of the memory class acknowledges entries when they are written, and syncs them later. A
+// crash of the process loses none of them, but a restart of the host may. So the node first records
+// the group and the host's boot in a file.
+
+const (
+	// syncDelay leaves half of the promised 100 ms for the sync itself.
+	syncDelay = 50 * time.Millisecond
+	// unsyncedFile is in the log's directory. Its first line is the boot, and each further line has a
+	// group and its mark.
+	unsyncedFile     = "unsynced"
+	unsyncedBytesMax = 1 << 20
+)
+
+// syncMark is what the file says of a group.
+type syncMark int
+
+const (
+	markSynced   syncMark = iota // every acknowledged entry is on disk
+	markUnsynced                 // entries may be unsynced during this boot
+	markDoubtful                 // acknowledged entries may have been lost: see doubt
+)
+
+// syncMarks is the file. Safe from any goroutine.
+type syncMarks struct {
+	opts  *Options
+	any   atomic.Bool // a group has had a mark in this process
+	armed atomic.Bool // a sync is scheduled
+
+	mu     sync.Mutex
+	groups map[uint64]syncMark
+}
+
+func (m *syncMarks) path() string { return m.opts.FS.PathJoin(m.opts.Dir, unsyncedFile) }
+
+func (m *syncMarks) load() error {
+	text, err := durable.Read(m.opts.FS, m.path(), unsyncedBytesMax)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", m.path(), err)
+	}
+	boot, rest, _ := strings.Cut(string(text), "\n")
+	for line := range strings.Lines(rest) {
+		var group uint64
+		var mark syncMark
+		if _, err := fmt.Sscan(line, &group, &mark); err != nil {
+			return fmt.Errorf("%s is damaged: replace this node (%w)", m.path(), err)
+		}
+		if boot == "" || boot != m.opts.Boot {
+			mark = markDoubtful
+		}
+		m.groups[group] = mark
+	}
+	return nil
+}
+
+func (m *syncMarks) of(group uint64) syncMark {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.groups[group]
+}
+
+// edit changes the marks, and returns when they are on disk.
+func (m *syncMarks) edit(change func(map[uint64]syncMark)) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next := maps.Clone(m.groups)
+	change(next)
+	maps.DeleteFunc(next, func(_ uint64, mark syncMark) bool { return mark == markSynced })
+	if maps.Equal(next, m.groups) {
+		return nil
+	}
+	text := []byte(m.opts.Boot + "\n")
+	for _, group := range slices.Sorted(maps.Keys(next)) {
+		text = fmt.Appendln(text, group, next[group])
+	}
+	if err := durable.Replace(m.opts.FS, m.path(), text); err != nil {
+		return err
+	}
+	m.groups = next
+	return nil
+}
+
+// close records that the log was closed, and so synced.
+func (m *syncMarks) close() error {
+	return m.edit(func(marks map[uint64]syncMark) {
+		maps.DeleteFunc(marks, func(_ uint64, mark syncMark) bool { return mark == markUnsynced })
+	})
+}
+
+// syncSoon schedules a sync of the log, unless one is scheduled.
+func (n *Node) syncSoon() {
+	if n.log != nil && n.marks.armed.CompareAndSwap(false, true) {
+		time.AfterFunc(syncDelay, func() {
+			n.marks.armed.Store(false)
+			_ = n.log.Sync() // the log reports its own failures
+		})
+	}
+}
+
+// SyncLog returns when every applied entry is on disk. A checkpoint must wait for that, because it
+// refers to bodies in the log. It returns at once unless a group has the memory class.
+func (n *Node) SyncLog() error {
+	if !n.marks.any.Load() {
+		return nil
+	}
+	if err := n.log.Sync(); !errors.Is(err, log.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// syncing is a group's durability class on this node.
+type syncing struct {
+	unsynced  bool     // entries are acknowledged before their sync
+	recorded  syncMark // in the file
+	recording bool     // the file is being changed
+}
+
+// tickSyncing follows the group's class. A standby always syncs: its primary relies on that.
+func (g *Group) tickSyncing() {
+	s, want := &g.syncing, markSynced
+	switch memory := g.env.opts.Memory; {
+	case g.doubt != nil:
+		want = markDoubtful
+	case memory != nil && !g.system() && !g.standby && !g.remote() && memory(g.id):
+		want = markUnsynced
+		g.env.marks.any.Store(true)
+	}
+	s.unsynced = want == markUnsynced && s.recorded == want && !s.recording
+	if want == s.recorded || s.recording {
+		return
+	}
+	s.recording = true
+	record := func(context.Context) {
+		err := g.env.marks.edit(func(marks map[uint64]syncMark) { marks[g.id] = want })
+		g.in.put(event{kind: eventCall, call: func(g *Group) {
+			if s.recording = false; err == nil {
+				s.recorded = want
+			} else if g.ticks%100 == 0 {
+				g.logger.Warn("cannot record the durability class: every entry is synced", "error", err)
+			}
+		}})
+	}
+	g.log.Append(log.Write{Sync: true}, func() {
+		g.in.put(event{kind: eventCall, call: func(g *Group) { g.env.spawn(record) }})
+	})
+}
