@@ -87,6 +87,12 @@ func (r *rig) proxy(t *testing.T, target string) string {
 	p := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: target})
 	p.Transport, p.FlushInterval, p.ErrorLog = &http.Transport{MaxIdleConnsPerHost: 32}, -1, log.New(io.Discard, "", 0)
 	p.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
+	p.ModifyResponse = func(a *http.Response) error {
+		if conn, upgraded := a.Body.(io.ReadWriteCloser); upgraded {
+			a.Body = entryStream{conn, r, t.Context()}
+		}
+		return nil
+	}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		if wan := r.wan.Load(); wan == wanCut || wan == wanHoldsEntries && strings.HasSuffix(q.URL.Path, "/read") {
 			_, _ = io.Copy(io.Discard, q.Body) // or the end of the connection goes unnoticed
@@ -97,6 +103,22 @@ func (r *rig) proxy(t *testing.T, target string) string {
 	}))
 	t.Cleanup(s.Close)
 	return s.Listener.Addr().String()
+}
+
+// entryStream is an established stream of entries. A fault silences it, and the repair ends it.
+type entryStream struct {
+	io.ReadWriteCloser
+	rig *rig
+	ctx context.Context
+}
+
+func (s entryStream) Read(b []byte) (int, error) {
+	n, err := s.ReadWriteCloser.Read(b)
+	for s.rig.wan.Load() != wanUp && s.ctx.Err() == nil {
+		n, err = 0, io.ErrClosedPipe
+		time.Sleep(50 * time.Millisecond)
+	}
+	return n, err
 }
 
 // live returns the nodes of a cluster that can answer.
