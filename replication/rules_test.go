@@ -597,6 +597,7 @@ func TestNobodyIsAdmittedBeforeTheMembersAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{NodeID: 1}
 		o.EnsureDefaults()
+		o.Groups = []uint64{0}
 		n := newNode(o)
 		n.net = &sink{}
 		answers := map[uint64]chan error{2: make(chan error, 1), 9: make(chan error, 1)}

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strconv"
+	"time"
 )
 
 // Loss is what a cut took.
@@ -24,7 +26,9 @@ func Cut(root string, seed uint64, keepPercent int) (Loss, error) {
 	for _, step := range []func() error{
 		func() error { return c.undoNames(root) }, func() error { return c.undoBytes(root) },
 		func() error { return os.RemoveAll(c.home.path) }, c.home.make,
-		func() error { return os.WriteFile(c.home.boot(), []byte(strconv.FormatInt(time.Now().UnixNano(), 10)), 0o644) },
+		func() error {
+			return os.WriteFile(c.home.boot(), []byte(strconv.FormatInt(time.Now().UnixNano(), 10)), 0o644)
+		},
 	} {
 		if err := step(); err != nil {
 			return c.loss, fmt.Errorf("powercut: %w", err)

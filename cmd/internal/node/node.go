@@ -297,7 +297,7 @@ func (n *Node) openStore() error {
 		FilesMax: n.shares.Store,
 		Level:    n.levels.reads,
 		Skip:     skip,
-		SyncLog: n.groups.SyncLog,
+		SyncLog:  n.groups.SyncLog,
 		Wanted:   n.streams.wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
@@ -385,7 +385,7 @@ func (n *Node) startRaft(listen string) error {
 		Logger: n.log,
 		Fatal:  n.o.Fatal,
 		Wall:   n.o.Wall,
-		Boot: n.o.Boot,
+		Boot:   n.o.Boot,
 
 		Summary: n.groups.Summarize,
 		Answer: func(from uint64, question []byte) []byte {
