@@ -118,7 +118,7 @@ func CheckDrain(c Cluster, id uint64) error {
 		case usable == 0 && !g.system():
 			return fmt.Errorf("node %d has the last copy of %v, and no other node can take it: %s", id, g, remedy)
 		case usable < needed:
-			return fmt.Errorf("%v needs %s for its quorum to be as safe as now, and without node %d only %d can hold replicas: %s",
+			return fmt.Errorf("%v needs %s to protect its quorum, and without node %d only %d can hold replicas: %s",
 				g, plural(needed, "node"), id, usable, remedy)
 		case replicas > usable*NodeReplicasMax:
 			return fmt.Errorf("the other nodes cannot take the replicas of node %d, because a node holds at most %d: %s", id, NodeReplicasMax, remedy)

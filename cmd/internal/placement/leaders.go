@@ -39,7 +39,7 @@ func (s *state) returnLeader(g *group) {
 	if g.paused || g.rule.leads[g.leader.zone] {
 		return
 	}
-	if to := s.successor(g); to != nil && g.mayLead(to) {
+	if to := s.successor(g); to != nil && g.rule.leads[to.zone] && g.mayLead(to) {
 		s.start(g, Leader, g.leader, to, fmt.Sprintf("rule %s wants the leader in zone %s", g.rule.Name, to.Zone))
 	}
 }
@@ -54,10 +54,10 @@ func (g *group) mayLead(n *node) bool {
 // moving, because their shares of the leaders are about to change.
 func (s *state) balanceLeaders() {
 	var origins []*node
-	least := load{1, 0} // greater than any other
+	least, leaders, weight := load{1, 0}, 0, 0 // least begins greater than any load
 	for _, n := range s.nodes {
 		if n.usable() && !n.copying {
-			origins = append(origins, n)
+			origins, leaders, weight = append(origins, n), leaders+n.leaders, weight+n.Weight
 			if takes := taking(n.leaders, n); takes.compare(least) < 0 {
 				least = takes
 			}
@@ -65,16 +65,18 @@ func (s *state) balanceLeaders() {
 	}
 	slices.SortStableFunc(origins, func(a, b *node) int { return giving(b.leaders, b).compare(giving(a.leaders, a)) })
 	// waiting has the nodes that a more loaded origin will hand a leadership to after its pause.
-	waiting := map[*node]load{}
+	// Nodes within their shares go last, when rules have kept the others from evening the load.
+	waiting, first := map[*node]load{}, true
 	for _, from := range origins {
 		gives := giving(from.leaders, from)
-		if gives.compare(least) <= 0 {
+		if gives.compare(least) <= 0 || !first && from.leaders*weight <= leaders*from.Weight {
 			continue
 		}
 		path := from.pathToLessLoaded()
 		if len(path) == 0 {
 			continue
 		}
+		first = false
 		to := path[0].to
 		if other, ok := waiting[to]; ok && other.compare(gives) > 0 {
 			continue

@@ -67,7 +67,7 @@ func (r Rule) shortfall(nodes []*node) (cause, remedy string) {
 		}
 		if places < min(r.Replicas, len(nodes)) {
 			return fmt.Sprintf("its zones have nodes for only %d of %d replicas, with at most %d in a zone", places, r.Replicas, perZone),
-				"add nodes in the zones " + strings.Join(r.Zones, ", ") + ", or add a zone to the rule"
+				"add nodes in the rule's zones (" + strings.Join(r.Zones, ", ") + "), or add a zone to the rule"
 		}
 		return "", ""
 	}
