@@ -80,7 +80,7 @@ func (b *balancer) relieve(from *node) {
 			continue
 		}
 		waiting, isReserved := b.reserved[to]
-		if from.busy() || to.busy() || isReserved && waiting.compare(gives) > 0 {
+		if g.moving || from.busy() || to.busy() || isReserved && waiting.compare(gives) > 0 {
 			if limit = takes; !isReserved {
 				b.reserved[to] = gives
 			}
@@ -116,11 +116,12 @@ func (s *state) classOf(n *node) *node {
 	return n
 }
 
-// movableTo returns n's groups that cost no more with a node like other in n's place.
+// movableTo returns n's groups that cost no more with a node like other in n's place. Those with a
+// move in progress are worth waiting for.
 func (n *node) movableTo(other *node) (groups []*group) {
 	var voters []*node
 	for _, g := range n.groups {
-		if !g.changeable() || !g.settled() || len(g.voters) > g.rule.Replicas {
+		if g.leader == nil || g.departing == n || !g.settled() || len(g.voters) > g.rule.Replicas {
 			continue
 		}
 		voters = append(voters[:0], g.voters...)
@@ -135,7 +136,8 @@ func (n *node) movableTo(other *node) (groups []*group) {
 // pick returns the group whose replica is the cheapest to move, or nil if none can move.
 func pick(groups []*group, from, to *node) (best *group) {
 	for _, g := range groups {
-		if to.accepts(g) && to.fits(g, from) && (best == nil || cmp.Or(
+		if g.arriving != to && to.accepts(g) && to.fits(g, from) && (best == nil || cmp.Or(
+			number(g.moving)-number(best.moving),
 			number(slices.Contains(best.learners, to))-number(slices.Contains(g.learners, to)),
 			number(g.leader == from)-number(best.leader == from),
 			cmp.Compare(g.Bytes, best.Bytes)) < 0) {

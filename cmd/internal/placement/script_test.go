@@ -18,7 +18,7 @@ import (
 //	                   group ID [rule=R] voters=1,2,3 [learners=4] [bytes=N] [traffic=N]
 //	                   rules JSON
 //	                   moving|recent GROUP KIND FROM TO
-//	plan, unmet        print Plan and Unmet
+//	plan, unmet        print Plan; Unmet and Underreplicated
 //	settle             prints Preview, and carries it out
 //	check              drain|remove|stop NODE, first RULE, or move GROUP KIND FROM TO, on each line
 //
@@ -58,6 +58,9 @@ func (s *script) run(d *datadriven.TestData) string {
 	case "unmet":
 		for _, u := range Unmet(s.Cluster) {
 			out = append(out, fmt.Sprintf("%s %v: %s; %s", u.Rule, u.Groups, u.Cause, u.Remedy))
+		}
+		if ids := Underreplicated(s.Cluster); ids != nil {
+			out = append(out, fmt.Sprint("too few replicas: ", ids))
 		}
 	case "check":
 		for line := range strings.Lines(d.Input) {

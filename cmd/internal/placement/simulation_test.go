@@ -11,7 +11,7 @@ import (
 
 var (
 	long = flag.Bool("long", false, "simulate 250 nodes and 4,000 groups, and more small clusters")
-	only = flag.Uint64("seed", 0, "run only this seed")
+	only = flag.Uint64("seed", 0, "run only this seed, and log its moves")
 )
 
 // eachSeed runs a test with seeds from 1, and prints how to repeat a failure.
@@ -134,7 +134,7 @@ func TestGrowthCase11NoMoveCostsAQuorumAndMovesEndBalanced(t *testing.T) {
 	if *long {
 		nodes, groups, ticks = 250, 4000, 1000
 	}
-	eachSeed(t, 3, 2, func(t *testing.T, seed uint64) {
+	eachSeed(t, 3, 1, func(t *testing.T, seed uint64) {
 		w := newWorld(t, seed, simulatedRules)
 		w.Nodes[0].Zone = simulatedZones[0]
 		for len(w.Nodes) < nodes*3/4 {

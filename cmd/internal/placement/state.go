@@ -50,11 +50,12 @@ func (n *node) percentWith(bytes uint64) int {
 
 type group struct {
 	Group
-	rule             *rule
-	voters, learners []*node // by id
-	leader           *node
-	moving           bool
-	paused           bool // its leadership has lately been handed over
+	rule                *rule
+	voters, learners    []*node // by id
+	leader              *node
+	moving              bool
+	departing, arriving *node // in its move of a replica
+	paused              bool  // its leadership has lately been handed over
 }
 
 func (g *group) system() bool { return g.ID == SystemGroup }
@@ -234,6 +235,7 @@ func (s *state) project(m Move) {
 		}
 		to.leaders++
 	default:
+		g.departing, g.arriving = from, to
 		if slices.Contains(g.voters, from) {
 			from.replicas--
 		}

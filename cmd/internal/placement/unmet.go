@@ -44,6 +44,19 @@ func Unmet(c Cluster) []Shortfall {
 	return unmet
 }
 
+// Underreplicated returns the data groups, in order, that have fewer voters than their rules ask
+// for and the cluster's nodes allow. Voters on lost nodes do not count.
+func Underreplicated(c Cluster) (ids []uint64) {
+	s := newState(c)
+	nodes := len(s.nodes) - count(s.nodes, (*node).leaving)
+	for _, g := range s.dataGroups() {
+		if len(g.voters) > 0 && count(g.voters, func(n *node) bool { return !n.lost }) < min(g.rule.Replicas, nodes) {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
 // shortfall returns why nodes cannot meet the rule, or "".
 func (r Rule) shortfall(nodes []*node) (cause, remedy string) {
 	inZone := map[string]int{}

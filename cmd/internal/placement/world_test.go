@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -93,9 +92,9 @@ func (w *world) step() bool {
 	}
 	for _, m := range Plan(w.Cluster) {
 		w.check(m)
+		w.checkLimits(m)
 		w.Moves = append(w.Moves, m)
 	}
-	w.checkLimits()
 	return len(w.Moves)+len(w.Recent) > 0
 }
 
@@ -171,7 +170,9 @@ func (w *world) check(m Move) {
 	case m.Reason == "":
 		fail("no reason")
 	}
-	w.started++
+	if w.started++; *only != 0 {
+		w.t.Log(w.now, m)
+	}
 	if m.Kind == Leader {
 		return
 	}
@@ -182,24 +183,16 @@ func (w *world) check(m Move) {
 	}
 }
 
-func (w *world) checkLimits() {
-	groups, nodes := map[uint64]int{}, map[uint64]int{}
-	for _, m := range w.Moves {
-		groups[m.Group]++
-		nodes[m.From]++
-		nodes[m.To]++
-		if groups[m.Group] > 1 || w.overworked(m.From, nodes) || w.overworked(m.To, nodes) {
-			w.t.Fatalf("at %v: %v is one move too many: %v", w.now, m, w.Moves)
+// checkLimits fails the test if a newly planned move is one too many for its group or a node.
+func (w *world) checkLimits(m Move) {
+	for _, id := range []uint64{m.From, m.To} {
+		if w.up(id) && count(w.Moves, func(other Move) bool { return other.From == id || other.To == id }) >= NodeMovesMax {
+			w.t.Fatalf("at %v: %v is one move too many for node %d", w.now, m, id)
 		}
 	}
-}
-
-// overworked reports whether a node has too many moves. One that is back from being lost may have
-// any number.
-func (w *world) overworked(id uint64, moves map[uint64]int) bool {
-	return moves[id] > NodeMovesMax && w.up(id) && !slices.ContainsFunc(w.Moves, func(m Move) bool {
-		return m.From == id && (m.Reason == fmt.Sprintf("node %d is down", id) || w.node(id).Draining || m.Kind == Remove)
-	})
+	if slices.ContainsFunc(w.Moves, func(other Move) bool { return other.Group == m.Group }) {
+		w.t.Fatalf("at %v: %v is the group's second move", w.now, m)
+	}
 }
 
 // settle runs until nothing moves any more, and counts the moves until then.
