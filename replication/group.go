@@ -354,7 +354,7 @@ func (g *Group) handle(e *event) {
 
 // step hands a peer's message to raft. What raft refuses (a message from no member) is none of our business.
 func (g *Group) step(from uint64, m *pb.Message) {
-	if g.remote() && g.intercepts(from, m) || g.doubt != nil && g.doubts(from, m) {
+	if g.remote() && g.refusesEntries(from, m) || g.doubt != nil && g.doubts(from, m) {
 		return
 	}
 	switch m.GetType() {

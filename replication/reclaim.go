@@ -156,7 +156,7 @@ func (k *keeper) reclaim(ctx context.Context) {
 	held, kept := false, 0
 	defer func() { k.n.holds.stretch(held) }()
 	for ctx.Err() == nil {
-		segments := k.n.log.Segments()[kept:]
+		segments := k.n.segments()[kept:]
 		if len(segments) == 0 || !segments[0].Sealed || k.n.recent(segments) || !k.n.needless(ctx, segments) {
 			return
 		}
@@ -184,6 +184,23 @@ func (k *keeper) reclaim(ctx context.Context) {
 		}
 		k.n.images.dropped(segments[0].ID)
 	}
+}
+
+// segments returns the log's segments. Of a discarded replica they leave out the entries that were
+// never committed, because no checkpoint would ever pass those.
+func (n *Node) segments() []log.SegmentInfo {
+	list := n.log.Segments()
+	for i, s := range list {
+		list[i].Groups = slices.Clone(s.Groups)
+		for j, r := range s.Groups {
+			if g := n.Group(r.Group); g != nil {
+				if at, _ := g.machine.Durable(); at > 0 && at < r.Last && g.Status().Remote {
+					list[i].Groups[j].First, list[i].Groups[j].Last = min(r.First, at), at
+				}
+			}
+		}
+	}
+	return list
 }
 
 // empty says whether nothing live is left in the first of the segments, moving the survivors out where that is worth it.

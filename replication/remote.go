@@ -171,22 +171,15 @@ func (g *Group) hearOf(leader, term uint64) {
 	}
 }
 
-// intercepts keeps messages from Raft while this node has no replica, and reports whether m is one.
-// A node that has discarded its log must not vote: it would accept a candidate that lacks committed
-// entries. Its log continues after a state that it no longer has, so it asks for a snapshot.
-func (g *Group) intercepts(from uint64, m *pb.Message) bool {
-	switch m.GetType() {
-	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
-		return true
-	case pb.MsgApp:
-		if g.last.index == 0 || m.GetTerm() < g.term {
-			return false
-		}
-		g.hearOf(from, m.GetTerm())
-		g.sendRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(from), Term: m.Term, Index: m.Index, Reject: new(true)})
-		return true
+// refusesEntries answers a leader's entries while this node has discarded its replica, and reports
+// whether it did. The log continues after a state that the node no longer has, so it needs a snapshot.
+func (g *Group) refusesEntries(from uint64, m *pb.Message) bool {
+	if m.GetType() != pb.MsgApp || g.last.index == 0 || m.GetTerm() < g.term {
+		return false
 	}
-	return false
+	g.hearOf(from, m.GetTerm())
+	g.sendRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(from), Term: m.Term, Index: m.Index, Reject: new(true)})
+	return true
 }
 
 // tickRemote forgets a silent leader, which Raft does only for voters.

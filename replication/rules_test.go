@@ -467,6 +467,9 @@ func TestAppendedEntriesComeBackAsTheyWere(t *testing.T) {
 func FuzzWire(f *testing.F) {
 	f.Add(forward{incarnation: 1, seq: 2, commands: []byte("abc")}.encode())
 	f.Add(firstMembership(map[uint64]string{1: "a"}).encode())
+	f.Add((&bulletin{term: 1, index: 2}).encode(firstMembership(map[uint64]string{1: "a"}).encode())[1:])
+	head, rest := (&feedFrame{to: 2, entries: []fedEntry{{2, []byte("effects"), []byte("bodies")}}}).encode()
+	f.Add(append(head[1:], slices.Concat(rest...)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		checkWriteBack(t, b, decodeForward, forward.encode)
 		checkWriteBack(t, b, decodeExpectation, expectation.encode)
@@ -480,6 +483,14 @@ func FuzzWire(f *testing.F) {
 			return append(payload, slices.Concat(rest...)...)
 		})
 		checkWriteBack(t, b, decodeNotice, notice.encode)
+		checkWriteBack(t, b, func(b []byte) (*bulletin, error) { return decodeBulletin(&reader{b: b}) },
+			func(x *bulletin) []byte { return x.encode(x.members.encode())[1:] })
+		checkWriteBack(t, b, func(b []byte) (feedRequest, error) { return decodeFeedRequest(&reader{b: b}) },
+			func(q feedRequest) []byte { return q.encode()[1:] })
+		checkWriteBack(t, b, func(b []byte) (*feedFrame, error) { return decodeFeedFrame(&reader{b: b}, 1) }, func(f *feedFrame) []byte {
+			payload, rest := f.encode()
+			return append(payload[1:], slices.Concat(rest...)...)
+		})
 	})
 }
 

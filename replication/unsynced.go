@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication/durable"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -111,6 +112,7 @@ func (m *syncMarks) close() error {
 func (n *Node) syncSoon() {
 	if n.log != nil && n.marks.armed.CompareAndSwap(false, true) {
 		time.AfterFunc(syncDelay, func() {
+			defer panics.Recover(n.logger, panics.Task, nil)
 			n.marks.armed.Store(false)
 			_ = n.log.Sync() // the log reports its own failures
 		})

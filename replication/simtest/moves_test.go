@@ -43,11 +43,12 @@ type account struct {
 // host is a node's part in the data group. It implements replication.Feeder.
 type host struct {
 	*Machine
-	sim  *growth
-	node *simNode
-	disk *Disk
-	fs   vfs.FS
-	boot int
+	sim        *growth
+	node       *simNode
+	disk       *Disk
+	fs         vfs.FS
+	boot       int
+	neverSyncs bool // unless an append asks for it
 
 	open    *account
 	voters  []uint64
@@ -264,7 +265,7 @@ func (h *host) move(load bool) {
 	n.node.Apply(0)
 	n.node.Turn(dataGroup)
 	if s.rng.IntN(2) == 0 {
-		if h.write(); s.rng.IntN(20) == 0 {
+		if h.write(); s.rng.IntN(20) == 0 && !h.neverSyncs {
 			h.disk.Sync()
 		}
 	}
@@ -383,7 +384,11 @@ func (s *growth) lost() (value uint64) {
 
 // simulate runs a scenario for each seed, and checks that the seeds together meet the named events.
 func simulate(t *testing.T, memory bool, scenario func(*growth), events ...string) {
-	from, to, met := uint64(1), *moveRuns+1, map[string]int{}
+	simulateSeeds(t, *moveRuns, memory, scenario, events...)
+}
+
+func simulateSeeds(t *testing.T, seeds uint64, memory bool, scenario func(*growth), events ...string) {
+	from, to, met := uint64(1), seeds+1, map[string]int{}
 	if *seedFlag != 0 {
 		from, to, events = *seedFlag, *seedFlag+1, nil
 	}

@@ -30,6 +30,7 @@ var unguarded = map[string]string{
 	"cmd/internal/node.call":          "the loop only calls the function given to newRoll, which is guarded",
 	"replication.run":                 "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
 	"cmd/internal/tracing.begin":      "the loop only calls sendBatch, which is guarded",
+	"replication.runGroup":            "likewise, for one group",
 	"replication.arm":                 "the timer sets flags and wakes the group",
 	"session.attached":                "it only submits a command that is encoded already",
 	"session.leave":                   "it only submits a command that is encoded already",
