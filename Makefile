@@ -170,8 +170,8 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
 
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, encryption, identity, pairing, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),encryption identity pairing witness health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
+failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, growth, encryption, identity, pairing, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
+ifeq ($(filter $(ONLY),growth encryption identity pairing witness health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
 	$(GO) test ./interop/faults/failover -count=1 -timeout 40m -v -args -long \
 	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
@@ -180,6 +180,9 @@ ifneq ($(filter $(or $(ONLY),transactions),transactions),)
 endif
 ifneq ($(filter $(or $(ONLY),health),health),)
 	$(GO) test ./interop/faults/health -count=1 -timeout 40m -v -args -long $(if $(STATE),-state='$(STATE)') $(if $(STRETCH),-stretch=$(STRETCH))
+endif
+ifneq ($(filter $(or $(ONLY),growth),growth),)
+	$(GO) test -tags interop ./interop/faults/growth -count=1 -parallel 1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),encryption),encryption),)
 	$(GO) test ./interop/faults/encryption -count=1 -parallel 1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))

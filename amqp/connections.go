@@ -146,6 +146,14 @@ func (s *Server) CloseAll(reason string) {
 	}
 }
 
+// CloseSome closes up to n connections with 320 and reason.
+func (s *Server) CloseSome(n int, reason string) {
+	all := s.endpoints()
+	for _, c := range all[:min(max(n, 0), len(all))] {
+		c.Close(reason)
+	}
+}
+
 // cutTimeout is how long clients may take to go after their sockets were closed.
 const cutTimeout = time.Second
 

@@ -119,6 +119,8 @@ func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte
 		return nil, fmt.Errorf("%s: %w: narrow the request, such as with --vhost", c.url, err)
 	case err != nil:
 		return nil, fmt.Errorf("no response from %s: %w (%s)", c.url, err, cmp.Or(c.hint, "is the node running? Use --admin-url for another address"))
+	case answer.StatusCode == http.StatusServiceUnavailable:
+		return nil, api.Unavailable{Err: c.refused(path, answer, text)}
 	case answer.StatusCode/100 != 2:
 		return nil, c.refused(path, answer, text)
 	}

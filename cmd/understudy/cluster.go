@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -66,19 +67,34 @@ func groupTable(c *client, groups []api.Group) error {
 }
 
 func memberTable(c *client, members []api.Member) error {
+	titles := []string{"NODE", "ADDRESS", "ROLE", "RUNNING", "STATE", "LEADS", "ALARMS"}
+	placed := slices.ContainsFunc(members, func(m api.Member) bool {
+		return m.Zone != "" || m.Draining || m.Weight != members[0].Weight || len(m.Replicas) != len(members[0].Replicas)
+	})
+	if placed {
+		titles = append(titles, "ZONE", "WEIGHT", "REPLICAS", "DRAINING")
+	}
 	rows := make([][]any, len(members))
 	for i, m := range members {
-		leads := make([]string, len(m.Leads))
-		for j, g := range m.Leads {
-			leads[j] = strconv.FormatUint(g, 10)
-		}
-		rows[i] = []any{m.ID, m.Address, m.Role, m.Running, m.State, strings.Join(leads, ","), strings.Join(m.Alarms, ",")}
+		rows[i] = []any{
+			m.ID, m.Address, m.Role, m.Running, m.State, joined(m.Leads), strings.Join(m.Alarms, ","),
+			m.Zone, m.Weight, len(m.Replicas), m.Draining,
+		}[:len(titles)]
 	}
-	return table(c.out, []string{"NODE", "ADDRESS", "ROLE", "RUNNING", "STATE", "LEADS", "ALARMS"}, rows)
+	return table(c.out, titles, rows)
+}
+
+// joined returns numbers with commas between them.
+func joined(ids []uint64) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = strconv.FormatUint(id, 10)
+	}
+	return strings.Join(texts, ",")
 }
 
 func membersCommand() *cobra.Command {
-	return group("members", "List, add and remove the nodes of the cluster",
+	return group("members", "List, add, drain and remove the nodes of the cluster",
 		verb("list", "List the members", cobra.NoArgs, func(c *client, _ []string) error {
 			var members []api.Member
 			printed, err := c.get("/api/cluster/members", &members)
@@ -87,10 +103,10 @@ func membersCommand() *cobra.Command {
 			}
 			return memberTable(c, members)
 		}),
-		verb("add ID=HOST:PEERPORT", "Add a node as a learner; start that node with --join", cobra.ExactArgs(1), addMember),
+		addMember(),
 		verb("promote ID", "Promote a learner that has caught up to a voter", cobra.ExactArgs(1),
 			memberVerb(http.MethodPost, "/promote")),
-		removeMember(),
+		removeMember(), drainMember(), replaceMember(),
 		verb("transfer-leader GROUP ID", "Make a node the leader of a Raft group", cobra.ExactArgs(2), transferLeader),
 	)
 }
@@ -108,35 +124,56 @@ func removeMember() *cobra.Command {
 	return cmd
 }
 
-func addMember(c *client, args []string) error {
-	id, address, err := config.ParseMember(args[0])
-	if err != nil {
-		return usageError{err}
-	}
-	_, err = c.do(http.MethodPost, "/api/cluster/members", api.NewMember{ID: id, Address: address})
-	return err
+func addMember() *cobra.Command {
+	var m api.NewMember
+	cmd := verb("add ID=HOST:PEERPORT", "Add a node as a learner; start that node with --join", cobra.ExactArgs(1), func(c *client, args []string) (err error) {
+		if m.ID, m.Address, err = config.ParseMember(args[0]); err != nil {
+			return usageError{err}
+		}
+		_, err = c.do(http.MethodPost, "/api/cluster/members", m)
+		return err
+	})
+	cmd.Flags().StringVar(&m.Role, "role", "", "replica, or proxy for a node that holds no messages (default replica)")
+	return cmd
 }
+
+func parseNode(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, usageError{fmt.Errorf("%q is not a node id", text)}
+	}
+	return id, nil
+}
+
+func parseGroup(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, usageError{fmt.Errorf("%q is not the number of a Raft group", text)}
+	}
+	return id, nil
+}
+
+func memberPath(id uint64) string { return "/api/cluster/members/" + strconv.FormatUint(id, 10) }
 
 // memberVerb asks for something to be done with the member that the argument names.
 func memberVerb(method, action string) func(*client, []string) error {
 	return func(c *client, args []string) error {
-		id, err := strconv.ParseUint(args[0], 10, 64)
-		if err != nil {
-			return usageError{fmt.Errorf("%q is not a node id", args[0])}
+		id, err := parseNode(args[0])
+		if err == nil {
+			_, err = c.do(method, memberPath(id)+action, nil)
 		}
-		_, err = c.do(method, "/api/cluster/members/"+strconv.FormatUint(id, 10)+action, nil)
 		return err
 	}
 }
 
 func transferLeader(c *client, args []string) error {
-	g, err := strconv.ParseUint(args[0], 10, 64)
+	g, err := parseGroup(args[0])
 	if err != nil {
-		return usageError{fmt.Errorf("%q is not the number of a Raft group", args[0])}
+		return err
 	}
-	id, err := strconv.ParseUint(args[1], 10, 64)
+	id, err := parseNode(args[1])
 	if err != nil {
-		return usageError{fmt.Errorf("%q is not a node id", args[1])}
+		return err
 	}
 	_, err = c.do(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: g, ID: id})
 	return err

@@ -62,7 +62,7 @@ func root() *cobra.Command {
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usageError{fmt.Errorf("%w (see %s)", err, helpFor(cmd))}
 	})
-	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), linkCommand(), upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
+	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), groupsCommand(), linkCommand(), upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
 	cmd.AddCommand(listCommands()...)
 	cmd.AddCommand(accountCommands()...)
 	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand(), authCommand())

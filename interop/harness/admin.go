@@ -30,7 +30,11 @@ type Group struct {
 	Term        uint64          `json:"term"`
 	Applied     uint64          `json:"applied"`
 	Fingerprint json.RawMessage `json:"fingerprint"`
-	Role        string          `json:"role"`
+	Role        string          `json:"role"` // remote where the node has no replica
+	Voters      []int           `json:"voters"`
+	Learners    []int           `json:"learners"`
+	Rule        string          `json:"rule"`
+	Class       string          `json:"class"`
 }
 
 // Queue is a row of /api/queues, as far as the tests look at it.

@@ -32,6 +32,8 @@ type Options struct {
 	LinkTokens string
 	// NodeArgs are further arguments of one node; may be nil.
 	NodeArgs func(n *Node) []string
+	// Zones are given to the nodes in turn, spares included; nil for none.
+	Zones []string
 }
 
 // Cluster is a set of nodes and the network between them.
@@ -69,9 +71,11 @@ func (c *Cluster) startAll() error {
 }
 
 // JoinSpares has the spare nodes join the first member and makes voters of them: they are members from then on.
-func (c *Cluster) JoinSpares(ctx context.Context) error {
+func (c *Cluster) JoinSpares(ctx context.Context) error { return c.joinUpTo(ctx, len(c.nodes)) }
+
+func (c *Cluster) joinUpTo(ctx context.Context, last int) error {
 	first := c.Node(1)
-	for _, n := range c.nodes[c.opts.Nodes:] {
+	for _, n := range c.nodes[c.opts.Nodes:last] {
 		if err := n.Start("--join", "http://"+first.Admin); err != nil {
 			return err
 		}
@@ -88,6 +92,26 @@ func (c *Cluster) JoinSpares(ctx context.Context) error {
 		c.opts.Nodes++
 	}
 	return nil
+}
+
+// Join starts a spare node with --join and further arguments, such as --zone, and waits until it is
+// ready. It is not promoted, and Members does not list it.
+func (c *Cluster) Join(ctx context.Context, id int, args ...string) error {
+	var urls []string
+	for _, m := range c.Members() {
+		urls = append(urls, "http://"+m.Admin)
+	}
+	ctx, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	if err := c.Node(id).Start(append([]string{"--join", strings.Join(urls, ",")}, args...)...); err != nil {
+		return err
+	}
+	return c.Node(id).WaitReady(ctx)
+}
+
+// JoinProxy is Join for a node that holds no replicas.
+func (c *Cluster) JoinProxy(ctx context.Context, id int) error {
+	return c.Join(ctx, id, "--role", "proxy")
 }
 
 // New prepares a cluster of which no node runs yet.
@@ -158,6 +182,9 @@ func (c *Cluster) serve(n *Node) []string {
 	}
 	if c.opts.LinkTokens != "" {
 		args = append(args, "--link", n.Link, "--link-hold-disk-percent", "100", "--link-serve-token-file", c.opts.LinkTokens, "--link-fence-token-file", c.opts.LinkTokens)
+	}
+	if zones := c.opts.Zones; len(zones) > 0 {
+		args = append(args, "--zone", zones[(n.ID-1)%len(zones)])
 	}
 	args = append(args, c.opts.Args...)
 	if c.opts.NodeArgs != nil {

@@ -27,6 +27,12 @@ type PairOptions struct {
 	Cuttable    bool     // as in Options
 	// SourceBinary and StandbyBinary are as Options.Binary, for one side each.
 	SourceBinary, StandbyBinary string
+	// StandbyNodes is the size of the standby, if it differs from Nodes.
+	StandbyNodes int
+	// SourceSpare and StandbySpare are nodes that Cluster.Join starts later. The standby is not given
+	// the addresses of the source's spares.
+	SourceSpare, StandbySpare int
+	Zones                     []string // as in Options, on both sides
 }
 
 // Pair is a cluster and the standby that follows it, with a network between them that can be cut.
@@ -34,6 +40,7 @@ type Pair struct {
 	Source, Standby *Cluster
 	Token           string // file of the token with which either may read and fence the other
 	t               testing.TB
+	standbyNodes    int // without StandbySpare
 	proxies         []*proxy
 	asks, answers   map[pair]*gate // from a standby's node to a source's node, and back
 }
@@ -47,10 +54,11 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 	}
 	p := &Pair{t: t, Token: token, asks: map[pair]*gate{}, answers: map[pair]*gate{}}
 	p.Source = New(t, Options{
-		Nodes: o.Nodes, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.SourceBinary, LinkTokens: token,
+		Nodes: o.Nodes, Spare: o.SourceSpare, Zones: o.Zones, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.SourceBinary, LinkTokens: token,
 		Args: append(append([]string{}, o.Args...), o.SourceArgs...),
 	})
-	roles, nodes, spare := o.StandbyArgs, max(1, o.Nodes), 0
+	p.standbyNodes = cmp.Or(o.StandbyNodes, o.Nodes, 1)
+	roles, nodes, spare := o.StandbyArgs, p.standbyNodes, 0
 	switch {
 	case o.Seeded:
 		roles, nodes, spare = append(roles, "--link-seed", "1"), 1, nodes-1
@@ -58,7 +66,7 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 		roles = []string{"--standby"}
 	}
 	p.Standby = New(t, Options{
-		Nodes: nodes, Spare: spare, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.StandbyBinary, LinkTokens: token,
+		Nodes: nodes, Spare: spare + o.StandbySpare, Zones: o.Zones, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.StandbyBinary, LinkTokens: token,
 		Args:     append(append([]string{"--link-token-file", token}, o.Args...), roles...),
 		NodeArgs: func(n *Node) []string { return []string{"--link-source", p.addresses(n, o)} },
 	})
@@ -93,7 +101,7 @@ func (p *Pair) StartStandby(ctx context.Context) error {
 	if err := p.Standby.startAll(); err != nil {
 		return err
 	}
-	return p.Standby.JoinSpares(ctx)
+	return p.Standby.joinUpTo(ctx, p.standbyNodes)
 }
 
 // addresses are where a standby's node finds the source's nodes: its proxies to them.

@@ -51,7 +51,7 @@ type Cluster interface {
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
 	// LoginAttempts are those at the node of that name. Errors: NotFound, Unavailable.
 	LoginAttempts(ctx context.Context, node string) ([]api.LoginAttempts, error)
-	AddMember(ctx context.Context, id uint64, address string) error
+	AddMember(ctx context.Context, m api.NewMember) error
 	PromoteMember(ctx context.Context, id uint64) error
 	RemoveMember(ctx context.Context, id uint64, force bool) error
 	TransferLeader(ctx context.Context, group, id uint64) error
@@ -66,6 +66,7 @@ type Options struct {
 	Failover    Failover
 	State       State
 	Cluster     Cluster
+	Placement   Placement
 	Health      Health
 	Connections Connections
 	Accounts    Accounts
@@ -177,7 +178,7 @@ func (h *Handler) openRoutes() router {
 func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
 		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(), h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
-		h.nodeRoutes())
+		h.nodeRoutes(), h.placementRoutes())
 }
 
 // stateRoutes show what there is, and change the cluster.

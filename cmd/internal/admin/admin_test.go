@@ -115,7 +115,8 @@ func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempt
 	}
 	return []api.LoginAttempts{{Protocol: "http", All: 3, Failed: 1, Succeeded: 2}}, nil
 }
-func (f *fake) AddMember(_ context.Context, id uint64, address string) error {
+func (f *fake) AddMember(_ context.Context, m api.NewMember) error {
+	id, address := m.ID, m.Address
 	return f.called("add %d=%s", id, address)
 }
 func (f *fake) PromoteMember(_ context.Context, id uint64) error { return f.called("promote %d", id) }

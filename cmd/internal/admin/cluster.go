@@ -138,7 +138,7 @@ func (h *Handler) audit(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) addMember(w http.ResponseWriter, r *http.Request) {
 	var m api.NewMember
 	if decodeStrictly(w, r, &m) {
-		done(w, h.o.Cluster.AddMember(r.Context(), m.ID, m.Address))
+		done(w, h.o.Cluster.AddMember(r.Context(), m))
 	}
 }
 

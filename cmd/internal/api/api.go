@@ -422,19 +422,25 @@ type Cluster struct {
 type Member struct {
 	ID      uint64   `json:"id"`
 	Address string   `json:"address"`
-	Role    string   `json:"role"`  // voter or learner
+	Role    string   `json:"role"`  // in the system group: voter or learner; or proxy
 	Leads   []uint64 `json:"leads"` // groups
 	// Running is true if the member has just answered this node. State is as in NodeStatus.
 	Running bool   `json:"running"`
 	State   string `json:"state"`
 	// Alarms: what it is short of, memory or disk.
 	Alarms []string `json:"alarms"`
+
+	Zone     string   `json:"zone"`
+	Weight   int      `json:"weight"` // 0 for a proxy
+	Draining bool     `json:"draining"`
+	Replicas []uint64 `json:"replicas"` // the data groups of which it is a voter or a learner
 }
 
 // NewMember is the body of POST /api/cluster/members.
 type NewMember struct {
 	ID      uint64 `json:"id"`
 	Address string `json:"address"`
+	Role    string `json:"role,omitempty"` // proxy, or else replica
 }
 
 // Transfer is the body of POST /api/cluster/transfer-leader.
@@ -450,13 +456,19 @@ type Group struct {
 	Term        uint64   `json:"term"`
 	Applied     uint64   `json:"applied"`
 	Fingerprint string   `json:"fingerprint"` // hex, of the state at Applied
-	Role        string   `json:"role"`        // leader, follower, candidate, learner
+	Role        string   `json:"role"`        // leader, follower, candidate, learner, remote
 	Commit      uint64   `json:"commit"`
 	Voters      []uint64 `json:"voters"`
 	Learners    []uint64 `json:"learners"`
 	FirstIndex  uint64   `json:"first_index"`
 	LastIndex   uint64   `json:"last_index"`
 	Error       string   `json:"error,omitempty"` // why it has stopped
+
+	// Rule and Class (durable, memory or single) are empty for the system group.
+	Rule     string       `json:"rule"`
+	Class    string       `json:"class"`
+	Replicas int          `json:"replicas"`       // that the rule asks for
+	Move     *ReplicaMove `json:"move,omitempty"` // in progress
 }
 
 // Fingerprint is one row of the fingerprint verb.

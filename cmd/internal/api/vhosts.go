@@ -5,6 +5,7 @@ type Vhost struct {
 	Name  string `json:"name"`
 	ID    string `json:"id"`    // another one for a vhost that was deleted and made anew
 	Group uint64 `json:"group"` // that holds it
+	Class string `json:"class"` // its group's durability class: durable, memory or single
 	VhostMetadata
 	Metadata                      VhostMetadata     `json:"metadata"`
 	ClusterState                  map[string]string `json:"cluster_state"` // by node: running or stopped

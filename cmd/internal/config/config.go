@@ -25,6 +25,15 @@ const (
 	ClientsPark   = "park"   // lets them wait
 )
 
+// The roles of a node.
+const (
+	RoleReplica = "replica" // holds replicas and serves clients
+	RoleProxy   = "proxy"   // only serves clients
+)
+
+// weightMax bounds --weight.
+const weightMax = 1000
+
 // NoLoopbackUsers lets every user connect from any host.
 const NoLoopbackUsers = "none"
 
@@ -47,6 +56,11 @@ type Config struct {
 	Cluster string `yaml:"cluster" as:"members"` // 1=HOST:PORT,2=...; "" is this node alone
 	Join    string `yaml:"join" as:"urls"`       // URL,...; "" is none
 	Groups  int    `yaml:"groups"`               // data groups, in addition to the system group
+
+	Role                string  `yaml:"role" as:"choice"`
+	Zone                string  `yaml:"zone"` // "" is a zone of its own
+	Weight              int     `yaml:"weight"`
+	ReplaceAfterSeconds float64 `yaml:"replace-after-seconds" as:"seconds"`
 
 	TLSCert      string `yaml:"tls-cert" as:"path"`
 	TLSKey       string `yaml:"tls-key" as:"path"`
@@ -142,6 +156,10 @@ func Default() Config {
 		TLSLoginFrom:   certs.DistinguishedName,
 		StandbyClients: ClientsRefuse,
 
+		Role:                RoleReplica,
+		Weight:              1,
+		ReplaceAfterSeconds: 300,
+
 		LinkHoldSeconds:     3600,
 		LinkHoldDiskPercent: 80,
 
@@ -185,7 +203,11 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.Peer, "peer", c.Peer, "address for Raft traffic between the nodes")
 	f.StringVar(&c.Cluster, "cluster", c.Cluster, "initial members, 1=HOST:PEERPORT,2=...; ignored once the node has data (default: this node alone)")
 	f.StringVar(&c.Join, "join", c.Join, "admin URLs of a cluster to join as a learner, URL,...; authenticates as --default-user and retries for two minutes. With --cluster, only a node that is not an initial member, or was removed, joins; it becomes a voter automatically")
-	f.IntVar(&c.Groups, "groups", c.Groups, "number of Raft groups for vhosts, 1 to 64; fixed at the first start")
+	f.IntVar(&c.Groups, "groups", c.Groups, "number of Raft groups for vhosts at the first start, 1 to 64; 'groups add' makes more")
+	f.StringVar(&c.Role, "role", c.Role, "replica, or proxy for a node that serves clients and holds no messages; a proxy requires --join")
+	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain of this node, such as a rack or an availability zone; a group's replicas are spread over zones")
+	f.IntVar(&c.Weight, "weight", c.Weight, "this node's share of replicas and leaders relative to the other nodes, 1 to 1000")
+	f.Float64Var(&c.ReplaceAfterSeconds, "replace-after-seconds", c.ReplaceAfterSeconds, "time after which the replicas of an unreachable node are replaced, in seconds or as a duration such as 10m; the same on every node")
 	f.StringVar(&c.TLSCert, "tls-cert", c.TLSCert, "server certificate for --amqps (PEM; reloaded when it changes)")
 	f.StringVar(&c.TLSKey, "tls-key", c.TLSKey, "private key of --tls-cert (PEM)")
 	f.StringVar(&c.TLSCA, "tls-ca", c.TLSCA, "CA that verifies client certificates, if clients present one (PEM)")
@@ -250,6 +272,14 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.BoolVar(&c.LogExchange, "log-exchange", c.LogExchange, "also publish the log to amq.rabbitmq.log in vhost /, with the level as routing key; set it on every node")
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
 	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost, "vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")
+}
+
+// Proxy reports whether the node holds no replicas of data groups.
+func (c *Config) Proxy() bool { return c.Role == RoleProxy }
+
+// ReplaceAfter returns ReplaceAfterSeconds as a duration.
+func (c *Config) ReplaceAfter() time.Duration {
+	return time.Duration(c.ReplaceAfterSeconds * float64(time.Second))
 }
 
 // Files returns the settings that name files to read.

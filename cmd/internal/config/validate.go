@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 )
@@ -53,6 +54,7 @@ func (c Config) faults() (f Faults) {
 	c.checkNode(&f)
 	c.checkAddresses(&f)
 	c.checkMembers(&f)
+	c.checkPlacement(&f)
 	c.checkTLS(&f)
 	c.checkLDAP(&f)
 	c.checkLink(&f)
@@ -156,6 +158,27 @@ func (c Config) checkMembers(f *Faults) {
 	}
 	if c.Join != "" && checkAddress(c.Peer, true) != nil {
 		f.add("peer", "%q cannot be reached by the other nodes: --join requires a host and a port, such as 10.0.0.2:7400", c.Peer)
+	}
+}
+
+func (c Config) checkPlacement(f *Faults) {
+	first, _ := c.Members()
+	switch {
+	case c.Role != RoleReplica && c.Role != RoleProxy:
+		f.add("role", "%q is not a role: expected %s or %s", c.Role, RoleReplica, RoleProxy)
+	case c.Proxy() && c.Join == "":
+		f.add("role", "a proxy is added to a running cluster: set --join")
+	case c.Proxy() && c.Cluster != "" && first[c.NodeID] != "":
+		f.add("role", "a proxy cannot be an initial member: remove node %d from --cluster", c.NodeID)
+	}
+	if err := placement.CheckZone(c.Zone); c.Zone != "" && err != nil {
+		f.add("zone", "%v", err)
+	}
+	if c.Weight < 1 || c.Weight > weightMax {
+		f.add("weight", "%d is out of range: expected 1 to %d; for a node without replicas use --role proxy", c.Weight, weightMax)
+	}
+	if year := 365 * 24 * 3600.0; !(c.ReplaceAfterSeconds >= 1 && c.ReplaceAfterSeconds <= year) {
+		f.add("replace-after-seconds", "%v is out of range: expected 1 second to a year", c.ReplaceAfterSeconds)
 	}
 }
 

@@ -49,6 +49,10 @@ type Identity struct {
 	Level   uint64 `json:"level,omitempty"`
 	// Made is the version that created the directory, "" if 0.1.0 has written here.
 	Made string `json:"made,omitempty"`
+	// AddedGroups of the Groups came after the directory was created.
+	AddedGroups int `json:"added_groups,omitempty"`
+	// Balance is set on the first members of a cluster that begins with balancing on.
+	Balance bool `json:"balance,omitempty"`
 }
 
 // Program is the process that opens a directory: its version, the feature level that it reads, and
@@ -217,9 +221,9 @@ func (d *Dir) Claim(want Identity) error {
 		return fmt.Errorf("data directory %s belongs to node %d, not to node %d: start with --node-id %d or with another --data",
 			d.path, d.identity.NodeID, want.NodeID, d.identity.NodeID)
 	}
-	if d.identity.Groups != want.Groups {
-		return fmt.Errorf("data directory %s was created with --groups %d, which cannot be changed: start with that value, not with %d",
-			d.path, d.identity.Groups, want.Groups)
+	if first := d.identity.Groups - d.identity.AddedGroups; want.Groups < first || want.Groups > d.identity.Groups {
+		return fmt.Errorf("data directory %s was created with --groups %d, which cannot be changed: start with that value, not with %d; "+
+			"\"understudy groups add\" adds groups to a running cluster", d.path, first, want.Groups)
 	}
 	if d.identity.Version == d.program.Version {
 		return nil
@@ -254,6 +258,18 @@ func (d *Dir) RaiseLevel(level uint64) error {
 	}
 	next := d.identity
 	next.Level = level
+	return d.write(next)
+}
+
+// SetGroups records that the cluster has grown to a number of data groups. It never lowers it.
+func (d *Dir) SetGroups(total int) error {
+	d.changing.Lock()
+	defer d.changing.Unlock()
+	if d.identity.Groups >= total {
+		return nil
+	}
+	next := d.identity
+	next.Groups, next.AddedGroups = total, next.AddedGroups+total-next.Groups
 	return d.write(next)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -44,6 +45,7 @@ func (c *Cluster) Cluster() api.Cluster {
 		}
 		about.Members = append(about.Members, m)
 	}
+	c.o.Mover.DescribeMembers(about.Members)
 	return about
 }
 
@@ -72,6 +74,7 @@ func (c *Cluster) Groups() []api.Group {
 			Voters: orEmpty(s.Voters), Learners: orEmpty(s.Learners),
 		}
 	}
+	c.o.Mover.DescribeGroups(rows)
 	return rows
 }
 
@@ -84,13 +87,18 @@ func orEmpty[T any](list []T) []T {
 }
 
 // AddMember adds a node as a learner.
-func (c *Cluster) AddMember(ctx context.Context, id uint64, address string) error {
-	return c.change(ctx, func(ctx context.Context) error { return c.raft.AddMember(ctx, id, address) })
+func (c *Cluster) AddMember(ctx context.Context, m api.NewMember) error {
+	if m.Role != "" && m.Role != config.RoleReplica && m.Role != config.RoleProxy {
+		return fmt.Errorf("%.40q is not a role: expected %s or %s", m.Role, config.RoleReplica, config.RoleProxy)
+	}
+	return c.change(ctx, func(ctx context.Context) error {
+		return c.o.Mover.AddMember(ctx, m.ID, m.Address, m.Role == config.RoleProxy)
+	})
 }
 
 // PromoteMember makes a learner a voter.
 func (c *Cluster) PromoteMember(ctx context.Context, id uint64) error {
-	return c.change(ctx, func(ctx context.Context) error { return c.raft.PromoteMember(ctx, id) })
+	return c.change(ctx, func(ctx context.Context) error { return c.o.Mover.PromoteMember(ctx, id) })
 }
 
 // RemoveMember takes a node out of the cluster, with force also one that alone has messages of a stream.
@@ -99,7 +107,7 @@ func (c *Cluster) RemoveMember(ctx context.Context, id uint64, force bool) error
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
 			" if it is permanently lost, --force (?force=true) removes it, and those messages are lost", id)}
 	}
-	return c.change(ctx, func(ctx context.Context) error { return c.raft.RemoveMember(ctx, id) })
+	return c.change(ctx, func(ctx context.Context) error { return c.o.Mover.RemoveMember(ctx, id) })
 }
 
 // TransferLeader makes a node the leader of a group.
@@ -111,10 +119,11 @@ func (c *Cluster) TransferLeader(ctx context.Context, group, id uint64) error {
 func (c *Cluster) change(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
+	c.askMembers(ctx) // the checks need to know which nodes are reachable
 	err := do(ctx)
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, errors.As(err, new(api.Unavailable)):
+		return err
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return api.Unavailable{Err: err}
 	}

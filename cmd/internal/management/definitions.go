@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -148,7 +149,7 @@ func (c *Cluster) definitionState() definitions.State {
 	state.Vhost = c.definedVhost
 	checkGlobal := state.CheckGlobal
 	state.CheckGlobal = func(p api.GlobalParameter) error {
-		return cmp.Or(checkGlobal(p), c.accounts.checkRules(p.Name, p.Value))
+		return cmp.Or(checkGlobal(p), c.checkGlobal(p.Name, p.Value))
 	}
 	for _, u := range c.accounts.Users() {
 		state.Users = append(state.Users, u.Name)
@@ -211,6 +212,9 @@ func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions
 	if p.Restores || by == LoadedBy || auth.FromContext(ctx) != nil {
 		owner = ""
 	}
+	if err := c.setGlobals(ctx, by, p.Globals, true); err != nil { // the rules place the vhosts
+		return err
+	}
 	for _, v := range p.Vhosts {
 		if _, err := c.putVhost(ctx, by, owner, v.Name, v.New()); err != nil {
 			return fmt.Errorf("vhost '%s': %w", v.Name, err)
@@ -226,7 +230,15 @@ func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions
 			return fmt.Errorf("topic permission of '%s' in '%s': %w", x.User, x.Vhost, err)
 		}
 	}
-	for _, x := range p.Globals {
+	return c.setGlobals(ctx, by, p.Globals, false)
+}
+
+// setGlobals sets either the placement rules among the parameters, or all the others.
+func (c *Cluster) setGlobals(ctx context.Context, by string, globals []api.GlobalParameter, rules bool) error {
+	for _, x := range globals {
+		if rules != (x.Name == placement.Parameter) {
+			continue
+		}
 		if err := c.SetGlobalParameter(ctx, by, x.Name, x.Value); err != nil {
 			return fmt.Errorf("global parameter '%s': %w", x.Name, err)
 		}
@@ -297,6 +309,8 @@ func DefinitionRules() definitions.State {
 				err = identity.CheckOAuth(p.Value)
 			} else if err == nil && p.Name == ldap.Parameter {
 				_, err = ldap.ParseRules(p.Value)
+			} else if err == nil && p.Name == placement.Parameter && len(p.Value) > 0 {
+				_, err = placement.Parse(p.Value)
 			}
 			return err
 		},

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -31,6 +32,7 @@ type Options struct {
 	Audit    *audit.Log
 	Accounts *Accounts
 	Groups   *groups.Set
+	Mover    *mover.Service
 	Broker   *session.Broker
 	Clients  *amqp.Server
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
@@ -28,7 +29,7 @@ func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 	rows := []api.GlobalParameter{}
 	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, p := range m.Parameters() {
-			if p.Name != identity.KeysParameter {
+			if !strings.HasPrefix(p.Name, "\x00") { // the cluster's own, such as identity.KeysParameter
 				rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})
 			}
 		}
@@ -40,7 +41,7 @@ func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error {
 	text, err := parameterText(name, value)
 	if err == nil {
-		err = c.accounts.checkRules(name, value)
+		err = c.checkGlobal(name, value)
 	}
 	if err != nil {
 		return err

@@ -107,7 +107,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held core.VhostInfo, serves b
 	names := []string{v.Name}
 	depths := c.rates.stats(time.Now(), api.Range{}, subjects(names), 0, totalCounts(held.Ready, held.Unacknowledged))
 	return api.Vhost{
-		Name: v.Name, ID: v.ID, Group: v.Group, Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
+		Name: v.Name, ID: v.ID, Group: v.Group, Class: string(c.o.Mover.Class(v.Group)), Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
 		Messages: held.Ready + held.Unacknowledged, MessagesReady: held.Ready, MessagesUnacknowledged: held.Unacknowledged,
 		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
 		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: c.Traffic(names, api.Ranges{}).MessageStats,
@@ -126,12 +126,17 @@ func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost)
 // putVhost is PutVhost with the user who may do everything in a new vhost; "" for nobody.
 func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.NewVhost) (created bool, err error) {
 	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups.Data())), Owner: owner}
-	now, _ := c.accounts.Vhost(name)
+	now, exists := c.accounts.Vhost(name)
 	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
 		return false, err
 	}
 	if err := c.checkTracing(v.Tracing); err != nil {
 		return false, err
+	}
+	if !exists {
+		if cmd.Group, err = c.groupFor(ctx, name); err != nil {
+			return false, err
+		}
 	}
 	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command { cmd.Request = request; return &cmd })
 	if err != nil {

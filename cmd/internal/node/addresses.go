@@ -83,12 +83,13 @@ func (n *Node) addresses() map[uint64]string {
 	return known
 }
 
-// hosts are the addresses of the cluster's nodes for clients, this node's first.
+// hosts are the addresses of the cluster's nodes for clients, this node's first. Draining nodes are
+// left out.
 func (n *Node) hosts() []string {
 	known := n.addresses()
 	var hosts []string
 	add := func(id uint64) {
-		if known[id] != "" {
+		if known[id] != "" && !n.mover.Draining(id) {
 			hosts = append(hosts, known[id])
 		}
 	}

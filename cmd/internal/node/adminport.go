@@ -37,7 +37,7 @@ func (n *Node) serveAdmin() error {
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
 		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
 		Bearer: n.logins.Bearer, Explain: n.logins.Explain, SignIn: n.signIn, Pairing: n.pairing, Drills: n.drills, Encryption: m, Node: n.Control,
-		Rejoins: n.rejoin, Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
+		Placement: m, Rejoins: n.rejoin, Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
 	})
 	n.openAdmin(page, page.Plain())
 	return nil
@@ -50,7 +50,7 @@ func (n *Node) manage() {
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.site.ReadOnly, Listeners: n.Listeners,
 		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site,
 		AwaitStandby: n.gate.Await, BackupAge: n.backedUp.age, Limits: n.limits, Encryption: n.encryption,
-		Restore: n.identities.Restore, Renewer: n.signIn,
+		Mover: n.mover, Restore: n.identities.Restore, Renewer: n.signIn,
 		Rejoin:      func() (api.Rejoin, []string) { return n.rejoin.Status(), n.rejoin.LostTails() },
 		LoginProbes: func() map[string]string { return n.identities.Status().Probes },
 	})

@@ -31,7 +31,7 @@ func (n *Node) openClients() error {
 			injected = n.tracer.Context
 		}
 	}
-	holders := &occupancy{groups: n.groups, broker: n.broker, vhostHome: n.vhostHome}
+	holders := &occupancy{groups: n.groups, broker: n.broker, vhostHome: n.vhostHome, drained: n.mover.Drained}
 	holders.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
 		defer panics.Recover(n.log, panics.Peer, nil)
 		return n.management.Attached(ctx, node, sessions)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -45,7 +46,7 @@ func (n *Node) form(ctx context.Context) {
 				n.loadDefinitions(ctx)
 			}
 		}
-		if n.Ready() == nil {
+		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) {
 			n.loader.pending.Store(nil) // a standby has what its source has
 			n.tellUnmadeUser()
 			n.admitClients()
@@ -176,7 +177,7 @@ func (n *Node) standbyReady() error {
 		return errors.New("the standby cluster is forming")
 	}
 	for _, g := range n.groups.All() {
-		if n.groups.Status(g).Leader == 0 {
+		if n.groups.Status(g).Leader == 0 && !n.mover.Arriving(g) {
 			return n.groups.NotServing(g)
 		}
 	}

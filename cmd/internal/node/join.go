@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 )
 
 const (
@@ -127,10 +128,20 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 	if cluster.ID == "" {
 		return cluster, notYet{errors.New("that cluster is still forming")}
 	}
-	if cluster.Groups < 1 || cluster.Groups > config.GroupsMax {
+	if cluster.Groups < 1 || cluster.Groups > placement.GroupsMax {
 		return cluster, fmt.Errorf("that cluster reports %d data groups, which is not a valid number", cluster.Groups)
 	}
+	self := api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}
+	if j.cfg.Proxy() {
+		if len(cluster.Members) > 0 && cluster.Members[0].Replicas == nil { // 0.2.0 does not list them
+			return cluster, errors.New("that node runs a release without proxies: upgrade every node, and then run \"understudy upgrade finish\"")
+		}
+		self.Role = api.RoleProxy
+	}
 	for _, m := range cluster.Members {
+		if m.ID == self.ID && m.Address == self.Address && j.cfg.Proxy() { // "members add" may not have named the role
+			break
+		}
 		if m.ID == j.cfg.NodeID && m.Address == j.cfg.Peer { // an earlier try got this far
 			return cluster, nil
 		}
@@ -141,7 +152,7 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 	if j.unattended && slices.Contains(cluster.Removed, j.cfg.NodeID) {
 		return cluster, fmt.Errorf("that cluster has removed its node %d: restart this node, and it takes a new id", j.cfg.NodeID)
 	}
-	return cluster, j.call(ctx, http.MethodPost, base+membersPath, api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}, nil)
+	return cluster, j.call(ctx, http.MethodPost, base+membersPath, self, nil)
 }
 
 // call asks the admin API of another node as the default user.

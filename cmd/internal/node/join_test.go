@@ -80,7 +80,7 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 		{404, "no such page", "404 Not Found"},
 		{200, "<html>", "not from an Understudy admin API"},
 		{200, `{"id":"x","groups":4,"members":[{"id":4,"address":"10.0.0.9:7400"}]}`, "has a node 4 already, at 10.0.0.9:7400: choose another --node-id"},
-		{200, `{"id":"x","groups":65}`, "65 data groups"},
+		{200, `{"id":"x","groups":4097}`, "4097 data groups"},
 	} {
 		j := tribunal(t, func(int64) (int, string) { return c.status, c.body })
 		j.cfg.Join += "," + "http://" + loopback.Addresses(t, 1)[0] // nobody there: that alone would be waited for

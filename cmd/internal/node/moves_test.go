@@ -15,11 +15,13 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// joinWithoutReplicas starts a node that is a learner of the system group only.
+// joinWithoutReplicas starts a node that is a learner of the system group only. It turns
+// balancing off.
 func joinWithoutReplicas(t *testing.T, member *Node, id uint64) *Node {
 	t.Helper()
 	c := settings(t, id)
 	c.Join = "http://" + address(member, protocolHTTP)
+	succeeds(t, member.mover.SetBalance(t.Context(), false))
 	if err := member.raft.Change(t.Context(), 0, replication.Add, id, c.Peer); err != nil {
 		t.Fatal(err)
 	}

@@ -31,6 +31,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -275,10 +276,11 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	case known.Joined: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
 	}
+	want.Balance = balanceNewClusters && !want.Joined
 	if err := n.dir.Claim(want); err != nil {
 		return err
 	}
-	n.groups = groups.New(n.cfg.NodeID, want.Groups, n.log)
+	n.groups = groups.New(n.cfg.NodeID, n.dir.Identity().Groups, n.log)
 	id := n.dir.Identity().ClusterID
 	n.clusterID.Store(&id)
 	n.newTasks()
@@ -360,6 +362,7 @@ func (n *Node) startRaft(listen string) error {
 	for _, r := range n.groups.Replicas() {
 		machines[r.ID] = r.State
 	}
+	n.mover.Load()
 	n.raft, err = replication.Start(replication.Options{
 		NodeID:    n.cfg.NodeID,
 		Dir:       n.dir.Path(datadir.LogDir),
@@ -377,6 +380,8 @@ func (n *Node) startRaft(listen string) error {
 		Observer:  n.observer(),
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
+		Placed:    n.mover.Placed,
+		Memory:    func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
 		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,
 		PeerConnectionsMax: n.shares.Peers,
@@ -396,6 +401,9 @@ func (n *Node) startRaft(listen string) error {
 				return answer
 			}
 			if answer, about := n.site.Failover().AnswerPeer(from, question); about {
+				return answer
+			}
+			if answer, about := n.mover.Answer(question); about {
 				return answer
 			}
 			if answer, about := n.streams.answer(question); about {
@@ -465,7 +473,7 @@ func (n *Node) Ready() error {
 	if n.groups.IsStandby() {
 		return n.standbyReady()
 	}
-	if g, missing := n.groups.Unregistered(); missing {
+	if g, missing := n.unserved(); missing {
 		return n.groups.NotServing(g)
 	}
 	if !n.formed.Load() || n.bootstrapping.Load() {
@@ -477,7 +485,10 @@ func (n *Node) Ready() error {
 	if n.loader.pending.Load() != nil {
 		return errors.New("definitions are being loaded")
 	}
-	return n.site.Failover().Refusal()
+	if err := n.site.Failover().Refusal(); err != nil {
+		return err
+	}
+	return n.mover.Drained()
 }
 
 // Groups returns the Raft groups of the node.

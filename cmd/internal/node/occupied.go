@@ -26,6 +26,7 @@ const (
 // occupancy checks with other nodes whether the holder of an exclusive queue or of a client id is
 // still connected.
 type occupancy struct {
+	drained   func() error // why this node takes no clients, or nil
 	groups    *groups.Set
 	broker    *session.Broker
 	roll      *roll
@@ -62,6 +63,9 @@ const clientIDWait = 4 * time.Second
 // attachClient attaches a connection. If its client id is taken, the holder may be on a node that
 // has died, so it waits for the holder's node and tries once more.
 func (o *occupancy) attachClient(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
+	if err := o.drained(); err != nil {
+		return nil, &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
+	}
 	attach := endpoint.Sessions(o.broker)
 	s, err := attach(ctx, a, e)
 	var refusal *session.Error

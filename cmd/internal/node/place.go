@@ -65,10 +65,11 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 	return nil
 }
 
-// becomeVoter has an unattended node promoted, once it has caught up.
+// becomeVoter has an unattended node promoted, once it has caught up, unless it is a proxy or the
+// planner decides.
 func (n *Node) becomeVoter(ctx context.Context) {
-	for n.unattended {
-		if n.Ready() == nil && n.management.PromoteMember(ctx, n.cfg.NodeID) == nil {
+	for n.unattended && !n.cfg.Proxy() {
+		if n.Ready() == nil && (n.mover.Planned() || n.management.PromoteMember(ctx, n.cfg.NodeID) == nil) {
 			return
 		}
 		select {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/encryption"
+	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -16,6 +17,7 @@ type tasks struct {
 	encryption *encryption.Service
 	letters    *letterReader
 	levels     *leveler
+	mover      *mover.Service
 	reconciler *reconciler
 	streams    *streamFetcher
 }
@@ -28,6 +30,7 @@ func (n *Node) newTasks() {
 		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
 		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
 		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
+		mover:      n.newMover(),
 		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
 		streams:    &streamFetcher{groups: set, log: log, woken: make(chan struct{}, 1)},
 		levels: &leveler{
@@ -47,7 +50,7 @@ func (n *Node) runTasks(ctx context.Context) {
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
 		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings,
-		n.encryption.WatchKeys, n.encryption.Run,
+		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}

@@ -1,0 +1,91 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// Placement says where the replicas are, and moves them. by is the caller's name. Errors of changes:
+// Conflict, Unavailable.
+type Placement interface {
+	Placement(ctx context.Context) api.Placement
+	SetBalance(ctx context.Context, by string, on bool) error
+	StartMove(ctx context.Context, by string, m api.NewMove) error
+	CancelMove(ctx context.Context, by string, group uint64) error
+	AddGroups(ctx context.Context, by string, g api.NewGroups) error
+	// Drain fails for a node that is no member.
+	Drain(ctx context.Context, id uint64) (api.Drain, error)
+	SetDraining(ctx context.Context, by string, id uint64, draining bool) error
+}
+
+func (h *Handler) placementRoutes() router {
+	return router{
+		{"GET", "/api/cluster/placement", h.monitors(func(w http.ResponseWriter, r *http.Request) {
+			answer(w, http.StatusOK, h.o.Placement.Placement(r.Context()))
+		})},
+		{"PUT", "/api/cluster/balance", h.administrators(h.setBalance)},
+		{"POST", "/api/cluster/moves", h.administrators(h.startMove)},
+		{"DELETE", "/api/cluster/moves/{id}", h.administrators(h.cancelMove)},
+		{"GET", "/api/cluster/members/{id}/drain", h.monitors(h.drain)},
+		{"POST", "/api/cluster/members/{id}/drain", h.administrators(h.setDraining)},
+		{"DELETE", "/api/cluster/members/{id}/drain", h.administrators(h.setDraining)},
+		{"POST", "/api/groups", h.administrators(h.addGroups)},
+	}
+}
+
+func (h *Handler) setBalance(w http.ResponseWriter, r *http.Request) {
+	var b api.Balance
+	switch {
+	case !decodeStrictly(w, r, &b):
+	case b.On == nil:
+		done(w, errors.New(`the body needs "on": true or false`))
+	default:
+		done(w, h.o.Placement.SetBalance(r.Context(), caller(r).Name, *b.On))
+	}
+}
+
+func (h *Handler) startMove(w http.ResponseWriter, r *http.Request) {
+	const missing = ^uint64(0) // 0 is the system group
+	m := api.NewMove{Group: missing}
+	switch {
+	case !decodeStrictly(w, r, &m):
+	case m.Group == missing || m.From == m.To:
+		done(w, errors.New(`a move needs a "group", and different nodes in "from" and "to", of which one may be left out`))
+	default:
+		done(w, h.o.Placement.StartMove(r.Context(), caller(r).Name, m))
+	}
+}
+
+func (h *Handler) cancelMove(w http.ResponseWriter, r *http.Request) {
+	if group, ok := memberID(w, r); ok {
+		done(w, h.o.Placement.CancelMove(r.Context(), caller(r).Name, group))
+	}
+}
+
+func (h *Handler) drain(w http.ResponseWriter, r *http.Request) {
+	id, ok := memberID(w, r)
+	if !ok {
+		return
+	}
+	if d, err := h.o.Placement.Drain(r.Context(), id); err != nil {
+		notFound(w, r)
+	} else {
+		answer(w, http.StatusOK, d)
+	}
+}
+
+func (h *Handler) setDraining(w http.ResponseWriter, r *http.Request) {
+	if id, ok := memberID(w, r); ok {
+		done(w, h.o.Placement.SetDraining(r.Context(), caller(r).Name, id, r.Method == http.MethodPost))
+	}
+}
+
+func (h *Handler) addGroups(w http.ResponseWriter, r *http.Request) {
+	var g api.NewGroups
+	if decodeStrictly(w, r, &g) {
+		done(w, h.o.Placement.AddGroups(r.Context(), caller(r).Name, g))
+	}
+}

@@ -1,0 +1,12 @@
+// Package mover changes a cluster's members, and carries out the decisions of package placement: it
+// moves replicas and leaders, drains nodes and adds groups.
+//
+// Guarantees: a move is recorded in the system group before its first step, and continues after any
+// crash or is cancelled. No step costs a group its quorum. Nothing moves below feature level 3, and
+// without balancing only the moves that an operator has asked for. A standby places groups on its
+// own nodes. Every request can be repeated.
+//
+// Not guaranteed: that a move by hand lasts while balancing is on.
+//
+// Concurrency: all methods are safe from any goroutine except the system group's own.
+package mover

@@ -1,0 +1,153 @@
+package mover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+func notMember(id uint64) error { return fmt.Errorf("node %d is not a member of the cluster", id) }
+
+// Planned reports whether the planner gives a new member its replicas and its vote. Otherwise the
+// member waits for PromoteMember.
+func (s *Service) Planned() bool {
+	return s.read().balancing() && len(s.set.Status(groups.System).Voters) >= smallCluster
+}
+
+// AddMember adds a node as a learner of the system group. Where every voter has every group and the
+// planner is not in charge, a node that is no proxy becomes a learner of all groups.
+func (s *Service) AddMember(ctx context.Context, id uint64, address string, proxy bool) error {
+	v, err := s.current(ctx)
+	if err != nil {
+		return err
+	}
+	node, system := s.set.Node(), s.set.Status(groups.System)
+	switch {
+	case !isMember(system, id) && len(s.set.Members()) >= placement.NodesMax:
+		return fmt.Errorf("the cluster has %d nodes, which is the limit: remove one first", placement.NodesMax)
+	case proxy && v.level < entry.LevelGuards:
+		return errLevel
+	case proxy && slices.Contains(system.Voters, id):
+		return fmt.Errorf("node %d is already a voter: choose another id for the proxy", id)
+	case v.level < entry.LevelGuards, !proxy && !v.Nodes[id].Proxy && !s.Planned() && s.uniform(v):
+		return node.AddMember(ctx, id, address)
+	}
+	if err := node.Change(ctx, groups.System, replication.Add, id, address); err != nil || !proxy {
+		return err
+	}
+	return s.change(ctx, func(v *view) error {
+		m := v.Nodes[id]
+		m.Proxy = true
+		v.Nodes[id] = m
+		return nil
+	})
+}
+
+// PromoteMember makes a node a voter of the system group, of each group in which it is a learner,
+// and of each group that has fewer reachable voters than its rule asks for.
+func (s *Service) PromoteMember(ctx context.Context, id uint64) error {
+	v, err := s.current(ctx)
+	switch {
+	case err != nil:
+		return err
+	case v.level < entry.LevelGuards:
+		return s.set.Node().PromoteMember(ctx, id)
+	case v.Nodes[id].Proxy:
+		return fmt.Errorf("node %d is a proxy, which holds no replicas and has no vote: restart it with --role replica first", id)
+	case v.Nodes[id].Draining:
+		return fmt.Errorf("node %d is draining: end that with \"understudy members drain --cancel %d\" first", id, id)
+	}
+	if err := s.set.Node().Change(ctx, groups.System, replication.Promote, id, ""); err != nil {
+		return err
+	}
+	for {
+		pending, err := s.promoteInGroups(ctx, id)
+		if err == nil && pending == 0 {
+			return nil
+		}
+		if err != nil || !pause(ctx, lookInterval) {
+			if ctx.Err() == nil {
+				return err
+			}
+			return errors.Join(fmt.Errorf("node %d is still catching up: try again later", id), err, ctx.Err())
+		}
+	}
+}
+
+// promoteInGroups returns the number of data groups that still need the node's vote.
+func (s *Service) promoteInGroups(ctx context.Context, id uint64) (pending int, err error) {
+	var learns []uint64
+	err = s.change(ctx, func(v *view) error {
+		pending, learns = 0, nil
+		c := s.cluster(v)
+		for i, n := range c.Nodes {
+			if n.ID == id {
+				c.Nodes[i].Weight = max(n.Weight, 1)
+			}
+		}
+		for _, g := range s.set.Statuses()[1:] {
+			reachable := slices.DeleteFunc(slices.Clone(g.Voters), func(voter uint64) bool { return s.o.Down(voter) > 0 })
+			add := placement.Move{Group: g.Group, Kind: placement.Add, To: id, Reason: fmt.Sprintf("node %d was promoted", id)}
+			switch moving := v.moveOf(g.Group) != nil; {
+			case slices.Contains(g.Voters, id), v.founds(g.Group):
+			case !moving && slices.Contains(g.Learners, id):
+				learns = append(learns, g.Group)
+			case len(reachable) >= v.rule(g.Group).Replicas:
+			case len(v.Moves) < movesMax && placement.CheckMove(c, add) == nil:
+				v.start(add)
+				c.Moves = append(c.Moves, add)
+				fallthrough
+			default:
+				pending++
+			}
+		}
+		return nil
+	})
+	for _, group := range learns {
+		if err == nil {
+			err = s.set.Node().Change(ctx, group, replication.Promote, id, "")
+		}
+	}
+	return pending, err
+}
+
+// RemoveMember takes a node out of the cluster, unless that costs a group its quorum or last copy.
+func (s *Service) RemoveMember(ctx context.Context, id uint64) error {
+	if slices.Contains(s.set.Members(), id) {
+		if err := placement.CheckRemove(s.Cluster(), id); err != nil {
+			return err
+		}
+	}
+	return s.set.Node().RemoveMember(ctx, id)
+}
+
+// SetDraining begins to empty a node, or lets it take replicas and clients again.
+func (s *Service) SetDraining(ctx context.Context, id uint64, draining bool) error {
+	return s.change(ctx, func(v *view) error {
+		m := v.Nodes[id]
+		switch {
+		case !slices.Contains(s.set.Members(), id):
+			return notMember(id)
+		case m.Draining == draining:
+			return nil
+		case draining:
+			if err := errors.Join(v.rulesErr, placement.CheckDrain(s.cluster(v), id)); err != nil {
+				return err
+			}
+		}
+		m.Draining = draining
+		v.Nodes[id] = m
+		return nil
+	})
+}
+
+// SetBalance turns the planner's own moves on or off. Moves in progress continue.
+func (s *Service) SetBalance(ctx context.Context, on bool) error {
+	return s.change(ctx, func(v *view) error { v.Balance = &on; return nil })
+}

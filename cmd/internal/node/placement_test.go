@@ -1,0 +1,132 @@
+package node
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+)
+
+// three starts a cluster of three nodes.
+func three(t *testing.T) (nodes []*Node) {
+	t.Helper()
+	for _, c := range nodetest.Together(t, 3) {
+		nodes = append(nodes, start(t, c))
+	}
+	ready(t, nodes...)
+	return nodes
+}
+
+// joined starts a node that joins the cluster of member.
+func joined(t *testing.T, member *Node, id uint64, role string) *Node {
+	t.Helper()
+	c := settings(t, id)
+	c.Join, c.Role = "http://"+address(member, protocolHTTP), role
+	n := start(t, c)
+	ready(t, n)
+	return n
+}
+
+func isRefused(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || errors.As(err, new(api.Unavailable)) || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want a refusal with %q", err, text)
+	}
+}
+
+func memberRow(n *Node, id uint64) api.Member {
+	members := n.management.Cluster().Members
+	return members[slices.IndexFunc(members, func(m api.Member) bool { return m.ID == id })]
+}
+
+func TestAProxyServesClientsAndNeverGetsAReplicaOrAVote(t *testing.T) {
+	t.Parallel()
+	first := start(t, settings(t, 1))
+	ready(t, first)
+	proxy, m, ctx := joined(t, first, 2, config.RoleProxy), first.management, t.Context()
+	numbering(t, proxy)()
+	isRefused(t, m.PromoteMember(ctx, 2), "is a proxy")
+	isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
+	isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
+	isRefused(t, m.RemoveMember(ctx, 1, true), "last voter")
+	succeeds(t, proxy.management.AddGroups(ctx, "", api.NewGroups{Total: 3}))
+	if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 || len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
+		t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
+	}
+	if p := m.Placement(ctx); len(p.Moves)+len(p.Plan) > 0 {
+		t.Errorf("the placement is %+v", p)
+	}
+}
+
+func TestRulesPlaceNewVhostsAndAddedGroupsSurviveARestart(t *testing.T) {
+	t.Parallel()
+	c, ctx := settings(t, 1), t.Context()
+	n := start(t, c)
+	ready(t, n)
+	set := func(rules string) error {
+		return n.management.SetGlobalParameter(ctx, "", "placement", json.RawMessage(rules))
+	}
+	isRefused(t, set(`{"eu":{"vhosts":"^eu-","replicas":2}}`), "placement.eu.replicas")
+	succeeds(t, set(`{"eu":{"vhosts":"^eu-","groups":2,"replicas":1}}`))
+	for _, name := range []string{"eu-a", "eu-b", "other", "eu-c"} {
+		_, err := n.management.PutVhost(ctx, "", name, api.NewVhost{})
+		succeeds(t, err)
+		succeeds(t, n.management.AddGroups(ctx, "", api.NewGroups{Rule: "eu", Total: 2}))
+	}
+	isRefused(t, set(`{}`), "placement.eu: the rule cannot be removed")
+	isRefused(t, n.management.AddGroups(ctx, "", api.NewGroups{Rule: "us", Total: 1}), "no rule")
+	isRefused(t, n.management.AddGroups(ctx, "", api.NewGroups{Total: 300}), "at most 256 replicas")
+	isRefused(t, n.management.AddGroups(ctx, "", api.NewGroups{Total: 5000}), "limit of 4096")
+	if list := n.management.GlobalParameters(); len(list) != 1 {
+		t.Errorf("the parameters are %s", list)
+	}
+	nodetest.Stop(t, n)
+	n = start(t, c)
+	ready(t, n)
+	held := map[uint64]int{}
+	for _, v := range n.management.Vhosts() {
+		if held[v.Group]++; strings.HasPrefix(v.Name, "eu-") != (v.Group > 2) || (v.Class == "single") != (v.Group > 2) {
+			t.Errorf("vhost %s is in group %d, of class %s", v.Name, v.Group, v.Class)
+		}
+	}
+	if len(held) != 4 || len(n.groups.Data()) != 4 || n.groups.Level(4) != n.groups.Level(0) {
+		t.Errorf("the vhosts by group are %v; group 4 has level %d", held, n.groups.Level(4))
+	}
+}
+
+func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T) {
+	t.Parallel()
+	nodes, ctx := three(t), t.Context()
+	m := nodes[0].management
+	isRefused(t, m.SetDraining(ctx, "", 2, true), "add a node")
+	fourth := joinWithoutReplicas(t, nodes[0], 4)
+	advances := numbering(t, nodes[0])
+	group := nodetest.VhostOf(t, nodes[0], "/").Group
+	move := api.NewMove{Group: group, From: 1, To: 4}
+	eventually(t, "the move begins", func() bool { return m.StartMove(ctx, "", move) == nil })
+	nodetest.Stop(t, fourth)
+	fourth = start(t, fourth.cfg)
+	eventually(t, "the move ends", func() bool { return len(nodes[0].mover.Moves()) == 0 && nodes[0].groups.Status(group).Remote })
+	succeeds(t, m.StartMove(ctx, "", move))
+	if s := fourth.groups.Status(group); !slices.Equal(s.Voters, []uint64{2, 3, 4}) || len(nodes[0].mover.Moves()) > 0 {
+		t.Errorf("the voters are %v, and the moves %v", s.Voters, nodes[0].mover.Moves())
+	}
+	advances()
+
+	client := dial(t, nodes[1])
+	eventually(t, "the drain begins", func() bool { return m.SetDraining(ctx, "", 2, true) == nil })
+	eventually(t, "node 2 is empty", func() bool { d, _ := m.Drain(ctx, 2); return d.Done && client.IsClosed() })
+	eventually(t, "node 2 discards its replicas", func() bool { return len(nodes[1].groups.Locals()) == 1 })
+	if nodes[1].Ready() == nil {
+		t.Error("the drained node is ready")
+	}
+	advances()
+	succeeds(t, m.SetDraining(ctx, "", 2, false))
+	eventually(t, "node 2 is ready again", func() bool { return nodes[1].Ready() == nil })
+	numbering(t, nodes[1])()
+}

@@ -1,0 +1,9 @@
+// Package growth has the acceptance cases of proxies, placement and moves, on clusters of processes.
+//
+// Guarantees: with -long, the cases use their documented sizes. Without it they take the same steps
+// with less load. Files with the build tag interop run only in make failover.
+//
+// Not guaranteed: speed, which interop/bench measures.
+//
+// Concurrency: one cluster, or one pair of clusters, per test.
+package growth
