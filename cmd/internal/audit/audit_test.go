@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -251,4 +252,16 @@ func TestAClosedLogLosesLinesQuietly(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestAListingHasEveryLineThatWasNotedBeforeIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, vfs.NewMem(), Options{})
+		for n := 1; n <= 3; n++ {
+			l.Note(Event{Event: "login"})
+			if events, err := l.Last(10, func(*Event) bool { return true }); err != nil || len(events) != n {
+				t.Fatalf("%d of %d lines: %v", len(events), n, err)
+			}
+		}
+	})
 }

@@ -5,12 +5,18 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"time"
 
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// Last answers up to so many of the newest lines that are wanted, the newest first. It reads what the current files have.
+// lastTimeout is how long Last waits for lines that are not written yet.
+const lastTimeout = time.Second
+
+// Last returns up to limit of the newest wanted lines, the newest first. They include every line
+// noted before the call, unless the disk is stalled.
 func (l *Log) Last(limit int, wanted func(*Event) bool) (events []Event, err error) {
+	l.awaitWritten()
 	for n := range l.o.Files {
 		text, err := durable.Read(l.o.FS, l.numbered(n), 2*l.o.FileBytesMax)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -32,4 +38,21 @@ func (l *Log) Last(limit int, wanted func(*Event) bool) (events []Event, err err
 		}
 	}
 	return events, nil
+}
+
+// awaitWritten waits for the next batch, which follows the one being written.
+func (l *Log) awaitWritten() {
+	l.mu.Lock()
+	over, closed := l.next.over, l.closed
+	if !closed {
+		nudge(l.wake)
+		nudge(l.hurry)
+	}
+	l.mu.Unlock()
+	if !closed {
+		select {
+		case <-over:
+		case <-time.After(lastTimeout):
+		}
+	}
 }
