@@ -43,7 +43,7 @@ func (l *Link) readdress(ctx context.Context) (context.Context, context.CancelFu
 		}
 	}
 	l.o.Addresses, l.shared.addresses, l.sources, l.told = l.wanted, l.wanted, sources, told
-	for _, f := range l.followers {
+	for _, f := range l.all() {
 		f.at, f.round, f.tries = f.at%len(l.wanted), nil, 0
 	}
 	l.shared.view.forgetAddresses()
@@ -57,5 +57,6 @@ func (v *view) forgetAddresses() {
 	for _, g := range v.groups {
 		g.prover = 0
 		clear(g.byAddress)
+		clear(g.direct)
 	}
 }

@@ -42,6 +42,8 @@ var (
 // Cluster is this node's cluster as the conductor sees and changes it.
 type Cluster interface {
 	ID() string // its UUID, "" while it forms
+	// Groups has every group that the system group lists, itself first, even if this node has not
+	// opened it yet.
 	Groups() []uint64
 	Standing(group uint64) Standing
 	// Propose hands a local fact to a group's leader; no promise is made.
@@ -115,28 +117,34 @@ func (c *Conductor) Run(ctx context.Context) {
 
 // duties proposes what this node's groups lack.
 func (c *Conductor) duties() {
-	groups := c.cluster.Groups()
-	first := c.cluster.Standing(groups[0])
-	switch {
-	case c.cluster.ID() == "":
+	if c.cluster.ID() == "" {
 		return
-	case c.cluster.Waits():
-		c.attach(groups)
-	case first.Role == Standby:
+	}
+	first := c.cluster.Standing(c.cluster.Groups()[0])
+	groups := c.cluster.Groups() // afterwards, so that it has every group that precedes a fence
+	if c.cluster.Waits() {
+		c.attach(groups, first)
+	}
+	switch first.Role {
+	case Standby:
 		c.follow(groups, first)
-	case first.Role == Promoted:
+	case Promoted:
 		c.complete(groups[1:], first.Generation)
 	}
 }
 
 // attach makes standbys of the groups that this node leads, once a source node has told whose it is.
-func (c *Conductor) attach(groups []uint64) {
-	source, ok := c.link.identity()
+// Later groups take that from the system group, since the primary may be gone by then.
+func (c *Conductor) attach(groups []uint64, first Standing) {
+	source, ok := SourceNode{Cluster: first.Source, Generation: first.SourceGeneration}, true
+	if first.Role == Primary {
+		source, ok = c.link.identity()
+	}
 	if !ok {
 		return
 	}
 	for _, g := range groups {
-		if s := c.cluster.Standing(g); s.Role == Primary && s.Leads {
+		if s := c.cluster.Standing(g); s.Role == Primary && s.Leads && !s.Added {
 			b := c.cluster.Begins(g)
 			c.propose(g, &entry.LinkAttach{
 				Cluster: c.cluster.ID(), Source: source.Cluster, Generation: source.Generation, Position: b.At, Fingerprint: b.Fingerprint,
@@ -248,7 +256,7 @@ func (c *Conductor) towards(first Standing, begun time.Time, step func(Standing)
 // whole says whether every group is promoted.
 func (c *Conductor) whole() bool {
 	for _, g := range c.cluster.Groups() {
-		if c.cluster.Standing(g).Role != Promoted {
+		if s := c.cluster.Standing(g); s.Role != Promoted && !s.Added {
 			return false
 		}
 	}
@@ -432,7 +440,9 @@ func (c *Conductor) fence() (wire.Fence, bool) {
 	}
 	f := wire.Fence{Generation: first.Generation, Cluster: first.Source, Hosts: c.cluster.Hosts(), Planned: first.Accepted}
 	for _, g := range groups {
-		f.Cuts = append(f.Cuts, wire.Position{Group: g, Position: c.cluster.Standing(g).Position})
+		if s := c.cluster.Standing(g); !s.Added {
+			f.Cuts = append(f.Cuts, wire.Position{Group: g, Position: s.Position})
+		}
 	}
 	return f, true
 }

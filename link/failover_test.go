@@ -21,7 +21,7 @@ func TestFailoverNotesPassOnlyWithATokenThatMayFence(t *testing.T) {
 		l, heard := linkWithToken(t, token, n.address()), ""
 		l.o.Replicas[1].(*replica).s.Source = sourceID
 		l.o.Failover, l.o.Heard = func(string) []byte { return []byte(token) }, func(_ string, note []byte) { heard = string(note) }
-		if err := l.beat(t.Context(), 0, nil); err != nil || heard != want {
+		if err := l.beat(t.Context(), 0); err != nil || heard != want {
 			t.Errorf("with the token %q, the standby heard %q: %v", token, heard, err)
 		}
 	}

@@ -28,7 +28,7 @@ func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 		t.Helper()
 		log.Reset()
 		for range times {
-			_ = l.beat(t.Context(), 0, nil) // what it says of itself is looked at
+			_ = l.beat(t.Context(), 0) // what it says of itself is looked at
 		}
 		if got := log.String(); strings.Count(got, "\n") != min(1, len(want)) || !strings.Contains(got, want) {
 			t.Errorf("logged %q, want %q in one line", got, want)

@@ -39,6 +39,9 @@ const (
 	// silentBefore is how long a group may be behind the primary before a node other than its
 	// leader reads too.
 	silentBefore = 500 * time.Millisecond
+	// nearerPause separates two attempts to read from a replica instead of through a relay. The
+	// replica may be slow, so that the relay is the better choice again.
+	nearerPause = 10 * time.Second
 )
 
 // Replica is this node's replica of a Raft group of the standby.
@@ -58,11 +61,12 @@ type follower struct {
 	shared  *shared
 	logger  *slog.Logger
 
-	at    int           // index of the address that is read from
-	round []wire.Status // the status from each address in this round; 0 for none
-	tries int           // addresses tried in this round
-	pause time.Duration
-	led   time.Time // when this node was last seen leading the group
+	at     int           // index of the address that is read from
+	round  []wire.Status // the status from each address in this round; 0 for none
+	tries  int           // addresses tried in this round
+	pause  time.Duration
+	led    time.Time // when this node was last seen leading the group
+	neared time.Time // when a relay was last left for a node with a replica
 
 	position uint64    // as last seen
 	moved    time.Time // when it was last seen to advance
@@ -86,7 +90,7 @@ var (
 func (f *follower) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		now := f.replica.Standing()
-		if now.Role != Standby || !f.toRead(now) {
+		if now.Role != Standby || now.Remote || !f.toRead(now) {
 			f.show(Idle, "")
 			sleep(ctx, idlePause)
 			continue
@@ -138,14 +142,24 @@ func (f *follower) succeeded() {
 	f.show(Following, "")
 }
 
-// choose switches to another node of the primary if that one has been ahead for a while.
+// choose switches to another node of the primary if that one has been ahead for a while, or has a
+// replica while the present one relays.
 func (f *follower) choose(now Standing) {
 	if f.round != nil {
 		return // a round over all addresses is in progress
 	}
 	if better, ok := f.shared.view.better(f.group, f.at, now.Position.Index); ok {
 		f.at = better
+	} else if nearer, ok := f.nearer(f.at); ok {
+		f.at, f.neared = nearer, time.Now()
 	}
+}
+
+func (f *follower) nearer(address int) (int, bool) {
+	if time.Since(f.neared) < nearerPause {
+		return 0, false
+	}
+	return f.shared.view.nearer(f.group, address)
 }
 
 // failed moves to the next node of the primary, and sets the state once all have been tried.

@@ -141,7 +141,7 @@ func TestAStandbyThatIsNotAttachedSaysWhatItWaitsFor(t *testing.T) {
 			Groups: []uint64{1}, Replicas: map[uint64]Replica{1: r}, Active: func() bool { return true }, Logger: discard(),
 		})
 		if c.asked {
-			if err := l.beat(t.Context(), 0, nil); (err == nil) != (c.token == "good") {
+			if err := l.beat(t.Context(), 0); (err == nil) != (c.token == "good") {
 				t.Errorf("%+v: a beat: %v", c, err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -55,7 +56,7 @@ type Options struct {
 type Link struct {
 	o         Options
 	shared    *shared
-	followers map[uint64]*follower
+	followers atomic.Pointer[[]*follower] // the system group's first; Add replaces the slice
 	wait      sync.WaitGroup
 
 	mu        sync.Mutex
@@ -102,7 +103,7 @@ func New(o Options) *Link {
 		o.Alert = func() *wire.Alert { return nil }
 	}
 	l := &Link{
-		o: o, wanted: o.Addresses, followers: map[uint64]*follower{},
+		o: o, wanted: o.Addresses,
 		shared: &shared{
 			addresses: o.Addresses, client: newClient(o.TokenFile, o.TLS, o.Dial), view: newView(time.Now), name: o.Name, cluster: o.Cluster,
 			readable: o.Readable, level: o.Level,
@@ -113,13 +114,38 @@ func New(o Options) *Link {
 	for i, a := range o.Addresses {
 		l.sources[i].Address = a
 	}
-	for i, g := range o.Groups {
-		l.followers[g] = &follower{
-			group: g, replica: o.Replicas[g], shared: l.shared, at: i % len(o.Addresses), state: Idle,
-			logger: o.Logger.With("group", g),
-		}
+	l.followers.Store(new([]*follower))
+	for _, g := range o.Groups {
+		l.Add(g, o.Replicas[g])
 	}
 	return l
+}
+
+// Add makes the Link follow a further group, also while it runs. A known group is ignored.
+func (l *Link) Add(group uint64, r Replica) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.follower(group) != nil {
+		return
+	}
+	all := l.all()
+	f := &follower{group: group, replica: r, shared: l.shared, at: len(all) % len(l.o.Addresses), state: Idle, logger: l.o.Logger.With("group", group)}
+	l.followers.Store(new(append(slices.Clip(all), f)))
+	if l.interrupt != nil {
+		l.interrupt()
+	}
+}
+
+// all returns the followers. Do not change the slice.
+func (l *Link) all() []*follower { return *l.followers.Load() }
+
+// follower returns a group's follower, or nil.
+func (l *Link) follower(group uint64) *follower {
+	all := l.all()
+	if i := slices.IndexFunc(all, func(f *follower) bool { return f.group == group }); i >= 0 {
+		return all[i]
+	}
+	return nil
 }
 
 // Run follows and beats until ctx ends.
@@ -132,7 +158,7 @@ func (l *Link) Run(ctx context.Context) {
 func (l *Link) runUntilReaddressed(ctx context.Context) {
 	ctx, stop := l.readdress(ctx)
 	defer stop()
-	for _, f := range l.followers {
+	for _, f := range l.all() {
 		l.wait.Go(func() { panics.Restart(ctx, f.logger, panics.Link, f.run) })
 	}
 	for i := range l.o.Addresses {
@@ -148,22 +174,26 @@ func (l *Link) Close() { l.shared.client.http.CloseIdleConnections() }
 func (l *Link) beats(ctx context.Context, i int) {
 	for ctx.Err() == nil {
 		pause := beatInterval
-		if l.o.Active() && l.o.Cluster() != "" && l.beat(ctx, i, l.positions()) != nil {
+		if l.o.Active() && l.o.Cluster() != "" && l.beat(ctx, i) != nil {
 			pause = 2 * beatInterval
 		}
 		sleep(ctx, pause)
 	}
 }
 
-// positions are the groups' as applied here.
-func (l *Link) positions() []wire.Position {
-	list := make([]wire.Position, 0, len(l.o.Groups))
-	for _, g := range l.o.Groups {
-		if s := l.o.Replicas[g].Standing(); s.Role == Standby {
-			list = append(list, wire.Position{Group: g, Position: s.Position})
+// positions returns the positions of this node's replicas, and those known of the other groups.
+func (l *Link) positions() (local, remote []wire.Position) {
+	local = []wire.Position{}
+	for _, f := range l.all() {
+		switch s := f.replica.Standing(); {
+		case s.Role != Standby:
+		case s.Remote:
+			remote = append(remote, wire.Position{Group: f.group, Position: s.Position})
+		default:
+			local = append(local, wire.Position{Group: f.group, Position: s.Position})
 		}
 	}
-	return list
+	return local, remote
 }
 
 // identity is the source's, by the newest word of one of its nodes; false while none has answered.
@@ -176,14 +206,16 @@ func (l *Link) identity() (best SourceNode, ok bool) {
 	return best, ok
 }
 
-func (l *Link) beat(outer context.Context, i int, positions []wire.Position) error {
+func (l *Link) beat(outer context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(outer, beatTimeout)
 	defer cancel()
 	asked := time.Now()
-	first := l.o.Replicas[l.o.Groups[0]].Standing()
+	positions, remote := l.positions()
+	first := l.all()[0].replica.Standing()
 	var a wire.BeatAnswer
 	err := l.shared.client.call(ctx, l.o.Addresses[i], wire.PathBeat, wire.Beat{
-		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(), Positions: positions, Prove: l.toProve(i, positions),
+		Reader: l.o.Name(), Standby: l.o.Cluster(), Cluster: first.Source, Level: l.o.Level(),
+		Positions: positions, Remote: remote, Prove: l.toProve(i, slices.Concat(positions, remote)),
 		Alert: l.o.Alert(), Failover: l.o.Failover(l.o.Addresses[i]), Encrypted: l.o.Encrypts != nil && l.o.Encrypts(),
 	}, &a)
 	if err == nil && a.Failover != nil {
@@ -193,8 +225,8 @@ func (l *Link) beat(outer context.Context, i int, positions []wire.Position) err
 	defer l.mu.Unlock()
 	n := &l.sources[i]
 	if err != nil {
-		n.Error, n.Refused = err.Error(), isRefusal(err)
 		if outer.Err() == nil {
+			n.Error, n.Refused = err.Error(), isRefusal(err)
 			l.tell(i)
 		}
 		return err
@@ -249,17 +281,19 @@ func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 func (l *Link) sees(i int, asked time.Time, groups []wire.GroupBeat) {
 	v := l.shared.view
 	for _, g := range groups {
-		if l.followers[g.Group] == nil {
+		f := l.follower(g.Group)
+		if f == nil {
 			continue
 		}
 		v.contact(g.Group, i, g.Applied, asked)
+		v.serves(g.Group, i, !g.Relayed)
 		if g.Leads {
 			v.leads(g.Group, i)
 		}
 		if g.Committed > 0 {
 			v.proof(g.Group, i, g.Committed, asked)
 		}
-		v.settled(g.Group, l.o.Replicas[g.Group].Standing().Position.Index)
+		v.settled(g.Group, f.replica.Standing().Position.Index)
 	}
 }
 
@@ -277,10 +311,9 @@ type Follower struct {
 
 // Followers are the groups' followers, by group.
 func (l *Link) Followers() []Follower {
-	list := make([]Follower, 0, len(l.followers))
-	for _, g := range l.o.Groups {
-		f := l.followers[g]
-		now := f.replica.Standing()
+	list := make([]Follower, 0, len(l.all()))
+	for _, f := range l.all() {
+		g, now := f.group, f.replica.Standing()
 		f.mu.Lock()
 		x := Follower{Group: g, State: f.state, Error: f.err, Source: f.source, Mismatches: f.mismatch}
 		f.mu.Unlock()

@@ -98,7 +98,7 @@ func (f *follower) settle(ctx context.Context, a *answer, index uint64) error {
 		switch {
 		case now.Diverged != "":
 			return f.diverged(now)
-		case now.Role != Standby || ctx.Err() != nil:
+		case now.Role != Standby || now.Remote || ctx.Err() != nil:
 			return ctx.Err()
 		case now.Position.Index == at:
 			return errStalled

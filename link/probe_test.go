@@ -56,13 +56,13 @@ func TestBeatsCarryAlertsBothWaysAndRefusalsAreNoted(t *testing.T) {
 	n := primaryWithTokens(t)
 	server := n.Config.Handler.(*source.Server)
 	reader, stranger := linkWithToken(t, "read", n.address()), linkWithToken(t, "wrong", n.address())
-	if err := reader.beat(t.Context(), 0, nil); err != nil {
+	if err := reader.beat(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
 	if c, s := server.Contacts(), reader.Sources()[0]; len(c.Alerts) != 1 || c.Refused != "" || s.Alert == nil || s.Alert.ID != "of the primary" || s.Refused {
 		t.Errorf("after a beat: %+v and %+v", c, s)
 	}
-	_, _ = reader.ProbeFence(t.Context()), stranger.beat(t.Context(), 0, nil)
+	_, _ = reader.ProbeFence(t.Context()), stranger.beat(t.Context(), 0)
 	_ = stranger.shared.client.call(t.Context(), n.address(), wire.PathFence, wire.Fence{}, nil)
 	if c := server.Contacts(); c.Refused != "127.0.0.1" || c.Unfenced != "" || !stranger.Sources()[0].Refused {
 		t.Errorf("after a probe and a wrong token: %+v", c)

@@ -23,7 +23,7 @@ import (
 const (
 	seedCall   = 30 * time.Second // a request for a seed; its making may take longer, and is asked for again
 	seedStall  = 30 * time.Second // a download from which nothing comes
-	seedGroups = 65               // the system group and 64 of data: a seed has no more files
+	seedGroups = 4097             // the system group and the most data groups: a seed has no more files
 )
 
 // SeedOptions say where a seed comes from and goes to.

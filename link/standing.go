@@ -14,8 +14,12 @@ const (
 
 // Standing is a group of this cluster as this node has applied it.
 type Standing struct {
-	Role       Role
-	Leads      bool // this node leads the group
+	Role  Role
+	Leads bool // this node leads the group
+	// Remote says that this node has no replica. The other fields may then be outdated, or empty.
+	Remote bool
+	// Added says that the group began after the promotion, and so never was a standby.
+	Added      bool
 	Generation entry.Generation
 	// Of a standby, and as they were at its promotion.
 	Source           string // the source's UUID

@@ -72,7 +72,7 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 		switch {
 		case s.Diverged != "":
 			return f.diverged(s)
-		case s.Role != Standby || at > last: // the latter: another node's reads are ahead of this one
+		case s.Role != Standby || s.Remote || at > last: // the latter: another node's reads are ahead of this one
 			return errStreamDone
 		case now.Sub(movedAt) >= stallTimeout:
 			return errStalled
@@ -85,7 +85,8 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 		}
 		if now.Sub(checkedAt) >= idlePause {
 			checkedAt, level = now, f.shared.level()
-			if _, better := f.shared.view.better(f.group, a.address, at); better || !f.leads(s) {
+			_, nearer := f.nearer(a.address)
+			if _, better := f.shared.view.better(f.group, a.address, at); better || nearer || !f.leads(s) {
 				return errStreamDone
 			}
 		}

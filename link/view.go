@@ -37,6 +37,9 @@ type groupView struct {
 	prover    int        // index of the address that is asked for proofs
 	caughtUp  time.Time  // the recovery point; zero if none is known
 	byAddress map[int]sighting
+	// direct has, by address, when the node last said that it has a replica, and the zero time if it
+	// has said otherwise since.
+	direct map[int]time.Time
 }
 
 func newView(now func() time.Time) *view {
@@ -46,7 +49,7 @@ func newView(now func() time.Time) *view {
 func (v *view) group(id uint64) *groupView {
 	g := v.groups[id]
 	if g == nil {
-		g = &groupView{byAddress: map[int]sighting{}}
+		g = &groupView{byAddress: map[int]sighting{}, direct: map[int]time.Time{}}
 		v.groups[id] = g
 	}
 	return g
@@ -94,6 +97,34 @@ func (v *view) leads(group uint64, i int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.group(group).prover = i
+}
+
+// serves records whether the node at address i has a replica of the group.
+func (v *view) serves(group uint64, i int, directly bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var at time.Time
+	if directly {
+		at = v.now()
+	}
+	v.group(group).direct[i] = at
+}
+
+// nearer returns the address of the most advanced node that answers and has a replica, if the node
+// at address i has none.
+func (v *view) nearer(group uint64, i int) (best int, found bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	g := v.group(group)
+	if at, known := g.direct[i]; !known || !at.IsZero() {
+		return 0, false
+	}
+	for address, at := range g.direct {
+		if v.now().Sub(at) < silentBefore && (!found || g.byAddress[address].index > g.byAddress[best].index) {
+			best, found = address, true
+		}
+	}
+	return best, found
 }
 
 // toProve reports whether to ask the node at address i for a proof: it is the current prover, or no

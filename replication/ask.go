@@ -45,6 +45,11 @@ func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, e
 	}
 }
 
+// tellPeer sends a question whose answer is ignored.
+func (n *Node) tellPeer(peer uint64, question []byte) {
+	n.net.Send(peer, transport.Frame{Kind: transport.Ask, Payload: numbered{0, question}.encode()})
+}
+
 // asking is a question under way.
 type asking struct {
 	peer    uint64
@@ -71,7 +76,11 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if n.opts.Answer == nil {
+	respond, slots := n.opts.Answer, n.answering
+	if isRelayed(q.text) {
+		respond, slots = n.answerRelayed, n.relays.slots
+	}
+	if respond == nil {
 		return nil
 	}
 	if n.waitingAsks.Add(1) > waitingAsksMax {
@@ -81,12 +90,12 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 	}
 	n.wait.Go(func() {
 		defer panics.Recover(n.logger, panics.Peer, nil)
-		n.answering <- struct{}{}
-		defer func() { <-n.answering }()
+		slots <- struct{}{}
+		defer func() { <-slots }()
 		if n.waitingAsks.Add(-1); n.ctx.Err() != nil {
 			return
 		}
-		answer := n.opts.Answer(from, q.text)
+		answer := respond(from, q.text)
 		if len(answer) > answerBytesMax {
 			n.logger.Warn("the response to a peer's request is too large", "peer", from, "bytes", len(answer))
 			return

@@ -62,6 +62,9 @@ func (e *Export) cut(m Machine) (err error) {
 	if m == nil {
 		return errStoppedGroup
 	}
+	if m.Conf() == nil {
+		return errNoReplica
+	}
 	if e.Snapshot, err = m.Snapshot(); err != nil {
 		return err
 	}

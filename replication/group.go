@@ -375,6 +375,11 @@ func (g *Group) step(from uint64, m *pb.Message) {
 		if !g.knowsCommitted() {
 			return // it is asked again
 		}
+	case pb.MsgReadIndexResp:
+		if g.remote() && len(m.GetEntries()) == 1 { // Raft takes responses from known members only
+			g.roundEnded(raft.ReadState{Index: m.GetIndex(), RequestCtx: m.GetEntries()[0].GetData()})
+			return
+		}
 	}
 	if err := g.raw.Step(m); err != nil {
 		g.logger.Debug("raft refused a message", "from", from, "type", m.GetType(), "error", err)

@@ -62,6 +62,7 @@ func (n *Node) AddGroup(id uint64, m Machine) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.holds.added(id)
 	n.addGroups(g)
 	n.runGroup(g)
 	g.in.put(event{kind: eventCall, call: (*Group).rewatch})

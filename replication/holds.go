@@ -78,6 +78,8 @@ type holds struct {
 	looked time.Time
 	// stretched: at its last look for segments to drop, the node kept one because of a hold.
 	stretched bool
+	absent    map[uint64]time.Time // by group: when this node last had no replica
+	ended     map[string]time.Time // by reader: see end
 }
 
 type hold struct {
@@ -85,7 +87,11 @@ type hold struct {
 	Level    uint64            `json:"level"`
 	Seen     time.Time         `json:"seen"`
 	Reserved bool              `json:"reserved,omitempty"` // it has not read yet, or is no standby
-	loosened string            // why nothing is kept for it any more; "" while something is
+	// Earlier marks the groups whose replica came to this node after the reader's position. The
+	// older replicas have the entries in between, so they are not lost.
+	Earlier  map[uint64]bool `json:"earlier,omitempty"`
+	shared   time.Time       // when the other nodes were last told of a reservation
+	loosened string          // why nothing is kept for it any more; "" while something is
 	told     map[uint64]time.Time
 	recalled time.Time // when the node started that remembered it; zero once its standby was heard of again
 }
@@ -94,7 +100,7 @@ func newHolds(o *Options) *holds {
 	h := &holds{
 		logger: o.Logger, fs: o.FS, path: o.FS.PathJoin(o.Dir, holdsFile), now: o.Wall, list: map[string]*hold{}, left: -1,
 		usage:  func() (vfs.DiskUsage, error) { return o.FS.GetDiskUsage(o.Dir) },
-		silent: o.HoldSilence, fill: o.HoldDiskPercent,
+		silent: o.HoldSilence, fill: o.HoldDiskPercent, absent: map[uint64]time.Time{}, ended: map[string]time.Time{},
 	}
 	return h
 }
@@ -115,7 +121,7 @@ func (h *holds) load() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for name, x := range list {
-		if x != nil && len(h.list) < holdsMax {
+		if x != nil && x.After != nil && len(h.list) < holdsMax {
 			x.recalled = h.now()
 			h.list[name] = x
 		}
@@ -182,15 +188,30 @@ func (h *holds) drop(name string) {
 	h.dirty = true
 }
 
-// reserve holds for one that has not read yet.
-func (h *holds) reserve(name string, level uint64, after map[uint64]uint64) {
+// reserve retains the log for a reader that has not read yet, or is no standby. It reports whether
+// it is time to tell the other nodes.
+func (h *holds) reserve(name string, level uint64, after map[uint64]uint64) (tell bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.list[name] == nil {
-		h.makeRoom()
+	x := h.reserveLocked(name, level, after)
+	if tell = h.now().Sub(x.shared) >= holdsTellEvery; tell {
+		x.shared = h.now()
 	}
-	h.list[name] = &hold{After: maps.Clone(after), Level: level, Seen: h.now(), Reserved: true}
+	return tell
+}
+
+// reserveLocked keeps the positions in other groups: the reader may not know a new group yet.
+func (h *holds) reserveLocked(name string, level uint64, after map[uint64]uint64) *hold {
+	x := h.list[name]
+	if x == nil {
+		h.makeRoom()
+		x = &hold{After: map[uint64]uint64{}}
+		h.list[name] = x
+	}
+	maps.Copy(x.After, after)
+	x.Level, x.Seen, x.loosened, x.recalled, x.Reserved = level, h.now(), "", time.Time{}, true
 	h.dirty = true
+	return x
 }
 
 // reached is, by group, how far all the standbys are that the log is kept for; false where there is none.
@@ -321,7 +342,7 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 // missingFrom names a group whose next entry is no longer there.
 func (x *hold) missingFrom(firsts map[uint64]uint64) (group uint64, ok bool) {
 	for _, group := range slices.Sorted(maps.Keys(x.After)) {
-		if x.After[group]+1 < firsts[group] {
+		if x.After[group]+1 < firsts[group] && !x.Earlier[group] {
 			return group, true
 		}
 	}
@@ -361,11 +382,5 @@ func (n *Node) Unhold(name string) { n.holds.drop(name) }
 
 // Holds describes what is kept for standbys. Safe from any goroutine.
 func (n *Node) Holds() []Hold {
-	firsts := map[uint64]uint64{}
-	for _, g := range n.replicas() {
-		if first, err := g.log.FirstIndex(); err == nil {
-			firsts[g.id] = first
-		}
-	}
-	return n.holds.report(n.log.Segments(), firsts)
+	return n.holds.report(n.log.Segments(), n.observeHolds())
 }

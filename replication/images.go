@@ -196,7 +196,7 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 		return
 	}
 	f := following{fenced: n.opts.Fenced(), pressed: n.holds.pressed(), written: written}
-	f.at, f.followed = n.holds.reached(idsOf(n.replicas()))
+	f.at, f.followed = n.holds.reached(idsOf(n.all())) // an image may have a group that has left
 	drop, more := x.plan(f)
 	for range drop {
 		n.warn("cannot remove a rewind image", x.drop())

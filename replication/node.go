@@ -59,6 +59,7 @@ type Node struct {
 
 	answering   chan struct{} // holds what is answered at once
 	waitingAsks atomic.Int64
+	relays      relays
 }
 
 type pinned struct{ group, index uint64 }
@@ -106,6 +107,7 @@ func newNode(o Options) *Node {
 	}
 	n.opened = make(chan struct{})
 	n.marks.opts, n.marks.groups = &n.opts, map[uint64]syncMark{}
+	n.relays = relays{slots: make(chan struct{}, relaysMax), exports: map[uint64]*lentExport{}}
 	n.groups.Store(&groupTable{})
 	n.cluster.Store(&clusterMembers{})
 	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)

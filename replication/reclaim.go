@@ -134,6 +134,7 @@ func (k *keeper) run(ctx context.Context) {
 
 func (k *keeper) round(ctx context.Context) {
 	stats := k.n.log.Stats()
+	k.n.observeHolds()
 	k.image(ctx, stats.Bytes) // before a checkpoint, which may go beyond what a new standby has
 	grown := stats.Bytes - k.sinceBytes
 	if grown >= uint64(k.n.opts.CheckpointBytes) || grown > 0 && k.n.mono()-k.since > checkpointEvery {

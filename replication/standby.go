@@ -88,10 +88,26 @@ func (g *Group) Changed() <-chan struct{} {
 const reasonStandby = "this cluster is now the standby of another"
 
 // standsBy reports whether the group originates nothing as of the last applied entry: it is a
-// standby, or will be one when it attaches to its primary.
+// standby, or will be one when it attaches to its primary. An empty data group is what the system
+// group is, so one that is added after a promotion is an ordinary group.
 func (g *Group) standsBy(r *report) bool {
 	o := g.env.opts
-	return r.standby || r.since == 0 && (o.Seeded || o.Standby && r.stamp == 0)
+	switch {
+	case r.standby || r.since != 0:
+		return r.standby
+	case o.seeded(g.id):
+		return true
+	case r.stamp != 0 || g.system():
+		return r.stamp == 0 && o.Standby
+	}
+	system := o.Machines[o.Groups[0]]
+	standby, _, since := system.Standing()
+	return standby || since == 0 && (o.Seeded || o.Standby && system.Stamp() == 0)
+}
+
+// seeded reports whether a group started from the primary's snapshot.
+func (o *Options) seeded(group uint64) bool {
+	return o.Seeded && (o.SeededGroups == 0 || group < uint64(o.SeededGroups))
 }
 
 // replays is the part of leadership that only a standby uses.

@@ -7,7 +7,7 @@ import "time"
 // does not have, and a restore would stop reading too early.
 func (s *Server) now() time.Time {
 	var earliest time.Time
-	for _, log := range s.o.Logs {
+	for _, log := range s.o.CurrentLogs() {
 		if clock, ok := log.(interface{ Now() time.Time }); ok {
 			if t := clock.Now(); earliest.IsZero() || t.Before(earliest) {
 				earliest = t

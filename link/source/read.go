@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"log/slog"
 	"net/http"
 	"slices"
 	"sync"
@@ -48,7 +49,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, http.StatusConflict, reason)
 		return
 	}
-	log := s.o.Logs[q.After.Group]
+	log := s.o.CurrentLogs()[q.After.Group]
 	if log == nil {
 		s.refuse(w, r, http.StatusConflict, "this cluster has no such Raft group: both clusters need the same --groups")
 		return
@@ -71,15 +72,31 @@ func (s *Server) await(ctx context.Context, log Log, q wire.ReadRequest) {
 	if early := pace - s.sinceAnswer(q); early > 0 && !s.o.Notes.Hurried(q.After.Group) {
 		pause(ctx, early)
 	}
-	for {
-		changed := log.Changed()
-		if log.Status().Applied > q.After.Index {
+	awaitEntry(ctx, log, q.After.Index, nil)
+}
+
+// awaitEntry returns when there is an entry after index, at the next tick, or when ctx ends. tick
+// may be nil, and must otherwise tick every keepAlive.
+func awaitEntry(ctx context.Context, log Log, index uint64, tick <-chan time.Time) {
+	for ctx.Err() == nil {
+		changed, status := log.Changed(), log.Status()
+		if status.Applied > index {
+			return
+		}
+		if relay, ok := log.(relayingLog); ok && status.Remote {
+			if tick != nil {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, keepAlive)
+				defer cancel()
+			}
+			relay.AwaitEntry(ctx, index)
 			return
 		}
 		select {
 		case <-changed:
-		case <-ctx.Done():
+		case <-tick:
 			return
+		case <-ctx.Done():
 		}
 	}
 }
@@ -114,7 +131,11 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 	id, at := s.o.Identity(), q.After
 	first, err := log.ReadLink(at.Index, at.Term, at.Hash, min(stepBytes, answerBytes(q)))
 	if err != nil {
-		s.o.Logger.Error("the log cannot be read for a standby", "group", at.Group, "after", at.Index, "error", err)
+		level := slog.LevelError
+		if log.Status().Remote { // the group's own nodes report why it is unavailable
+			level = slog.LevelDebug
+		}
+		s.o.Logger.Log(context.Background(), level, "the log cannot be read for a standby", "group", at.Group, "after", at.Index, "error", err)
 		return wire.Head{}, nil, err
 	}
 	head := wire.Head{
@@ -123,8 +144,22 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 	}
 	if q.Cluster != "" && q.Cluster != id.Cluster {
 		head.Status, first.Entries = wire.Mismatch, nil
+	} else if s.outgrown(q) {
+		head.Status, first.Entries = wire.Purged, nil
 	}
 	return head, first.Entries, nil
+}
+
+// outgrown reports whether a read is from a backup of an older version that lacks a group. It would
+// never notice the group, so it must be made to begin again.
+func (s *Server) outgrown(q wire.ReadRequest) bool {
+	if q.Level >= entry.LevelGuards || !wire.IsBackup(q.Reader) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.readers[q.Reader]
+	return r != nil && len(r.Positions) > 0 && len(r.Positions) < len(s.o.CurrentLogs())
 }
 
 var statuses = map[replication.ReadStatus]wire.Status{
@@ -197,9 +232,9 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	if s.o.Alert != nil {
 		a.Alert = s.o.Alert()
 	}
-	for g, log := range s.o.Logs {
+	for g, log := range s.o.CurrentLogs() {
 		now := log.Status()
-		a.Groups = append(a.Groups, wire.GroupBeat{Group: g, Applied: now.Applied, Leads: now.Leader == s.o.Node, Committed: proven[g]})
+		a.Groups = append(a.Groups, wire.GroupBeat{Group: g, Applied: now.Applied, Leads: now.Leader == s.o.Node, Committed: proven[g], Relayed: now.Remote})
 	}
 	wire.WriteJSON(w, http.StatusOK, a)
 }
@@ -228,14 +263,15 @@ func (s *Server) prove(ctx context.Context, q wire.Beat) map[uint64]uint64 {
 	var wait sync.WaitGroup
 	var mu sync.Mutex
 	proven := map[uint64]uint64{}
-	for g, log := range s.o.Logs {
-		i := slices.IndexFunc(q.Positions, func(p wire.Position) bool { return p.Group == g })
+	positions := slices.Concat(q.Positions, q.Remote)
+	for g, log := range s.o.CurrentLogs() {
+		i := slices.IndexFunc(positions, func(p wire.Position) bool { return p.Group == g })
 		if i < 0 || !slices.Contains(q.Prove, g) {
 			continue
 		}
 		wait.Go(func() {
 			defer panics.Recover(s.o.Logger, panics.Link, nil)
-			if index, ok := committed(ctx, log, q.Positions[i]); ok {
+			if index, ok := committed(ctx, log, positions[i]); ok {
 				mu.Lock()
 				proven[g] = index
 				mu.Unlock()
@@ -253,6 +289,11 @@ func committed(ctx context.Context, log Log, at wire.Position) (uint64, bool) {
 	if err != nil {
 		return 0, false
 	}
-	r, err := log.ReadLink(at.Index, at.Term, at.Hash, 0)
+	var r replication.LinkRead
+	if relay, ok := log.(relayingLog); ok {
+		r, err = relay.Read(ctx, at.Index, at.Term, at.Hash, 0)
+	} else {
+		r, err = log.ReadLink(at.Index, at.Term, at.Hash, 0)
+	}
 	return index, err == nil && r.Status == replication.ReadEntries
 }

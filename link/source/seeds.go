@@ -42,10 +42,11 @@ type Exporter interface {
 type Seeds struct {
 	// Room says why there is no room for another seed on this node's disk, nil if there is. Nil is not asked.
 	Room func() error
+	// Groups returns the groups of a seed: at first those that the Seeds were opened with.
+	Groups func() map[uint64]Exporter
 
 	fs     vfs.FS
 	dir    string
-	groups map[uint64]Exporter
 	logger *slog.Logger
 	now    func() time.Time
 
@@ -72,7 +73,8 @@ func OpenSeedsOn(fs vfs.FS, dir string, groups map[uint64]Exporter, logger *slog
 	if err := fs.RemoveAll(dir); err != nil {
 		return nil, fmt.Errorf("directory of initial snapshots: %w", err)
 	}
-	return &Seeds{fs: fs, dir: dir, groups: groups, logger: logger, now: time.Now, seeds: map[string]*spool{}}, nil
+	all := func() map[uint64]Exporter { return groups }
+	return &Seeds{Groups: all, fs: fs, dir: dir, logger: logger, now: time.Now, seeds: map[string]*spool{}}, nil
 }
 
 var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again in 10 minutes, or use another node")
@@ -134,7 +136,7 @@ func (s *Seeds) make(p *spool) {
 	if p.err = s.fs.MkdirAll(p.dir, 0o700); p.err != nil {
 		return
 	}
-	for _, g := range slices.Sorted(maps.Keys(s.groups)) {
+	for _, g := range slices.Sorted(maps.Keys(s.Groups())) {
 		f, err := s.write(p, g)
 		if err != nil {
 			p.err = fmt.Errorf("snapshot of group %d: %w", g, err)
@@ -147,7 +149,7 @@ func (s *Seeds) make(p *spool) {
 }
 
 func (s *Seeds) write(p *spool, group uint64) (f wire.SeedFile, err error) {
-	cut, err := s.groups[group].Export(context.Background())
+	cut, err := s.Groups()[group].Export(context.Background())
 	if err != nil {
 		return f, err
 	}
@@ -173,7 +175,7 @@ func (s *Seeds) open(id, group string) (vfs.File, error) {
 		}
 		p.used = s.now()
 		g, err := strconv.ParseUint(group, 10, 64)
-		if err != nil || s.groups[g] == nil {
+		if err != nil || s.Groups()[g] == nil {
 			return nil, os.ErrNotExist
 		}
 		return s.fs.Open(filepath.Join(p.dir, strconv.FormatUint(g, 10)))
@@ -223,9 +225,10 @@ func (s *Server) hold(reader, standby string) {
 	s.mu.Lock()
 	known := s.readers[reader]
 	s.mu.Unlock()
-	positions := make([]wire.Position, 0, len(s.o.Logs))
-	for _, g := range slices.Sorted(maps.Keys(s.o.Logs)) {
-		at := wire.Position{Group: g, Position: entry.Position{Index: s.o.Logs[g].Status().Applied}}
+	logs := s.o.CurrentLogs()
+	positions := make([]wire.Position, 0, len(logs))
+	for _, g := range slices.Sorted(maps.Keys(logs)) {
+		at := wire.Position{Group: g, Position: entry.Position{Index: logs[g].Status().Applied}}
 		if known != nil && known.Positions[g].Index > 0 && known.Positions[g].Index < at.Index {
 			at = known.Positions[g]
 		}

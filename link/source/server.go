@@ -25,7 +25,19 @@ type Log interface {
 	Changed() <-chan struct{}
 }
 
-var _ Log = (*replication.Group)(nil)
+// relayingLog is an optional interface of a Log that may read from other nodes.
+type relayingLog interface {
+	// Read is ReadLink with a deadline.
+	Read(ctx context.Context, index, term, hash uint64, bytesMax int) (replication.LinkRead, error)
+	// AwaitEntry returns when there is an entry after index, or when ctx ends.
+	AwaitEntry(ctx context.Context, index uint64)
+}
+
+var (
+	_ Log         = (*replication.Group)(nil)
+	_ Log         = replication.LinkLog{}
+	_ relayingLog = replication.LinkLog{}
+)
 
 // Identity is whose log this is.
 type Identity struct {
@@ -63,10 +75,12 @@ type Options struct {
 	Failover Failover // may be nil
 	Node     uint64
 	Logs     map[uint64]Log
-	Identity func() Identity
-	Notes    Notes
-	Switch   Switch // what drains and fences
-	Seeds    *Seeds // nil: no seed is served
+	// CurrentLogs replaces Logs in a cluster that may add groups. The result is not changed. May be nil.
+	CurrentLogs func() map[uint64]Log
+	Identity    func() Identity
+	Notes       Notes
+	Switch      Switch // what drains and fences
+	Seeds       *Seeds // nil: no seed is served
 	// Cuts are where the former source, a cluster's UUID, was cut at this cluster's promotion, with the log that follows still
 	// here; nil: there was none. Errors that wrap ErrConflict do not pass.
 	Cuts   func(former string) ([]wire.Cut, error)
@@ -104,6 +118,9 @@ type Reader struct {
 
 // New makes a Server.
 func New(o Options) *Server {
+	if o.CurrentLogs == nil {
+		o.CurrentLogs = func() map[uint64]Log { return o.Logs }
+	}
 	s := &Server{o: o, mux: http.NewServeMux(), readers: map[string]*Reader{}}
 	s.streams.ctx, s.streams.cancel = context.WithCancel(context.Background())
 	s.buffers.New = func() any { return new(buffer) }
@@ -244,7 +261,7 @@ func (s *Server) note(reader, standby string, level uint64, positions []wire.Pos
 	}
 	r.Standby, r.Level, r.Seen = standby, level, time.Now()
 	for _, p := range positions {
-		if s.o.Logs[p.Group] != nil {
+		if s.o.CurrentLogs()[p.Group] != nil {
 			r.Positions[p.Group] = p
 		}
 	}

@@ -153,8 +153,8 @@ func (x *stream) send(ctx context.Context) error {
 			!x.server.o.Notes.Hurried(x.read.After.Group) {
 			pause(ctx, early)
 		}
-		if err := x.await(ctx, tick.C); err != nil {
-			return err
+		if awaitEntry(ctx, x.log, x.read.After.Index, tick.C); ctx.Err() != nil {
+			return ctx.Err()
 		}
 	}
 }
@@ -178,21 +178,4 @@ func (x *stream) accept() (out io.Writer, flush func() error, err error) {
 func (x *stream) admitted() bool {
 	s := x.server
 	return s.mayRead(x.request) && (!x.pinned || s.trusts(x.request)) && s.admits(x.read.Reader, x.read.Standby) == ""
-}
-
-// await waits for an entry that has not been sent, or for the next tick.
-func (x *stream) await(ctx context.Context, tick <-chan time.Time) error {
-	for ctx.Err() == nil {
-		changed := x.log.Changed()
-		if x.log.Status().Applied > x.read.After.Index {
-			break
-		}
-		select {
-		case <-changed:
-		case <-tick:
-			return nil
-		case <-ctx.Done():
-		}
-	}
-	return ctx.Err()
 }

@@ -23,10 +23,10 @@ const (
 
 // Bounds of what is taken from the other side.
 const (
-	BodyBytesMax  = 256 << 10 // a request or an answer in JSON
-	ReadBytesMax  = 64 << 20  // entries in one answer to a read
-	WaitMillisMax = 30_000    // a long poll
-	NameBytesMax  = 128       // a reader's name
+	BodyBytesMax  = 2 << 20  // a request or an answer in JSON
+	ReadBytesMax  = 64 << 20 // entries in one answer to a read
+	WaitMillisMax = 30_000   // a long poll
+	NameBytesMax  = 128      // a reader's name
 )
 
 // backupPrefix begins the names of readers that are no standbys, but backups.
@@ -63,6 +63,9 @@ type Beat struct {
 	Cluster   string     `json:"cluster,omitempty"`
 	Level     uint64     `json:"level"`
 	Positions []Position `json:"positions"`
+	// Remote are the positions in the groups of which the standby's node has no replica. They may be
+	// outdated, so they serve proofs only.
+	Remote []Position `json:"remote,omitempty"`
 	// Prove are groups of which the node is to prove, if it can, what is committed (GroupBeat).
 	Prove []uint64 `json:"prove,omitempty"`
 	// Done says that a backup needs nothing any more: what is kept for it may go.
@@ -115,6 +118,9 @@ type GroupBeat struct {
 	// Committed is an entry beyond which nothing was committed anywhere in the source when the beat was sent: a majority has said so
 	// since it came (replication.Group.Committed), and the standby's position is a place of this log. 0: nothing is proven.
 	Committed uint64 `json:"committed,omitempty"`
+	// Relayed says that the node has no replica: it serves the group through another node, and
+	// Applied may be outdated.
+	Relayed bool `json:"relayed,omitempty"`
 }
 
 // SeedRequest asks for a snapshot of every group, under the name by which the standby will read.

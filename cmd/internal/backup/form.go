@@ -27,7 +27,7 @@ const (
 
 // Bounds of what is read into memory.
 const (
-	manifestBytesMax = 1 << 20
+	manifestBytesMax = 4 << 20
 	pieceBytesMax    = pieceBytes + 2*wire.FrameBytesMax
 )
 

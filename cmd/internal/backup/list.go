@@ -180,7 +180,7 @@ func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 		return pieceHead{}, err
 	}
 	h, err := decodePiece(text, nil)
-	if err == nil && len(h.At) != len(b.manifest.Seed.Files) {
+	if err == nil && len(h.At) < len(b.manifest.Seed.Files) {
 		err = fmt.Errorf("it does not have %d Raft groups", len(b.manifest.Seed.Files))
 	}
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -199,8 +200,11 @@ func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(g
 		}
 		_, err = decodePiece(text, func(group uint64, item wire.Item) error {
 			place, known := at[group]
-			if !known {
-				return errUnfit{fmt.Errorf("group %d has no snapshot", group)}
+			if !known { // it was added after the snapshots
+				place.Position = entry.Origin()
+			}
+			if group > placement.GroupsMax {
+				return errUnfit{fmt.Errorf("there is no group %d", group)}
 			}
 			if item.Index <= place.Index { // another run has written it too
 				return nil

@@ -191,6 +191,7 @@ func (t *taking) catchUp(ctx context.Context) error {
 
 // look reads what there is in every group, and writes a piece where one is full; more says that there may be more at once.
 func (t *taking) look(ctx context.Context) (more bool, err error) {
+	t.grow()
 	for n := range t.at {
 		i := (t.first + n) % len(t.at)
 		if err := t.read(ctx, i); err != nil {
@@ -202,6 +203,14 @@ func (t *taking) look(ctx context.Context) (more bool, err error) {
 		}
 	}
 	return false, ctx.Err()
+}
+
+// grow takes up the groups that the cluster has added. They need no snapshot: their logs are
+// retained and read from the start.
+func (t *taking) grow() {
+	for _, at := range t.watch.grow() {
+		t.at, t.node, t.lost = append(t.at, at), append(t.node, 0), append(t.lost, time.Time{})
+	}
 }
 
 // read reads what there is in a group, up to a piece's size. Trouble that may pass is none: it shows by how far the backup is.
@@ -241,6 +250,7 @@ func (t *taking) read(ctx context.Context, i int) error {
 // write writes what has been read.
 func (t *taking) write(ctx context.Context) error {
 	t.newest = max(t.newest, t.piece.stamp)
+	t.grow()
 	if c := t.watch.complete(t.at); !c.IsZero() || t.unproven {
 		t.until = latest(c, time.UnixMilli(t.newest))
 	}

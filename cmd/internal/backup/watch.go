@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -84,6 +85,9 @@ func (w *watch) beat(ctx context.Context, i int) {
 	defer w.mu.Unlock()
 	w.nodes[i] = sight{a, err, asked}
 	for _, g := range a.Groups {
+		if g.Group == 0 && g.Applied < g.Committed { // the node may not know every group yet
+			continue
+		}
 		if p := w.proofs[g.Group]; a.Cluster == w.cluster && g.Committed > 0 && asked.After(p.asked) {
 			w.proofs[g.Group] = proof{g.Committed, asked, time.UnixMilli(a.Now)}
 		}
@@ -111,6 +115,20 @@ func (w *watch) keep(cluster string, at []wire.Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cluster, w.kept = cluster, slices.Clone(at)
+}
+
+// grow returns the first positions of the groups that the nodes have and that keep has not named,
+// and counts them as kept.
+func (w *watch) grow() (added []wire.Position) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, n := range w.nodes {
+		for n.Cluster == w.cluster && len(w.kept)+len(added) < len(n.Groups) {
+			added = append(added, wire.Position{Group: uint64(len(w.kept) + len(added)), Position: entry.Origin()})
+		}
+	}
+	w.kept = slices.Concat(w.kept, added)
+	return added
 }
 
 // restorable notes the moment up to which the backup can be restored, for the source to show.
@@ -194,23 +212,25 @@ func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnsw
 }
 
 // furthest are the nodes of a cluster, the one first that is to be asked what follows a place: the one at address last, as long as it has
-// something, or who has most.
+// something, or who has most. A replica with new entries precedes the nodes that relay.
 func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	list, _ := w.serving(cluster)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	has := map[int]uint64{}
+	has, direct := map[int]uint64{}, map[int]int{}
 	for _, i := range list {
 		for _, g := range w.nodes[i].Groups {
 			if g.Group == at.Group {
-				has[i] = g.Applied
+				if has[i] = g.Applied; !g.Relayed && g.Applied > at.Index {
+					direct[i] = 1
+				}
 			}
 		}
 		if i == last && has[i] > at.Index {
 			has[i] = math.MaxUint64
 		}
 	}
-	slices.SortStableFunc(list, func(a, b int) int { return cmp.Compare(has[b], has[a]) })
+	slices.SortStableFunc(list, func(a, b int) int { return cmp.Or(direct[b]-direct[a], cmp.Compare(has[b], has[a])) })
 	return list
 }
 

@@ -122,7 +122,7 @@ func (d *run) witness(ctx context.Context) (string, error) {
 	return "the witness honours conditional writes on its scratch key", d.s.o.Witness(ctx, d.report.ID)
 }
 
-// snapshot writes every group's state to the scratch directory.
+// snapshot writes every group's state to the scratch directory, from other nodes if necessary.
 func (d *run) snapshot(ctx context.Context) (string, error) {
 	d.plan = Plan{Dir: d.s.o.Dir.Path(scratchDir), Seed: wire.Seed{ID: d.report.ID, Cluster: d.report.Cluster}}
 	d.plan.Seed.Generation = d.s.o.Groups.Link(groups.System).SourceGeneration
@@ -132,7 +132,7 @@ func (d *run) snapshot(ctx context.Context) (string, error) {
 	if err := d.plan.FS().MkdirAll(d.plan.Dir, 0o700); err != nil {
 		return "", err
 	}
-	for _, r := range d.s.o.Groups.Locals() {
+	for _, r := range d.s.o.Groups.Replicas() {
 		if err := d.export(ctx, r); err != nil {
 			return "", fmt.Errorf("group %d: %w", r.ID, err)
 		}
@@ -141,7 +141,7 @@ func (d *run) snapshot(ctx context.Context) (string, error) {
 }
 
 func (d *run) export(ctx context.Context, r *groups.Replica) (err error) {
-	cut, err := r.Raft().Export(ctx)
+	cut, err := d.s.o.Groups.Node().LinkLog(r.Raft()).Export(ctx)
 	if err != nil {
 		return err
 	}

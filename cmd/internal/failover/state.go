@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -109,7 +110,7 @@ type Site struct {
 	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
 	Fenced   bool // every group is fenced permanently
 	Diverged bool // the state of a standby's group differs from its primary's
-	Complete bool // every member is a voter and is reachable
+	Complete bool // every voter of every group is reachable, and no node is joining
 
 	Term   uint64 // of the system group while this node leads it, else 0
 	Led    Time   // when a quorum last confirmed that this node leads in Term
@@ -138,6 +139,12 @@ func (s *Site) common() entry.Guard {
 		}
 	}
 	return s.Guards[0]
+}
+
+// guardedBy reports whether every group has a guard, apart from data groups that have none. Under a
+// protected record those were added later, and confirm nothing before the standby has their guard.
+func (s *Site) guardedBy(guard entry.Guard) bool {
+	return s.Guards[0] == guard && !slices.ContainsFunc(s.Guards, func(g entry.Guard) bool { return g != guard && g != entry.Guard{} })
 }
 
 // On reports whether failover is enabled, or is not completely disabled yet.

@@ -116,7 +116,7 @@ type Node struct {
 	accounts   *management.Accounts
 	site       *standby.Site
 	downloaded bool // this process has downloaded an initial snapshot
-	seeded     bool // the groups started from an initial snapshot
+	seeded     int  // the number of groups that started from an initial snapshot
 	gate       *gate.Gate
 
 	management *management.Cluster
@@ -271,7 +271,7 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 		}
 		want.Groups, want.ClusterID, want.Joined = cluster.Groups, cluster.ID, true
 	case seed != nil: // a standby has its primary's number of groups
-		n.seeded = true
+		n.seeded = len(seed.Seed.Files)
 		want.Groups, want.ClusterID = len(seed.Seed.Files)-1, seed.Standby
 	case known.Joined: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
@@ -338,7 +338,7 @@ func (n *Node) openStore() error {
 		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.isTopic, ExchangeType: n.exchangeType, HeldFrom: n.heldFrom, Logger: n.log, Reports: n.reports,
-		Enter: n.groups.Enter,
+		Enter: func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
 		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
 	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker
@@ -364,14 +364,14 @@ func (n *Node) startRaft(listen string) error {
 	}
 	n.mover.Load()
 	n.raft, err = replication.Start(replication.Options{
-		NodeID:    n.cfg.NodeID,
-		Dir:       n.dir.Path(datadir.LogDir),
-		FS:        n.dir.FS(),
-		Listen:    listen,
-		Peers:     peers,
-		Join:      n.dir.Identity().Joined,
-		Standby:   n.cfg.Standby,
-		Seeded:    n.seeded,
+		NodeID:  n.cfg.NodeID,
+		Dir:     n.dir.Path(datadir.LogDir),
+		FS:      n.dir.FS(),
+		Listen:  listen,
+		Peers:   peers,
+		Join:    n.dir.Identity().Joined,
+		Standby: n.cfg.Standby,
+		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
 		Offline:   listen == "",
 		Known:     func(node uint64) bool { return n.addresses()[node] != "" },
 		Groups:    n.groups.All(),

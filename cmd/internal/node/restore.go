@@ -45,7 +45,7 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 	if err := n.startRaft(""); err != nil {
 		return r, err
 	}
-	r, err = standby.Relive(ctx, n.groups, n.levels.reads, record, past)
+	r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, record, past)
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
 	defer cancel()
 	if err = errors.Join(err, n.raft.Stop(stop)); err != nil {

@@ -74,10 +74,11 @@ func (s *Site) gateChanged(group uint64, state entry.GateState, standby, why str
 	}
 }
 
-// covered records a standby's position, and forwards it to the other nodes at once if confirms
-// wait.
+// covered records a standby's position, and forwards it to the other nodes at once if they may
+// be waiting for it. This node cannot tell that for a remote group.
 func (s *Site) covered(name string, group, index uint64) {
-	if s.gate.Covered(name, group, index) && s.gate.Wants(group) {
+	if s.gate.Covered(name, group, index) &&
+		(s.gate.Wants(group) || s.concernsRemote(group, func(uint64) bool { return true }) || s.failover.Enabled()) {
 		s.groups.Node().Covered(name, group, index)
 	}
 }

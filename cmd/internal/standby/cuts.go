@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -32,7 +33,7 @@ func (s *Site) keepForFormer() {
 }
 
 // Returned implements source.Notes.
-func (x linkNotes) Returned(former string) { x.s.groups.Node().Unhold(FormerName(former)) }
+func (x linkNotes) Returned(former string) { x.s.groups.Node().UnholdEverywhere(FormerName(former)) }
 
 // Cuts returns, for each group, the last entry that this cluster took from the former primary.
 func (s *Site) Cuts(former string) ([]wire.Cut, error) {
@@ -42,14 +43,12 @@ func (s *Site) Cuts(former string) ([]wire.Cut, error) {
 		switch {
 		case g == groups.System && l.Role == core.RolePrimary || l.Role == core.RolePromoted && l.Source != former:
 			return nil, fmt.Errorf("%w: this cluster was not promoted in place of cluster %s", source.ErrConflict, former)
+		case addedLater(s.groups, g):
+			return nil, fmt.Errorf("%w: group %d was added after the promotion", source.ErrConflict, g)
 		case l.Role != core.RolePromoted:
 			return nil, fmt.Errorf("group %d is not promoted yet", g)
 		}
-		group, err := s.groups.Raft(g)
-		if err != nil {
-			return nil, err
-		}
-		index, term, hash, err := group.BeforePromotion()
+		index, term, hash, err := s.linkLog(g).BeforePromotion(context.Background())
 		if errors.Is(err, raft.ErrCompacted) {
 			return nil, fmt.Errorf("%w: the log of group %d since the promotion is no longer retained", source.ErrConflict, g)
 		}

@@ -14,26 +14,40 @@ import (
 // ReaderName is a standby's name on its primary. All nodes of the standby use the same one.
 func ReaderName(cluster string) string { return "standby-" + cluster }
 
-// replica adapts a group of this node to link.Replica.
+// replica adapts a group to link.Replica. The group may be remote, or not open yet.
 type replica struct {
 	set   *groups.Set
-	group *groups.Replica
+	group uint64
 }
 
 // Standing implements link.Replica.
-func (r *replica) Standing() link.Standing { return standing(r.set, r.group.ID) }
+func (r *replica) Standing() link.Standing { return standing(r.set, r.group) }
+
+// addedLater reports whether a group began after the cluster's promotion, and was never a standby.
+func addedLater(set *groups.Set, group uint64) bool {
+	return set.Link(groups.System).Role == core.RolePromoted && set.Known(group) && !set.Status(group).Standby &&
+		set.Link(group).Role == core.RolePrimary
+}
+
+// Serving reports whether a group of a promoted cluster no longer replays the former primary.
+func Serving(set *groups.Set, group uint64) bool {
+	return set.Link(group).Role == core.RolePromoted || addedLater(set, group)
+}
 
 func standing(set *groups.Set, group uint64) link.Standing {
-	var l core.Link
-	var stamp int64
-	if r, ok := set.Local(group); ok {
-		l, stamp = r.State.Link()
-	}
+	l := set.Link(group)
 	st := link.Standing{
-		Role: link.Role(l.Role.String()), Leads: set.Leads(group), Generation: l.Generation,
-		Source: l.Source, SourceGeneration: l.SourceGeneration, Position: l.Position, Stamp: stamp,
+		Role: link.Role(l.Role.String()), Leads: set.Leads(group), Remote: true, Generation: l.Generation,
+		Source: l.Source, SourceGeneration: l.SourceGeneration, Position: l.Position,
 		Switch: l.Switch, Accepted: l.SwitchState == core.SwitchAccepted, Cancelled: l.SwitchState == core.SwitchCancelled,
 		Undone: l.SourceFence.Cancelled,
+	}
+	if r, ok := set.Local(group); ok {
+		_, st.Stamp = r.State.Link()
+		st.Remote = false
+	}
+	if l.Role == core.RolePrimary && addedLater(set, group) {
+		st.Added, st.Position = true, entry.Origin()
 	}
 	if l.Role == core.RolePromoted {
 		st.Stamp = l.Stamp
@@ -53,12 +67,16 @@ func (r *replica) Replay(entries []entry.Replay) error {
 	for i := range entries {
 		envelopes[i] = entry.AppendReplay(nil, &entries[i])
 	}
-	return r.group.Raft().Replay(entries[0].Position.Index, envelopes)
+	g, err := r.set.Raft(r.group)
+	if err != nil {
+		return err
+	}
+	return g.Replay(entries[0].Position.Index, envelopes)
 }
 
 // Wait implements link.Replica.
 func (r *replica) Wait(ctx context.Context, index uint64) {
-	_ = r.group.Raft().Await(ctx, func() bool { return r.set.Link(r.group.ID).Position.Index >= index })
+	_ = r.set.Await(ctx, r.group, func() bool { return r.set.Link(r.group).Position.Index >= index })
 }
 
 // standbyCluster adapts the cluster to link.Cluster.
@@ -68,7 +86,7 @@ var _ link.Cluster = standbyCluster{}
 
 func (c standbyCluster) ID() string { return c.s.o.ClusterID() }
 
-func (c standbyCluster) Groups() []uint64 { return c.s.groups.All() }
+func (c standbyCluster) Groups() []uint64 { return c.s.groups.AwaitListed() }
 
 func (c standbyCluster) Standing(group uint64) link.Standing { return standing(c.s.groups, group) }
 

@@ -1,9 +1,9 @@
 package standby
 
 import (
+	"context"
+
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // HasPublish implements admin.Link.
@@ -12,17 +12,11 @@ func (s *Site) HasPublish(p api.LostPublish) string {
 	if !ok {
 		return api.Unknown
 	}
-	var has, known bool
-	s.groups.View(home.Group, func(m *core.Machine) {
-		has, known = m.HasPublish(
-			&core.SessionInfo{ID: p.Session, Vhost: p.Vhost, User: p.User, Owner: p.Owner, Key: p.Key},
-			&entry.Publish{DedupID: p.DedupID, Publisher: p.Publisher, Sequence: p.Sequence})
-	})
-	switch {
-	case has:
-		return api.Yes
-	case known:
-		return api.No
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	defer cancel()
+	answer, err := hasPublish.Ask(ctx, s.groups, home.Group, p)
+	if err != nil {
+		return api.Unknown
 	}
-	return api.Unknown
+	return answer
 }

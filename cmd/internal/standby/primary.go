@@ -18,18 +18,14 @@ func (s *Site) serveLink() error {
 	}
 	o := source.Options{
 		Failover: s.failover,
-		Node:     s.cfg.NodeID, Logs: map[uint64]source.Log{}, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
+		Node:     s.cfg.NodeID, CurrentLogs: s.logs, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
 		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.o.Alert,
 	}
 	o.Trusted = s.o.Pairing.Trusted
-	exports := map[uint64]source.Exporter{}
-	for _, r := range s.groups.Locals() {
-		o.Logs[r.ID], exports[r.ID] = r.Raft(), r.Raft()
-	}
-	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), exports, s.log); err != nil {
+	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
 		return err
 	}
-	o.Seeds.Room = s.o.RoomForSeed
+	o.Seeds.Room, o.Seeds.Groups = s.o.RoomForSeed, s.exporters
 	for _, t := range []struct {
 		file string
 		to   **source.Tokens
@@ -71,17 +67,17 @@ func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Positio
 	if wire.IsBackup(reader) {
 		after := map[uint64]uint64{}
 		for _, p := range positions {
-			if _, ok := x.s.groups.Local(p.Group); ok {
+			if x.s.groups.Replica(p.Group) != nil {
 				after[p.Group] = p.Index
 			}
 		}
 		if len(after) > 0 {
-			x.s.groups.Node().Reserve(reader, x.s.o.Level, after)
+			x.s.groups.Node().ReserveEverywhere(reader, x.s.o.Level, after)
 		}
 		return
 	}
 	for _, p := range positions {
-		if _, ok := x.s.groups.Local(p.Group); ok {
+		if x.s.groups.Replica(p.Group) != nil {
 			x.s.groups.Node().Hold(reader, level, p.Group, p.Index)
 			x.s.covered(reader, p.Group, p.Index)
 		}
@@ -92,7 +88,7 @@ func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Positio
 func (x linkNotes) BackedUp(until int64) { x.s.o.BackedUp(until) }
 
 // Done implements source.Notes.
-func (x linkNotes) Done(reader string) { x.s.groups.Node().Unhold(reader) }
+func (x linkNotes) Done(reader string) { x.s.groups.Node().UnholdEverywhere(reader) }
 
 // Held implements source.Notes.
 func (x linkNotes) Held(reader string) *wire.Hold {
@@ -105,4 +101,6 @@ func (x linkNotes) Held(reader string) *wire.Hold {
 }
 
 // Hurried implements source.Notes.
-func (x linkNotes) Hurried(group uint64) bool { return x.s.gate.Wants(group) }
+func (x linkNotes) Hurried(group uint64) bool {
+	return x.s.gate.Wants(group) || x.s.waitsElsewhere(group)
+}

@@ -64,11 +64,12 @@ func (c standbyCluster) FenceTaken(address string) {
 // watchPromotion waits for the promotion, writes the report, and makes the node serve.
 func (s *Site) watchPromotion(ctx context.Context) {
 	g := s.groups.System().Raft()
-	var live map[uint64]int
+	live := map[uint64]int{}
 	var counted time.Time
 	for s.groups.Link(groups.System).Role != core.RolePromoted {
 		if s.groups.IsStandby() && time.Since(counted) > sessionsInterval {
-			live, counted = s.LiveSessions(), time.Now()
+			maps.Copy(live, s.LiveSessions())
+			counted = time.Now()
 		}
 		select {
 		case <-g.Changed():
@@ -98,24 +99,24 @@ func (s *Site) promotedWhole(ctx context.Context, timeout time.Duration) bool {
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	for _, g := range s.groups.All() {
-		if s.groups.Await(ctx, g, func() bool { return s.groups.Link(g).Role == core.RolePromoted }) != nil {
-			return false
+	for _, g := range s.groups.AwaitListed() {
+		for s.groups.Await(ctx, g, func() bool { return Serving(s.groups, g) }) != nil { // or it is not open yet
+			select {
+			case <-time.After(parkInterval):
+			case <-ctx.Done():
+				return false
+			}
 		}
 	}
 	return true
 }
 
 // LiveSessions counts, by data group, the sessions that are attached to a node of the primary.
+// A group that does not answer is left out.
 func (s *Site) LiveSessions() map[uint64]int {
-	live := map[uint64]int{}
-	for _, g := range s.groups.Data() {
-		s.groups.View(g, func(m *core.Machine) {
-			for _, v := range m.Vhosts() {
-				live[g] += v.Sessions - v.Detached
-			}
-		})
-	}
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	defer cancel()
+	live, _ := attachedSessions.AskEach(ctx, s.groups, s.groups.Data(), struct{}{})
 	return live
 }
 

@@ -52,8 +52,8 @@ type RestoredGroup struct {
 }
 
 // Relive attaches every group to a backup as a standby would, replays the entries, and promotes the
-// groups. level is the feature level that this version reads.
-func Relive(ctx context.Context, set *groups.Set, level uint64, record *Seed, past Past) (r Restored, err error) {
+// groups. level is the feature level that this version reads, and peer this node's peer address.
+func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, record *Seed, past Past) (r Restored, err error) {
 	own := record.Standby
 	if err := carryOut(ctx, set, groups.System, &entry.ClusterInit{ID: own}, func() bool { return set.ClusterID() == own }); err != nil {
 		return r, err
@@ -67,11 +67,14 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, record *Seed, pa
 			return r, fmt.Errorf("%w: the snapshot may not match the backup's manifest", err)
 		}
 	}
-	x := replaying{set: set, level: level, seed: record.Seed.Seed}
+	x := replaying{set: set, level: level, peer: peer, own: own, seed: record.Seed.Seed}
 	if err := past.Entries(ctx, func(group uint64, item wire.Item) error { return x.take(ctx, group, item) }); err != nil {
 		return r, err
 	}
 	if err := x.flush(ctx); err != nil {
+		return r, err
+	}
+	if err := x.grow(ctx, set.Added()); err != nil {
 		return r, err
 	}
 	r = Restored{Cluster: own, Former: record.Seed.Cluster}
@@ -99,12 +102,13 @@ func carryOut(ctx context.Context, set *groups.Set, group uint64, cmd entry.Comm
 
 // replaying proposes a backup's entries in batches. This node leads every group.
 type replaying struct {
-	set   *groups.Set
-	level uint64 // the feature level that this version reads
-	seed  wire.Seed
-	group uint64
-	held  []entry.Replay
-	bytes int
+	set       *groups.Set
+	level     uint64 // the feature level that this version reads
+	peer, own string // this node's peer address, and the new cluster's id
+	seed      wire.Seed
+	group     uint64
+	held      []entry.Replay
+	bytes     int
 }
 
 func (x *replaying) take(ctx context.Context, group uint64, item wire.Item) error {
@@ -112,6 +116,9 @@ func (x *replaying) take(ctx context.Context, group uint64, item wire.Item) erro
 		if err := x.flush(ctx); err != nil {
 			return err
 		}
+	}
+	if err := x.grow(ctx, group); err != nil {
+		return err
 	}
 	if err := entry.Readable(item.Data, x.level); err != nil {
 		return fmt.Errorf("entry %d of group %d needs a newer version: %w; restore with the version that the cluster ran", item.Index, group, err)
@@ -123,6 +130,25 @@ func (x *replaying) take(ctx context.Context, group uint64, item wire.Item) erro
 	return nil
 }
 
+// grow adds the groups up to highest, which began after the snapshots.
+func (x *replaying) grow(ctx context.Context, highest uint64) error {
+	for id := uint64(len(x.set.All())); id <= highest; id++ {
+		if err := x.set.Grow(int(id)); err != nil {
+			return err
+		}
+		if err := x.set.Replica(id).Raft().Found(ctx, map[uint64]string{x.set.Self(): x.peer}); err != nil {
+			return err
+		}
+		attach := entry.LinkAttach{
+			Cluster: x.own, Source: x.seed.Cluster, Generation: x.seed.Generation, Position: entry.Origin(), Fingerprint: core.EmptyFingerprint(),
+		}
+		if err := carryOut(ctx, x.set, id, &attach, func() bool { return x.set.Link(id).Role == core.RoleStandby }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // flush returns once the held entries are applied.
 func (x *replaying) flush(ctx context.Context) error {
 	if len(x.held) == 0 {
@@ -130,11 +156,7 @@ func (x *replaying) flush(ctx context.Context) error {
 	}
 	held := x.held
 	x.held, x.bytes = nil, 0
-	local, ok := x.set.Local(x.group)
-	if !ok {
-		return fmt.Errorf("group %d: %w", x.group, groups.ErrNoReplica)
-	}
-	r, last := replica{x.set, local}, held[len(held)-1].Position.Index
+	r, last := replica{x.set, x.group}, held[len(held)-1].Position.Index
 	for began, at := time.Now(), uint64(0); ; {
 		if err := r.Replay(held); err != nil && !errors.Is(err, replication.ErrNoLeader) {
 			return err

@@ -79,6 +79,7 @@ type Site struct {
 
 	server     *http.Server
 	source     *source.Server
+	served     atomic.Pointer[map[uint64]source.Log] // see logs
 	switchover *switchover
 	degraded   degradation
 	progress   progress
@@ -135,16 +136,21 @@ func (s *Site) Start(work context.Context) error {
 		return err
 	}
 	replicas := map[uint64]link.Replica{}
-	for _, r := range s.groups.Locals() {
-		replicas[r.ID] = &replica{s.groups, r}
+	ids := s.groups.All()
+	for _, id := range ids {
+		replicas[id] = &replica{s.groups, id}
 	}
 	s.follow = link.New(link.Options{
 		Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
 		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
-		Groups: s.groups.All(), Replicas: replicas, Active: s.groups.IsStandby,
+		Groups: ids, Replicas: replicas, Active: s.groups.IsStandby,
 		Failover: s.failover.Note, Heard: s.failover.Heard,
 		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert, Compress: s.cfg.LinkCompress, Encrypts: s.o.Encrypts,
 	})
+	s.groups.OnAdded(func(r *groups.Replica) { s.follow.Add(r.ID, &replica{s.groups, r.ID}) })
+	for _, id := range s.groups.Data() { // any that came in between
+		s.follow.Add(id, &replica{s.groups, id})
+	}
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
 	s.recallReport()
 	s.o.Spawn(work, panics.Link, s.follow.Run)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -43,19 +44,19 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
 	defer cancel()
 	if d.Cancelled {
-		err := h.carriedOut(ctx, h.s.groups.All(), func(uint64) entry.Command {
+		err := h.everywhere(ctx, func(uint64) entry.Command {
 			return &entry.LinkFenceCancel{Cluster: d.Cluster, Switch: d.Switch}
 		}, func(l core.Link) bool { return l.Fence.Cancelled == d.Switch })
 		return wire.DrainAnswer{State: "cancelled"}, err
 	}
 	drain := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
-	err := h.carriedOut(ctx, h.s.groups.All(), func(uint64) entry.Command { return drain },
+	err := h.everywhere(ctx, func(uint64) entry.Command { return drain },
 		// Another switchover's drain does not count: the state machine keeps the shorter of two.
 		func(l core.Link) bool { return l.Fence.Drain != 0 && l.Fence.Switch == d.Switch || l.Fence.Fenced })
 	if err != nil {
 		return wire.DrainAnswer{State: "draining"}, err
 	}
-	if !h.drained(d) {
+	if !h.drained(ctx) {
 		return wire.DrainAnswer{State: "draining"}, nil
 	}
 	return h.fence(ctx, d)
@@ -65,7 +66,8 @@ func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 // system group wins. If each fenced some groups, none could finish and no cluster would serve.
 func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error) {
 	fence := &entry.LinkFence{Cluster: d.Cluster, Switch: d.Switch, Hosts: strings.Join(d.Hosts, ",")}
-	for _, ids := range [][]uint64{{groups.System}, h.s.groups.All()} {
+	for _, stage := range h.stages() {
+		ids := stage()
 		err := h.carriedOut(ctx, ids, func(uint64) entry.Command { return fence }, func(l core.Link) bool { return l.Fence.Fenced })
 		if err != nil {
 			return wire.DrainAnswer{State: "fencing"}, err
@@ -103,18 +105,15 @@ func (h *switchover) length(d wire.Drain) time.Duration {
 }
 
 // drained reports whether no delivery is unacknowledged, or the drain time is over.
-func (h *switchover) drained(d wire.Drain) bool {
-	over, unsettled := false, uint64(0)
-	for _, g := range h.s.groups.All() {
-		h.s.groups.View(g, func(m *core.Machine) {
-			until := m.Link().Fence.Drain
-			over = over || until != 0 && h.s.groups.Now(g).Add(drainSlack).UnixMilli() >= until
-			for _, v := range m.Vhosts() {
-				unsettled += v.Unacknowledged
-			}
-		})
+func (h *switchover) drained(ctx context.Context) bool {
+	set := h.s.groups
+	for _, g := range set.All() {
+		if until := set.Link(g).Fence.Drain; until != 0 && set.Now(g).Add(drainSlack).UnixMilli() >= until {
+			return true
+		}
 	}
-	return over || unsettled == 0
+	counts, failed := unacknowledged.AskEach(ctx, set, set.Data(), struct{}{})
+	return len(failed) == 0 && !slices.ContainsFunc(set.Data(), func(g uint64) bool { return counts[g] > 0 })
 }
 
 // fencedFor returns an error if a group is fenced for another switchover.
@@ -127,8 +126,29 @@ func (h *switchover) fencedFor(id string, ids []uint64) error {
 	return nil
 }
 
+// stages returns the groups in the order of a request: the system group, and then the others. They
+// are listed only then, because no group is added once the system group is fenced.
+func (h *switchover) stages() []func() []uint64 {
+	return []func() []uint64{func() []uint64 { return []uint64{groups.System} }, h.s.groups.AwaitListed}
+}
+
+// everywhere is carriedOut for all stages.
+func (h *switchover) everywhere(ctx context.Context, command func(group uint64) entry.Command, done func(core.Link) bool) error {
+	for _, stage := range h.stages() {
+		if err := h.carriedOut(ctx, stage(), command, done); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // carriedOut proposes a command in each group where done is false, and waits until it is true.
 func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(group uint64) entry.Command, done func(core.Link) bool) error {
+	for _, id := range ids[1:] { // so that the groups work at the same time
+		if !done(h.s.groups.Link(id)) {
+			_ = h.s.groups.ProposeLocal(id, command(id)) // CommitLocal reports the error
+		}
+	}
 	for _, id := range ids {
 		shown := func() bool { return done(h.s.groups.Link(id)) }
 		if shown() {
@@ -154,7 +174,14 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	for _, c := range f.Cuts {
 		cuts[c.Group] = c.Position
 	}
-	if err := h.verify(f, cuts); err != nil {
+	if h.s.groups.Added() > 0 {
+		for _, g := range h.s.groups.AwaitListed()[1:] {
+			if _, known := cuts[g]; !known { // it was added after the standby's last entry
+				cuts[g] = entry.Origin()
+			}
+		}
+	}
+	if err := h.verify(ctx, f, cuts); err != nil {
 		text := err.Error()
 		h.suspected.Store(&text)
 		h.s.log.Error("rejected the fence of a cluster that claims to have been promoted in place of this one", "cluster", f.Generation.Cluster, "reason", err)
@@ -162,37 +189,35 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	}
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
 	defer cancel()
-	err := h.carriedOut(ctx, h.s.groups.All(), func(g uint64) entry.Command {
+	err := h.everywhere(ctx, func(g uint64) entry.Command {
 		return &entry.LinkFenced{Cluster: f.Cluster, Generation: f.Generation, Cut: cuts[g], Hosts: strings.Join(f.Hosts, ",")}
 	}, func(l core.Link) bool { return l.Fence.Fenced && !f.Generation.Over(l.Fence.By) })
 	if err != nil {
 		return wire.FenceAnswer{Reason: err.Error()}, nil
 	}
 	h.suspected.Store(nil)
-	h.s.countTail(f)
+	h.s.countTail(ctx, f, cuts)
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 
-// verify compares the cuts with this node's log, so that a cluster with another history cannot
-// fence this one. A cut that is no longer in the log proves nothing, but at least one must be
-// there.
-func (h *switchover) verify(f wire.Fence, cuts map[uint64]entry.Position) error {
+// verify compares the cuts with the groups' logs, so that a cluster with another history cannot
+// fence this one. A cut that is no longer in the log, or in no log that can be reached, proves
+// nothing, but at least one must be there.
+func (h *switchover) verify(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) error {
 	own := h.s.groups.Link(groups.System).Generation
 	if !f.Generation.Over(own) {
 		return fmt.Errorf("%w: its generation %d is not below %d", source.ErrConflict, own.Number, f.Generation.Number)
 	}
+	ctx, cancel := context.WithTimeout(ctx, switchoverStep/2)
+	defer cancel()
 	found := 0
 	for _, g := range h.s.groups.All() {
 		cut, ok := cuts[g]
 		if !ok {
 			return fmt.Errorf("%w: the request has no cut of group %d", source.ErrConflict, g)
 		}
-		group, err := h.s.groups.Raft(g)
-		if err != nil {
-			return err
-		}
-		r, err := group.ReadLink(cut.Index, cut.Term, cut.Hash, 1)
-		if err != nil {
+		r, err := h.s.linkLog(g).Read(ctx, cut.Index, cut.Term, cut.Hash, 0)
+		if err != nil && !errors.Is(err, replication.ErrNotRelayed) {
 			return err
 		}
 		switch r.Status {

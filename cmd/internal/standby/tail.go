@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"context"
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -19,17 +20,14 @@ type tail struct {
 }
 
 // countTail counts, once, the publishes that follow the promoted cluster's positions.
-func (s *Site) countTail(f wire.Fence) {
+func (s *Site) countTail(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) {
 	if f.Planned || s.tail.counted.Swap(true) {
 		return
 	}
-	for _, cut := range f.Cuts {
-		g, err := s.groups.Raft(cut.Group)
-		if err != nil {
-			continue
-		}
-		if r, err := g.ReadLink(cut.Index, cut.Term, cut.Hash, tailBytesMax); err == nil {
-			s.tail.publishes.Add(countPublishes(r.Entries, s.groups.Link(cut.Group).Fence.FencedAt))
+	for _, g := range s.groups.All() {
+		cut := cuts[g]
+		if r, err := s.linkLog(g).Read(ctx, cut.Index, cut.Term, cut.Hash, tailBytesMax); err == nil {
+			s.tail.publishes.Add(countPublishes(r.Entries, s.groups.Link(g).Fence.FencedAt))
 		}
 	}
 }

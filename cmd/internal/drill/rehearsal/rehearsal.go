@@ -90,8 +90,8 @@ func (r *rehearsal) promote(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for i, g := range restored.Groups {
-		if want := fmt.Sprintf("%016x", r.plan.Seed.Files[i].Fingerprint); g.Fingerprint != want {
+	for i, f := range r.plan.Seed.Files {
+		if g, want := restored.Groups[i], fmt.Sprintf("%016x", f.Fingerprint); g.Fingerprint != want {
 			return "", fmt.Errorf("the copy of group %d has the fingerprint %s, but the standby had %s", g.Group, g.Fingerprint, want)
 		}
 	}

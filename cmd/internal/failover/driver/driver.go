@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,7 +66,8 @@ type Driver struct {
 	policies   policies
 	history    history
 
-	sample sample // only observe uses it
+	sample        sample                   // only observe uses it
+	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
 }
 
 // proof is the newest evidence of quorums.
@@ -88,7 +90,11 @@ type sample struct {
 
 // New returns a Driver. Call Open and then Run once the Raft groups have started.
 func New(o Options) *Driver {
-	return &Driver{o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{}}
+	progressQuery.Serve(o.Groups, progressOf)
+	return &Driver{
+		o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{},
+		groupPolicies: map[uint64]groupPolicies{},
+	}
 }
 
 // Open reads the site's state, and contacts nobody. Errors: the witness settings are wrong.
@@ -166,8 +172,15 @@ func (d *Driver) refresh() failover.Site {
 	s.Cluster, s.Source, s.Stopped = d.o.ClusterID(), system.Source, system.Fence.Fenced
 	s.Standby = system.Role == core.RoleStandby || system.Role == core.RolePrimary && status.Standby
 	s.Generation, s.Guards, s.Fenced, s.Diverged = system.Generation.Number, nil, true, false
-	for _, id := range set.All() {
-		l := set.Link(id)
+	ids, current := set.Listed() // after the system group's guard, so that no earlier group is missing
+	if s.Standby && !current {
+		ids = append(slices.Clip(ids), uint64(len(ids))) // there may be another, which has no guard
+	}
+	for _, id := range ids {
+		l := system
+		if id != groups.System {
+			l = set.Link(id)
+		}
 		if s.Standby {
 			l.Guard, s.Generation = l.SourceGuard, system.SourceGeneration.Number
 		}
@@ -182,10 +195,8 @@ func (d *Driver) refresh() failover.Site {
 		s.Led = d.proof.led
 	}
 	now := d.now()
-	s.Proven, s.Wall, s.Complete = d.proof.proven, set.Now(groups.System).UnixMilli(), len(status.Learners) == 0
-	for _, id := range status.Voters {
-		s.Complete = s.Complete && (id == set.Self() || now-d.members[id] < s.State.Settings.Timeout())
-	}
+	s.Proven, s.Wall = d.proof.proven, set.Now(groups.System).UnixMilli()
+	s.Complete = complete(set.Statuses(), func(id uint64) bool { return id == set.Self() || now-d.members[id] < s.State.Settings.Timeout() })
 	if s.OnLoss = d.policies.onLoss; s.OnLoss == 0 {
 		s.OnLoss = s.State.Settings.DefaultOnLoss()
 	}
@@ -226,51 +237,13 @@ func (d *Driver) measureLag(s *failover.Site) time.Duration {
 	return d.now() - d.sample.at
 }
 
-// applied returns the last applied entry of each group.
-func (d *Driver) applied() (indexes []uint64) {
-	for _, id := range d.o.Groups.All() {
-		var index uint64
-		if r, ok := d.o.Groups.Local(id); ok {
-			index, _ = r.State.Applied()
-		}
-		indexes = append(indexes, index)
-	}
-	return indexes
-}
-
 func (d *Driver) has(reader string, applied []uint64) bool {
-	for i, id := range d.o.Groups.All() {
-		if d.o.Position(reader, id) < applied[i] {
+	for id, index := range applied {
+		if d.o.Position(reader, uint64(id)) < index {
 			return false
 		}
 	}
 	return true
-}
-
-// readPolicies finds the shortest link-on-loss time, and the vhosts that may lose confirms.
-func (d *Driver) readPolicies(_ context.Context, s *failover.Site) {
-	var p policies
-	for _, id := range d.o.Groups.Data() {
-		var confirms []core.Confirm
-		if !d.o.Groups.TryView(id, func(m *core.Machine) { confirms = m.GuardedConfirms() }) {
-			return
-		}
-		for _, c := range confirms {
-			onLoss := time.Duration(c.Degrade) * time.Millisecond
-			if onLoss == 0 {
-				onLoss = s.State.Settings.DefaultOnLoss()
-			}
-			if onLoss > 0 && (p.onLoss == 0 || onLoss < p.onLoss) {
-				p.onLoss = onLoss
-			}
-			if c.Mode != core.ConfirmSync {
-				p.lossy = append(p.lossy, c.Vhost)
-			}
-		}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.policies = p
 }
 
 // prove asks for the confirmation of a quorum: of every group on a primary, and of the system group

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/core"
 )
 
 const (
@@ -61,17 +59,6 @@ func (d *Driver) Automatic() bool {
 	return automatic(&s)
 }
 
-// Lossless reports whether every vhost is in mode sync, by the policies that are applied now.
-func (d *Driver) Lossless() bool {
-	lossy := false
-	for _, id := range d.o.Groups.Data() {
-		d.o.Groups.View(id, func(m *core.Machine) {
-			lossy = lossy || slices.ContainsFunc(m.GuardedConfirms(), func(c core.Confirm) bool { return c.Mode != core.ConfirmSync })
-		})
-	}
-	return !lossy
-}
-
 func automatic(s *failover.Site) bool { return !s.Standby && s.State.Won }
 
 // StandbyHosts returns the client addresses of the standby that may take over.
@@ -103,24 +90,6 @@ func (d *Driver) refusal() error {
 		return errors.New("the standby has taken over: connect to " + r.Hosts)
 	}
 	return errLease
-}
-
-// AwaitStandby returns once the standby has everything that this node has applied, or at once if
-// confirms do not wait for it. The error is that of ctx.
-func (d *Driver) AwaitStandby(ctx context.Context) error {
-	set := d.o.Groups
-	for i, index := range d.applied() {
-		for id := set.All()[i]; ; sleep(ctx, 2*time.Millisecond) {
-			l := set.Link(id)
-			if !l.Guard.Holds() || d.o.Position(l.ConfirmsFor, id) >= index {
-				break
-			}
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // witnessError returns the newest error of the witness, or "". d.mu is held.

@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// joinAs is joinWithoutReplicas for a node with the settings of its site.
+func joinAs(t *testing.T, member *Node, id uint64, site config.Config) *Node {
+	t.Helper()
+	c := settings(t, id)
+	c.Join, c.Link = "http://"+address(member, protocolHTTP), site.Link
+	c.LinkServeTokenFile, c.LinkFenceTokenFile = site.LinkServeTokenFile, site.LinkFenceTokenFile
+	c.LinkSource, c.LinkTokenFile = site.LinkSource, site.LinkTokenFile
+	succeed(t, member.raft.Change(t.Context(), groups.System, replication.Add, id, c.Peer))
+	n := start(t, c)
+	ready(t, n)
+	return n
+}
+
+// replicated waits until the leader of each of the standby's groups has the state of the primary's.
+func replicated(t *testing.T, primary, standby []*Node) {
+	t.Helper()
+	leader := func(nodes []*Node, g uint64) replication.Status {
+		for _, n := range nodes {
+			if n.groups.Leads(g) {
+				return n.groups.Status(g)
+			}
+		}
+		return replication.Status{}
+	}
+	for _, g := range primary[0].groups.All() {
+		eventually(t, "the standby has everything", func() bool {
+			a, b := leader(primary, g), leader(standby, g)
+			return a.Applied > 0 && a.Applied == b.Position && a.Fingerprint == b.Fingerprint
+		})
+	}
+}
+
+// The standby knows only the primary's node that has no replicas, and has such a node itself.
+func TestNodesWithoutReplicasSeedFeedAndSwitchOverTheSites(t *testing.T) {
+	t.Parallel()
+	a, b := pair(t)
+	relaying := a
+	a.Link = "127.0.0.1:0"
+	primary := []*Node{start(t, a)}
+	ready(t, primary...)
+	primary = append(primary, joinAs(t, primary[0], 2, relaying))
+	large := strings.Repeat("x", 3<<20) // several chunks of a relayed snapshot
+	send(t, dial(t, primary[0]), "work", large)
+
+	b.Standby, b.LinkSeed = false, 1
+	standby := []*Node{start(t, b)}
+	ready(t, standby...)
+	replicated(t, primary, standby)
+	standby = append(standby, joinAs(t, standby[0], 2, b))
+	group := nodetest.VhostOf(t, primary[0], "/").Group
+	nodetest.Call(t, primary[0], "PUT", "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
+	eventually(t, "confirms wait", func() bool { return primary[1].groups.Link(group).Confirms == entry.GateUp })
+	send(t, dial(t, primary[0]), "work", "relayed")
+	moveReplica(t, group, standby[0], standby[1])
+	send(t, dial(t, primary[1]), "work", "moved")
+	for _, n := range standby {
+		eventually(t, n.Name()+" has a recovery point for every group", func() bool {
+			for _, g := range n.site.Link().Groups {
+				if g.CompleteAge == nil || *g.CompleteAge > 3 {
+					return false
+				}
+			}
+			return true
+		})
+	}
+
+	p, err := standby[0].site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+	if err != nil || !p.NothingCanMissing || len(p.Groups) != 3 {
+		t.Fatalf("%+v, %v", p, err)
+	}
+	if want := standby[1].groups.Link(group).Position.Index; p.Groups[group].Position.Index != want {
+		t.Errorf("the node without the replica reports the cut at %d, not %d", p.Groups[group].Position.Index, want)
+	}
+	c := dial(t, standby[0])
+	for _, want := range []string{large, "relayed", "moved"} {
+		if got := nodetest.Take(t, c, "work"); got != want {
+			t.Fatalf("got %.20q, want %.20q", got, want)
+		}
+	}
+	for _, g := range primary[0].groups.All() {
+		eventually(t, "the fence is permanent", func() bool { return primary[0].groups.Link(g).Fence.By.Number > 0 })
+	}
+	cuts, err := standby[0].site.Cuts(primary[0].ClusterID())
+	if err != nil || cuts[group].Here.Index+1 != standby[1].groups.Link(group).Since {
+		t.Errorf("the cuts for a rewind: %+v, %v", cuts, err)
+	}
+}
+
+func TestAReplicaStaysUntilTheStandbyHasPassedTheStartOfTheNewLog(t *testing.T) {
+	t.Parallel()
+	a, b := pair(t)
+	gaining := a
+	a.Link = "127.0.0.1:0"
+	old := start(t, a)
+	ready(t, old)
+	next := joinAs(t, old, 2, gaining)
+	standby := start(t, b)
+	replicated(t, []*Node{old}, []*Node{standby})
+	group := nodetest.VhostOf(t, old, "/").Group
+	stop(t, standby)
+
+	send(t, dial(t, old), "work", "only in the old log")
+	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
+	defer cancel()
+	succeed(t, next.raft.AddReplica(ctx, group))
+	succeed(t, next.raft.SwapVoters(ctx, group, 2, 1))
+	for _, n := range []*Node{old, next} {
+		if err := n.site.MayRetire(ctx, group, 1); err == nil {
+			t.Fatalf("%s lets the old replica go", n.Name())
+		}
+		if holds := n.raft.Holds(); len(holds) != 1 || !holds[0].Holding {
+			t.Errorf("%s: %+v", n.Name(), holds)
+		}
+	}
+
+	standby = start(t, b) // it knows only the node whose log starts too late
+	eventually(t, "the old replica may go", func() bool { return next.site.MayRetire(ctx, group, 1) == nil })
+	succeed(t, next.raft.RetireReplica(ctx, group, 1))
+	send(t, dial(t, next), "work", "only in the new log")
+	replicated(t, []*Node{old, next}, []*Node{standby})
+}

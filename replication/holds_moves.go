@@ -1,0 +1,211 @@
+package replication
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// Every node knows every hold in every group, so a node that gains a replica retains its log from
+// the start. That log begins at a snapshot, and until the readers have passed it they depend on the
+// older replicas: see MayRetire.
+
+const (
+	// gainedLasts is how long after the arrival of a replica a hold may be learned that predates it.
+	gainedLasts = 5 * holdsTellEvery
+	// endedLasts is how long the other nodes' reports of a reader are ignored after its end.
+	endedLasts = time.Minute
+)
+
+// added makes every hold retain a new group's log from its start.
+func (h *holds) added(group uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, x := range h.list {
+		if _, known := x.After[group]; !known {
+			x.After[group], h.dirty = firstIndex, true
+		}
+	}
+}
+
+// observe updates hold.Earlier. firsts has the first entry of each group with a replica here.
+func (h *holds) observe(groups []uint64, firsts map[uint64]uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	now := h.now()
+	for _, g := range groups {
+		if _, here := firsts[g]; !here {
+			h.absent[g] = now
+		}
+	}
+	for _, x := range h.list {
+		lasts := h.lasts(x)
+		for g, after := range x.After {
+			switch lacks := lasts && after+1 < firsts[g]; {
+			case lacks && !x.Earlier[g] && now.Sub(h.absent[g]) < gainedLasts:
+				if x.Earlier == nil {
+					x.Earlier = map[uint64]bool{}
+				}
+				x.Earlier[g], h.dirty = true, true
+			case !lacks && x.Earlier[g]:
+				delete(x.Earlier, g)
+				h.dirty = true
+			}
+		}
+	}
+}
+
+// observeHolds is holds.observe for the present groups, and returns their first entries.
+func (n *Node) observeHolds() (firsts map[uint64]uint64) {
+	firsts = map[uint64]uint64{}
+	for _, g := range n.replicas() {
+		if first, err := g.log.FirstIndex(); err == nil {
+			firsts[g.id] = first
+		}
+	}
+	n.holds.observe(idsOf(n.all()), firsts)
+	return firsts
+}
+
+// reservation is a hold as one node reports it to the others.
+type reservation struct {
+	Name  string            `json:"name"`
+	Level uint64            `json:"level"`
+	After map[uint64]uint64 `json:"after"`
+}
+
+// ReserveEverywhere is Reserve for a reader that may not call every node. If the nodes have
+// different groups, the others are told every few seconds. Safe from any goroutine.
+func (n *Node) ReserveEverywhere(name string, level uint64, after map[uint64]uint64) {
+	if n.holds.reserve(name, level, after) {
+		n.tellHold(relayReserve, reservation{name, level, after})
+	}
+}
+
+// UnholdEverywhere ends a reservation on the nodes that ReserveEverywhere reaches.
+func (n *Node) UnholdEverywhere(name string) {
+	n.holds.end(name)
+	n.tellHold(relayUnhold, reservation{Name: name})
+}
+
+func (n *Node) tellHold(verb uint64, r reservation) {
+	members := len(n.cluster.Load().ids)
+	if !slices.ContainsFunc(n.all(), func(g *Group) bool { return len(g.Status().Voters) < members }) {
+		return
+	}
+	data, _ := json.Marshal(r) // it holds only strings and numbers
+	for _, id := range n.peers() {
+		n.tellPeer(id, relayed{verb: verb, data: data}.encode())
+	}
+}
+
+// adopt carries out another node's report of a reservation.
+func (h *holds) adopt(q relayed) error {
+	var r reservation
+	if json.Unmarshal(q.data, &r) != nil || len(r.Name) > standbyNameMax {
+		return errFrame
+	}
+	if q.verb == relayUnhold {
+		h.end(r.Name)
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.now().Sub(h.ended[r.Name]) >= endedLasts {
+		h.reserveLocked(r.Name, r.Level, r.After)
+	}
+	return nil
+}
+
+// end is drop, and makes adopt ignore the reports that are still under way.
+func (h *holds) end(name string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	maps.DeleteFunc(h.ended, func(_ string, at time.Time) bool { return h.now().Sub(at) >= endedLasts })
+	if len(h.ended) < 4*holdsMax {
+		h.ended[name] = h.now()
+	}
+	delete(h.list, name)
+	h.dirty = true
+}
+
+// retained is the log of one replica, and the positions of the readers for which it is retained.
+type retained struct {
+	First uint64            `json:"first"`
+	After map[string]uint64 `json:"after"` // by reader
+}
+
+// has reports whether the log has the entry after a position.
+func (r retained) has(after uint64) bool { return r.First <= after+1 }
+
+func (n *Node) retentionOf(g *Group, out []byte) ([]byte, error) {
+	first, err := g.log.FirstIndex()
+	r := retained{first, map[string]uint64{}}
+	n.holds.mu.Lock()
+	for name, x := range n.holds.list {
+		if after, known := x.After[g.id]; known && n.holds.lasts(x) {
+			r.After[name] = after
+		}
+	}
+	n.holds.mu.Unlock()
+	b, _ := json.Marshal(r)
+	return append(out, b...), err
+}
+
+// MayRetire returns nil unless a reader still needs entries that only some of a group's replicas
+// have, among them that of node. It asks the replicas, and can be called on any node. Readers for
+// which counts returns false are ignored, and so are those whose retention has ended.
+func (n *Node) MayRetire(ctx context.Context, group, node uint64, counts func(reader string) bool) error {
+	g := n.Group(group)
+	if g == nil {
+		return fmt.Errorf("there is no group %d", group)
+	}
+	s, logs := g.Status(), map[uint64]retained{}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, id := range slices.Concat(s.Voters, s.Learners) {
+		asking.Go(func() {
+			defer panics.Recover(n.logger, panics.Link, nil)
+			var r retained
+			if answer, err := n.relay(ctx, id, relayed{verb: relayRetention, group: group}, relayTimeout); err == nil && json.Unmarshal(answer.b, &r) == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				logs[id] = r
+			}
+		})
+	}
+	asking.Wait()
+	return mayRetire(logs, s.Voters, node, counts)
+}
+
+// mayRetire decides MayRetire from the logs of the replicas that have answered.
+func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts func(reader string) bool) error {
+	staying := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { _, answered := logs[id]; return id == node || !answered })
+	if len(staying) == 0 {
+		return fmt.Errorf("none of the replicas that remain without node %d is reachable", node)
+	}
+	positions := map[string]uint64{}
+	for _, log := range logs {
+		for name, after := range log.After {
+			positions[name] = max(positions[name], after)
+		}
+	}
+	leaving, reachable := logs[node]
+	for _, name := range slices.Sorted(maps.Keys(positions)) {
+		after := positions[name]
+		lacking := slices.DeleteFunc(slices.Clone(staying), func(id uint64) bool { return logs[id].has(after) })
+		// An unreachable replica is waited for only if it may have the last copy.
+		needed := reachable && leaving.has(after) && len(lacking) > 0 || !reachable && len(lacking) == len(staying)
+		if needed && counts(name) {
+			return fmt.Errorf("waiting for %s, which is at entry %d, to reach entry %d, where the log of node %d starts",
+				name, after, logs[lacking[0]].First-1, lacking[0])
+		}
+	}
+	return nil
+}
