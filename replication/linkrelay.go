@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
+
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Any node serves any group's log to standbys and backups. If it has no replica, or its log starts
@@ -312,6 +314,7 @@ func (l LinkLog) awaitLeader(ctx context.Context, leader, index uint64) (uint64,
 	defer cancel()
 	go func() {
 		defer cancel()
+		defer panics.Recover(l.n.logger, panics.Link, nil)
 		_ = l.g.Await(ctx, func() bool { return l.g.Status().Leader != leader })
 	}()
 	answer, err := l.n.relay(ctx, leader, relayed{verb: relayAwait, group: l.g.id, numbers: [4]uint64{index}}, relayWait+relayTimeout)

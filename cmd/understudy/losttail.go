@@ -32,7 +32,8 @@ func lostTailCommand() *cobra.Command {
 failover. --data is the data directory of a stopped node of the former primary; --admin-url is a node of
 the new primary. A publish has its exchange, routing key, message ID, session and body (base64; for a
 large message, the last fragment). The end of the log may hold messages that were never confirmed. Check
-every node's directory: the logs are identical but end at different entries.
+every node's directory: the logs are identical but end at different entries. If the node has no
+replica of some groups, the command names them and fails after printing the others.
 
 Each publish says whether it was "consumed" on the former primary (per queue in "queues") and whether
 the "surviving" cluster has or had it: yes, no or unknown. "repeats" marks a duplicate with the same
@@ -101,9 +102,13 @@ func (c *client) lostTail(data string, keys keyring.Source, to replay) error {
 	if id := folder.Identity().ClusterID; id != p.Source {
 		return fmt.Errorf("%s belongs to cluster %q, but the former primary was %s: check --data", data, id, p.Source)
 	}
-	t := tail{fs: folder.FS(), data: data, stores: folder.Stores(), cuts: map[uint64]uint64{}}
+	cuts := map[uint64]uint64{}
 	for _, g := range p.Groups {
-		t.cuts[g.Group] = g.Position.Index
+		cuts[g.Group] = g.Position.Index
+	}
+	t, err := newTail(folder, cuts)
+	if err != nil {
+		return err
 	}
 	done := c.status.start(func() string { return "replaying the log" })
 	outcomes, err := t.outcomes()
@@ -118,10 +123,12 @@ func (c *client) lostTail(data string, keys keyring.Source, to replay) error {
 		fmt.Fprintf(os.Stderr, "cannot determine which messages the new primary has (its version may be too old): %v\n", err)
 	}
 	if to.vhost != "" {
-		return c.reinject(&t, outcomes, p.Source, to)
+		err = c.reinject(t, outcomes, p.Source, to)
+	} else {
+		out := json.NewEncoder(c.out)
+		err = t.each(t.cuts, func(r *log.Record) error { return tellLost(out, r, outcomes) })
 	}
-	out := json.NewEncoder(c.out)
-	return t.each(t.cuts, func(r *log.Record) error { return tellLost(out, r, outcomes) })
+	return errors.Join(err, t.reportUnexamined(os.Stderr))
 }
 
 // tail is what a former source's log has beyond the cuts, by group.
@@ -130,6 +137,8 @@ type tail struct {
 	stores []string // datadir.Dir.Stores
 	data   string
 	cuts   map[uint64]uint64
+	starts map[uint64]uint64 // the entry after which each group's log begins
+	absent []uint64          // the groups of which the node has no replica
 	from   map[uint64]uint64 // where fates has begun to read: large messages may begin before the cut
 }
 

@@ -71,7 +71,7 @@ func (t *tail) outcomes() (map[tailKey]*tailOutcome, error) {
 func (t *tail) stateBefore(group, cut uint64) (*core.Machine, uint64, error) {
 	best, newest := filepath.Join(t.data, datadir.StoreDir), uint64(0)
 	for _, dir := range t.stores {
-		if at, err := store.Checkpointed(t.fs, dir, []uint64{group}); err == nil && newest < at[group] && at[group] <= cut {
+		if at, err := store.Checkpointed(t.fs, dir, []uint64{group}); err == nil && newest < at[group] && t.starts[group] <= at[group] && at[group] <= cut {
 			best, newest = dir, at[group]
 		}
 	}

@@ -34,7 +34,7 @@ const (
 type lostPublish struct {
 	group, index        uint64
 	place               int // among the entry's messages, one for each queue
-	vhost               string
+	vhost, publisher    string
 	consumed, surviving string
 	message.Record
 }
@@ -47,6 +47,7 @@ type replay struct {
 
 // reinjector puts the tail's publishes into the quarantine.
 type reinjector struct {
+	tail        *tail
 	outcomes    map[tailKey]*tailOutcome
 	all         bool
 	pieces      map[entry.Ref][]byte
@@ -67,6 +68,7 @@ func (c *client) reinject(t *tail, outcomes map[tailKey]*tailOutcome, source str
 		return err
 	}
 	defer x.to.conn.Close()
+	x.tail = t
 	defer c.status.start(func() string { return "publishing to vhost " + to.vhost })()
 	if err := t.each(t.from, x.entry); err != nil {
 		return err
@@ -131,6 +133,10 @@ func (x *reinjector) entry(r *log.Record) error {
 				return nil
 			}
 			p := lostPublish{group: r.Group, index: r.Index, place: place, vhost: f.vhost, surviving: f.surviving}
+			if p.publisher = fmt.Sprintf("group %d", r.Group); !x.tail.reachesCut(r.Group) {
+				// Another node may have earlier messages, which must not count as repeats.
+				p.publisher += fmt.Sprintf(" after %d", x.tail.starts[r.Group])
+			}
 			key.number, place = key.number+1, place+len(f.copies)
 			return x.publish(&p, cmd, f)
 		}
@@ -252,7 +258,7 @@ func (q *quarantine) open() (err error) {
 
 // put publishes a message to a queue, which it makes, unless it is there.
 func (q *quarantine) put(p *lostPublish, queue string) error {
-	publisher, sequence := fmt.Sprintf("group %d", p.group), p.index<<placesBits|uint64(p.place)
+	publisher, sequence := p.publisher, p.index<<placesBits|uint64(p.place)
 	if sequence <= q.last[publisher] {
 		q.repeated++
 		return nil

@@ -38,6 +38,9 @@ func (c *client) rejoinRunning(ctx context.Context) error {
 		case r.State == api.RejoinDone && c.json:
 			return json.NewEncoder(c.out).Encode(r)
 		case r.State == api.RejoinDone:
+			if r.Reason != "" {
+				fmt.Fprintln(c.progress, r.Reason)
+			}
 			_, err := fmt.Fprintf(c.out, "the former primary is now standby %s\n", r.Standby)
 			return err
 		case r.State == api.RejoinBlocked:
@@ -57,19 +60,22 @@ func (c *client) rejoinRunning(ctx context.Context) error {
 }
 
 // exportLostTail implements rejoin.Export, in the format of lost-tail.
-func exportLostTail(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) error {
-	t := tail{fs: former.FS(), data: former.Path(), stores: former.Stores(), cuts: cuts}
+func exportLostTail(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) (examined []uint64, err error) {
+	t, err := newTail(former, cuts)
+	if err != nil {
+		return nil, err
+	}
 	publishes := false
-	err := t.each(cuts, func(r *log.Record) error {
+	err = t.each(t.cuts, func(r *log.Record) error {
 		return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error {
 			publishes = publishes || cmd.Kind() == entry.KindPublish
 			return nil
 		})
 	})
 	if err != nil || !publishes {
-		return err
+		return t.examined(), err
 	}
 	outcomes, _ := t.outcomes() // without them every message is exported as missing
 	out := json.NewEncoder(to)
-	return t.each(cuts, func(r *log.Record) error { return tellLost(out, r, outcomes) })
+	return t.examined(), t.each(t.cuts, func(r *log.Record) error { return tellLost(out, r, outcomes) })
 }

@@ -90,3 +90,23 @@ func Checkpointed(fs vfs.FS, dir string, groups []uint64) (at map[uint64]uint64,
 	}
 	return at, nil
 }
+
+// Absent returns those of the groups of which the store in dir has no replica. It is for a store
+// that no process has open.
+func Absent(fs vfs.FS, dir string, groups []uint64) (absent []uint64, err error) {
+	p, err := toStudy(fs, dir)
+	if err != nil {
+		return nil, fmt.Errorf("opening the store in %s to read it: %w", dir, err)
+	}
+	defer func() { err = errors.Join(err, p.Close()) }()
+	for _, g := range groups {
+		state, _, err := readState(p, g, metaState)
+		if err != nil {
+			return nil, err
+		}
+		if state.conf == nil {
+			absent = append(absent, g)
+		}
+	}
+	return absent, nil
+}

@@ -14,7 +14,7 @@ func (l timedLog) Now() time.Time { return l.at }
 
 func TestBackupsAreDatedByClusterTime(t *testing.T) {
 	want := time.Now().Add(-24 * time.Hour)
-	s := &Server{o: Options{Logs: map[uint64]Log{0: timedLog{at: want.Add(time.Second)}, 1: timedLog{at: want}}}}
+	s := New(Options{Logs: map[uint64]Log{0: timedLog{at: want.Add(time.Second)}, 1: timedLog{at: want}}})
 	if got := s.now(); !got.Equal(want) {
 		t.Errorf("%v, want %v", got, want)
 	}

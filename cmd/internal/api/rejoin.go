@@ -12,7 +12,7 @@ const (
 // Rejoin is /api/link/rejoin: how far this cluster's former primary is with becoming its standby.
 type Rejoin struct {
 	State   string `json:"state"`
-	Reason  string `json:"reason,omitempty"`  // what it waits for, or why it is blocked
+	Reason  string `json:"reason,omitempty"`  // what it waits for, why it is blocked, or what it could not export
 	Former  string `json:"former,omitempty"`  // the former primary's cluster id
 	Standby string `json:"standby,omitempty"` // its new cluster id
 }

@@ -20,6 +20,9 @@ func (s *Service) Planned() bool {
 	return s.read().balancing() && len(s.set.Status(groups.System).Voters) >= smallCluster
 }
 
+// IsProxy reports whether a member is recorded as a proxy.
+func (s *Service) IsProxy(id uint64) bool { return s.read().Nodes[id].Proxy }
+
 // AddMember adds a node as a learner of the system group. Where every voter has every group and the
 // planner is not in charge, a node that is no proxy becomes a learner of all groups.
 func (s *Service) AddMember(ctx context.Context, id uint64, address string, proxy bool) error {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"strings"
 	"testing"
 
@@ -20,10 +19,24 @@ func joinAs(t *testing.T, member *Node, id uint64, site config.Config) *Node {
 	c.Join, c.Link = "http://"+address(member, protocolHTTP), site.Link
 	c.LinkServeTokenFile, c.LinkFenceTokenFile = site.LinkServeTokenFile, site.LinkFenceTokenFile
 	c.LinkSource, c.LinkTokenFile = site.LinkSource, site.LinkTokenFile
+	succeed(t, member.mover.SetBalance(t.Context(), false))
 	succeed(t, member.raft.Change(t.Context(), groups.System, replication.Add, id, c.Peer))
 	n := start(t, c)
 	ready(t, n)
 	return n
+}
+
+// beginMove asks for a move, as an operator would.
+func beginMove(t *testing.T, group uint64, from, to *Node) {
+	t.Helper()
+	eventually(t, "the move is accepted", func() bool {
+		return to.mover.StartMove(t.Context(), group, from.cfg.NodeID, to.cfg.NodeID) == nil
+	})
+}
+
+func moved(t *testing.T, group uint64, from *Node) {
+	t.Helper()
+	eventually(t, from.Name()+" discards its replica", func() bool { return from.groups.Status(group).Remote })
 }
 
 // replicated waits until the leader of each of the standby's groups has the state of the primary's.
@@ -66,7 +79,8 @@ func TestNodesWithoutReplicasSeedFeedAndSwitchOverTheSites(t *testing.T) {
 	nodetest.Call(t, primary[0], "PUT", "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
 	eventually(t, "confirms wait", func() bool { return primary[1].groups.Link(group).Confirms == entry.GateUp })
 	send(t, dial(t, primary[0]), "work", "relayed")
-	moveReplica(t, group, standby[0], standby[1])
+	beginMove(t, group, standby[0], standby[1])
+	moved(t, group, standby[0])
 	send(t, dial(t, primary[1]), "work", "moved")
 	for _, n := range standby {
 		eventually(t, n.Name()+" has a recovery point for every group", func() bool {
@@ -115,22 +129,19 @@ func TestAReplicaStaysUntilTheStandbyHasPassedTheStartOfTheNewLog(t *testing.T) 
 	stop(t, standby)
 
 	send(t, dial(t, old), "work", "only in the old log")
-	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
-	defer cancel()
-	succeed(t, next.raft.AddReplica(ctx, group))
-	succeed(t, next.raft.SwapVoters(ctx, group, 2, 1))
+	beginMove(t, group, old, next)
+	eventually(t, "the move waits for the standby", func() bool {
+		_, text := ask(t, next, "/api/cluster/placement")
+		return strings.Contains(text, "waiting for standby-")
+	})
 	for _, n := range []*Node{old, next} {
-		if err := n.site.MayRetire(ctx, group, 1); err == nil {
-			t.Fatalf("%s lets the old replica go", n.Name())
-		}
 		if holds := n.raft.Holds(); len(holds) != 1 || !holds[0].Holding {
 			t.Errorf("%s: %+v", n.Name(), holds)
 		}
 	}
 
 	standby = start(t, b) // it knows only the node whose log starts too late
-	eventually(t, "the old replica may go", func() bool { return next.site.MayRetire(ctx, group, 1) == nil })
-	succeed(t, next.raft.RetireReplica(ctx, group, 1))
+	moved(t, group, old)
 	send(t, dial(t, next), "work", "only in the new log")
 	replicated(t, []*Node{old, next}, []*Node{standby})
 }

@@ -273,6 +273,11 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	case seed != nil: // a standby has its primary's number of groups
 		n.seeded = len(seed.Seed.Files)
 		want.Groups, want.ClusterID = len(seed.Seed.Files)-1, seed.Standby
+		if !n.dir.Fresh() { // a rejoin claims the directory before the snapshot arrives
+			if err := n.dir.SetGroups(want.Groups); err != nil {
+				return err
+			}
+		}
 	case known.Joined: // the cluster's number of groups overrides the setting
 		want.Groups = known.Groups
 	}

@@ -51,5 +51,8 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 	if err = errors.Join(err, n.raft.Stop(stop)); err != nil {
 		return r, err
 	}
+	if err := n.dir.SetGroups(len(n.groups.Data())); err != nil {
+		return r, err
+	}
 	return r, n.dir.FinishRestore()
 }

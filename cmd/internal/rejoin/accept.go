@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/link/wire"
-	"github.com/understudy-mq/understudy/replication"
 )
 
 // Pattern is the pattern under which the link port serves ServeHTTP, to callers that may fence.
@@ -44,16 +42,24 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Service) describe(a *reply) {
 	system := s.groups.Status(groups.System)
 	a.Fenced, a.Members, a.Voters = s.superseded(), map[uint64]string{}, len(system.Voters)
+	a.Balance = s.o.Members.Balancing()
 	for _, id := range s.groups.Members() {
-		a.Members[id] = system.Addresses[id]
+		if a.Members[id] = system.Addresses[id]; s.o.Members.IsProxy(id) {
+			a.Proxies = append(a.Proxies, id)
+		}
 	}
 	for _, status := range s.groups.Statuses() {
-		a.Applied, a.Voters = a.Applied+status.Applied, min(a.Voters, len(status.Voters))
+		if a.Voters = min(a.Voters, len(status.Voters)); !status.Remote {
+			a.Applied += status.Applied
+		}
+	}
+	if s.joined != nil {
+		a.FormerGroups, a.Examined = s.joined.FormerGroups, s.joined.examined(s.o.Dir)
 	}
 	if s.o.Ready() != nil {
 		a.Voters = 0
 	}
-	a.Complete = a.Voters > 0 && s.joined != nil && len(s.missingVoters()) == 0
+	a.Complete = a.Voters > 0 && s.joined != nil && len(s.missingMembers()) == 0
 }
 
 // superseded reports whether the cluster is fenced permanently, because another one was promoted.
@@ -88,7 +94,18 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	default:
 	}
 	id := s.o.Dir.Identity()
-	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID}
+	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID, FormerGroups: id.Groups, Quorums: map[uint64]int{}}
+	if len(o.Cuts) > 1 { // either site may have added groups that the other lacks
+		r.Groups = len(o.Cuts) - 1
+	}
+	for _, g := range s.groups.Statuses() {
+		if slices.Contains(g.Voters, id.NodeID) {
+			r.Quorums[g.Group] = len(g.Voters)/2 + 1
+		}
+	}
+	if id.ClusterID != o.Former { // it leaves the standby of a replaced plan
+		r.FormerGroups, r.Quorums = s.joined.FormerGroups, s.joined.Quorums
+	}
 	r.Configured = slices.Equal(o.Sources, s.o.Config.LinkSources()) && (s.joined == nil || s.joined.Configured)
 	if err := r.check(); err != nil {
 		return err
@@ -127,40 +144,4 @@ func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
 	}
 	return nil, fmt.Errorf("cannot replicate from the new primary: %w. It needs a token that may fence, in --link-token-file or else "+
 		"--link-fence-token-file, and can be given the addresses in --link-source", cause)
-}
-
-// missingVoters returns the members of this node's plan that are neither voters everywhere nor
-// removed by an operator.
-func (s *Service) missingVoters() (ids []uint64) {
-	statuses := s.groups.Statuses()
-	for _, id := range slices.Sorted(maps.Keys(s.joined.Plan.Members)) {
-		votes := !slices.ContainsFunc(statuses, func(g replication.Status) bool { return !slices.Contains(g.Voters, id) })
-		if !votes && !slices.Contains(statuses[groups.System].Removed, id) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// addMembers adds the plan's other nodes as learners, and promotes those that have caught up. The
-// leader of the system group does it.
-func (s *Service) addMembers(ctx context.Context) {
-	if s.joined == nil || !s.groups.Leads(groups.System) || s.o.Ready() != nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	raft := s.groups.Node()
-	for _, id := range s.missingVoters() {
-		member := !slices.ContainsFunc(s.groups.Statuses(), func(g replication.Status) bool { return g.Addresses[id] == "" })
-		var err error
-		if !member {
-			err = raft.AddMember(ctx, id, s.joined.Plan.Members[id])
-		} else if raft.Reachable(id) {
-			err = raft.PromoteMember(ctx, id)
-		}
-		if err != nil {
-			s.log.Debug("a node of the rejoined cluster is not a voter yet", "node", id, "error", err)
-		}
-	}
 }

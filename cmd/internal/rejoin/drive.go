@@ -15,6 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -77,8 +79,7 @@ func (s *Service) Status() api.Rejoin {
 // promoted reports whether this cluster was promoted in every group, and is still the primary.
 func (s *Service) promoted() bool {
 	return !slices.ContainsFunc(s.groups.All(), func(id uint64) bool {
-		l := s.groups.Link(id)
-		return l.Role != core.RolePromoted || l.Fence.Fenced
+		return !standby.Serving(s.groups, id) || s.groups.Link(id).Fence.Fenced
 	})
 }
 
@@ -106,6 +107,33 @@ func (s *Service) Request(ctx context.Context, by string) error {
 type driver struct {
 	standby string    // of the plan that alive is about
 	alive   time.Time // when that plan was made, or its cluster last answered
+	surveys int       // since the plan was carried out
+}
+
+// lastSurveys is how often the nodes are asked for a missing export before it is reported.
+const lastSurveys = 4
+
+// unexamined returns the former primary's data groups that no quorum of their voters has exported.
+// A smaller number of logs may lack a confirmed message.
+func unexamined(answers []answer) (ids []uint64) {
+	byNode, count := map[uint64]map[uint64]int{}, 0
+	for _, a := range answers {
+		if a.err == nil && a.FormerGroups > 0 {
+			byNode[a.Node], count = a.Examined, max(count, a.FormerGroups)
+		}
+	}
+	for g := uint64(1); g <= uint64(min(count, placement.GroupsMax)); g++ {
+		logs, quorum := 0, 1
+		for _, examined := range byNode {
+			if n, ok := examined[g]; ok {
+				logs, quorum = logs+1, max(quorum, n)
+			}
+		}
+		if logs < quorum {
+			ids = append(ids, g)
+		}
+	}
+	return ids
 }
 
 // answer is the result of an offer to one address.
@@ -137,6 +165,16 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 	}
 	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
 	p.advance(answers, d, time.Now(), s.o.RepickAfter)
+	if p.State == api.RejoinDone && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
+		if ids := unexamined(answers); len(ids) > 0 {
+			if d.surveys++; d.surveys < lastSurveys {
+				return
+			}
+			p.Reason = fmt.Sprintf("the groups %.200s may have unreplicated messages that were not exported: "+
+				"too few of their nodes have rejoined with the log; run understudy link lost-tail on any other", fmt.Sprint(ids))
+			s.log.Warn("the former primary's log was not examined completely", "groups", ids)
+		}
+	}
 	if after, _ := json.Marshal(p); !bytes.Equal(before, after) {
 		if !s.save(ctx, &p, revision) {
 			return
@@ -167,7 +205,7 @@ func union(a, b []string) []string {
 // advance updates the progress from a survey.
 func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAfter time.Duration) {
 	if p.Plan != nil && d.standby != p.Plan.Standby {
-		*d = driver{p.Plan.Standby, now}
+		*d = driver{standby: p.Plan.Standby, alive: now}
 	}
 	var best *answer
 	complete, blocked, silent := false, "", ""
@@ -184,7 +222,7 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 			p.Final, complete = p.Final || a.Voters > 1, complete || a.Complete
 		case a.Cluster == p.Former:
 			p.Links = union(p.Links, a.Links)
-			if a.Willing && (a.Fenced || p.Plan != nil) && (best == nil || a.Applied > best.Applied) {
+			if a.Willing && !slices.Contains(a.Proxies, a.Node) && (a.Fenced || p.Plan != nil) && (best == nil || a.Applied > best.Applied) {
 				best = a
 			}
 		}
@@ -192,9 +230,11 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 	switch {
 	case best == nil || p.Final || complete:
 	case p.Plan == nil:
-		p.Plan = &plan{Standby: uuid.NewString(), First: best.Node, Members: best.Members}
+		p.Plan = &plan{Standby: uuid.NewString(), First: best.Node, Members: best.Members, Proxies: best.Proxies, Balance: best.Balance}
 	case now.Sub(d.alive) > repickAfter<<min(p.Plan.Attempt, 10) && best.Node != p.Plan.First:
-		p.Plan, p.Started = &plan{Standby: uuid.NewString(), First: best.Node, Members: p.Plan.Members, Attempt: p.Plan.Attempt + 1}, false
+		next := *p.Plan
+		next.Standby, next.First, next.Attempt = uuid.NewString(), best.Node, next.Attempt+1
+		p.Plan, p.Started = &next, false
 	}
 	p.State, p.Reason = p.summary(complete, blocked, silent)
 }

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -18,10 +21,12 @@ const route = "/link/v1/rejoin"
 
 // plan describes the standby cluster that a former primary becomes.
 type plan struct {
-	Standby string            `json:"standby"` // its new cluster id
-	First   uint64            `json:"first"`   // the node that rewinds; the others join it
-	Members map[uint64]string `json:"members"` // peer addresses by node id
-	Attempt int               `json:"attempt"` // counts replaced plans
+	Standby string            `json:"standby"`           // its new cluster id
+	First   uint64            `json:"first"`             // the node that rewinds; the others join it
+	Members map[uint64]string `json:"members"`           // peer addresses by node id
+	Proxies []uint64          `json:"proxies,omitempty"` // among the members
+	Balance bool              `json:"balance,omitempty"` // replicas are placed automatically
+	Attempt int               `json:"attempt"`           // counts replaced plans
 }
 
 // offer is the promoted cluster's request to a node of its former primary. The zero offer only asks
@@ -44,14 +49,20 @@ type reply struct {
 	Willing bool   `json:"willing,omitempty"`
 	Blocked string `json:"blocked,omitempty"`
 	Fenced  bool   `json:"fenced,omitempty"`
-	Applied uint64 `json:"applied,omitempty"` // the sum over all groups
+	Applied uint64 `json:"applied,omitempty"` // the sum over the node's replicas
 	// Members and Links are the peer and link addresses of the node's cluster.
 	Members map[uint64]string `json:"members,omitempty"`
 	Links   []string          `json:"links,omitempty"`
+	Proxies []uint64          `json:"proxies,omitempty"` // among the members
+	Balance bool              `json:"balance,omitempty"`
 	// Voters are the voters of every group, if the node is ready. Complete means that no member of
 	// the plan remains to be added.
 	Voters   int  `json:"voters,omitempty"`
 	Complete bool `json:"complete,omitempty"`
+	// A node that has rejoined reports the former primary's number of data groups, and the groups of
+	// which it has exported the unreplicated messages as a voter, each with the size of its quorum.
+	FormerGroups int            `json:"former_groups,omitempty"`
+	Examined     map[uint64]int `json:"examined,omitempty"`
 }
 
 // recordFile is the node's record of the last plan that it has accepted.
@@ -66,6 +77,20 @@ type record struct {
 	Left string `json:"left"`
 	// Configured means that Sources came from --link-source, whose later changes then count.
 	Configured bool `json:"configured,omitempty"`
+	// FormerGroups is the former primary's number of data groups, and Quorums has the size of the
+	// quorum of each group in which this node was a voter.
+	FormerGroups int            `json:"former_groups,omitempty"`
+	Quorums      map[uint64]int `json:"quorums,omitempty"`
+}
+
+// examined returns the Quorums of the groups whose unreplicated messages the node has exported.
+func (r *record) examined(dir *datadir.Dir) map[uint64]int {
+	var ids []uint64
+	text, _ := dir.ReadFile(filepath.Join(formerDir, r.Former, exportedFile)) // the export may have failed
+	_ = json.Unmarshal(text, &ids)
+	quorums := maps.Clone(r.Quorums)
+	maps.DeleteFunc(quorums, func(g uint64, _ int) bool { return !slices.Contains(ids, g) })
+	return quorums
 }
 
 // readRecord returns the record, or nil if there is none.

@@ -3,6 +3,7 @@ package rejoin
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +27,8 @@ const (
 	formerDir = datadir.FormerDir
 	// formerKept is how long such a directory stays after its export.
 	formerKept = 7 * 24 * time.Hour
-	// exportedFile marks a directory in formerDir whose unreplicated messages are exported.
+	// exportedFile marks a directory in formerDir whose unreplicated messages are exported. It
+	// lists the groups that were examined.
 	exportedFile = "exported"
 	// nextDir receives the result of a rewind.
 	nextDir = "rejoin-next"
@@ -40,8 +42,9 @@ var clusterFiles = []string{
 	standby.SeedFile, standby.SeedDir, standby.SeedsDir, standby.PromotionFile,
 }
 
-// Export writes the publishes that a former primary's log has after the cuts.
-type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) error
+// Export writes the publishes that a former primary's log has after the cuts. It returns the groups
+// whose log the node has from the cut on.
+type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) (examined []uint64, err error)
 
 // preparation is the work between a node's two lives.
 type preparation struct {
@@ -108,7 +111,7 @@ func (p *preparation) run(ctx context.Context) error {
 	if err := p.dir.FS().RemoveAll(p.dir.Path(nextDir)); err != nil {
 		return err
 	}
-	return p.dir.Claim(datadir.Identity{NodeID: p.Node, Groups: p.Groups, ClusterID: p.Plan.Standby, Joined: !first})
+	return p.dir.Claim(datadir.Identity{NodeID: p.Node, Groups: p.Groups, ClusterID: p.Plan.Standby, Joined: !first, Balance: first && p.Plan.Balance})
 }
 
 // exportTail writes the unreplicated messages to a file, if there are any.
@@ -123,7 +126,8 @@ func (p *preparation) exportTail(former *datadir.Dir) error {
 		return err
 	}
 	buffered := bufio.NewWriter(f)
-	err = errors.Join(p.export(former, p.Cuts, buffered), buffered.Flush(), f.Sync(), f.Close())
+	examined, err := p.export(former, p.Cuts, buffered)
+	err = errors.Join(err, buffered.Flush(), f.Sync(), f.Close())
 	info, statErr := fs.Stat(part)
 	switch err = errors.Join(err, statErr); {
 	case err != nil || info.Size() == 0:
@@ -135,7 +139,8 @@ func (p *preparation) exportTail(former *datadir.Dir) error {
 	if err != nil {
 		return err
 	}
-	return former.Replace(exportedFile, nil)
+	list, _ := json.Marshal(examined) // it holds only numbers
+	return former.Replace(exportedFile, list)
 }
 
 // seed gives the first node its initial snapshot by a rewind, or else the record that makes the

@@ -29,11 +29,12 @@ const (
 
 // Options connect a Service to its node.
 type Options struct {
-	Config config.Config
-	Dir    *datadir.Dir
-	Groups *groups.Set
-	Keys   *pairing.Keyring
-	Logger *slog.Logger
+	Config  config.Config
+	Dir     *datadir.Dir
+	Groups  *groups.Set
+	Members Members
+	Keys    *pairing.Keyring
+	Logger  *slog.Logger
 	// LinkAddress is the address on which the link port listens, "" if it is closed.
 	LinkAddress string
 	// Automatic reports whether automatic failover is enabled.
@@ -49,7 +50,8 @@ type Service struct {
 	o        Options
 	groups   *groups.Set
 	log      *slog.Logger
-	joined   *record // the plan by which this node came to its cluster, or nil
+	joined   *record              // the plan by which this node came to its cluster, or nil
+	added    map[uint64]time.Time // when addMembers added each node
 	caller   *link.Caller
 	pinned   *link.Caller // for the paired site
 	accepted chan struct{}
@@ -59,7 +61,7 @@ type Service struct {
 // New returns a Service. Errors: the link's certificates or the node's record cannot be read.
 func New(o Options) (*Service, error) {
 	o.RepickAfter = cmp.Or(o.RepickAfter, repickTimeout)
-	s := &Service{o: o, groups: o.Groups, log: o.Logger, accepted: make(chan struct{})}
+	s := &Service{o: o, groups: o.Groups, log: o.Logger, accepted: make(chan struct{}), added: map[uint64]time.Time{}}
 	r, err := readRecord(o.Dir)
 	if err != nil {
 		return nil, err

@@ -74,7 +74,7 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, rec
 	if err := x.flush(ctx); err != nil {
 		return r, err
 	}
-	if err := x.grow(ctx, set.Added()); err != nil {
+	if err := x.grow(ctx, uint64(set.Count())); err != nil {
 		return r, err
 	}
 	r = Restored{Cluster: own, Former: record.Seed.Cluster}

@@ -198,6 +198,9 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	if want := r.o.Dir.Identity().Groups + 1; len(ids) != want {
 		return nil, fmt.Errorf("%w: the new primary has %d groups, and this node %d", ErrNoRewind, len(ids), want)
 	}
+	if absent, _ := store.Absent(r.fs, r.o.Dir.Path(datadir.StoreDir), ids); len(absent) > 0 { // damage is reported below
+		return nil, fmt.Errorf("%w: it has no replica of the groups %v", ErrNoRewind, absent)
+	}
 	states, damage := map[string]map[uint64]uint64{}, []error(nil)
 	for _, dir := range r.o.Dir.Stores() {
 		at, err := store.Checkpointed(r.fs, dir, ids)

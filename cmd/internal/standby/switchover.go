@@ -174,11 +174,9 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	for _, c := range f.Cuts {
 		cuts[c.Group] = c.Position
 	}
-	if h.s.groups.Added() > 0 {
-		for _, g := range h.s.groups.AwaitListed()[1:] {
-			if _, known := cuts[g]; !known { // it was added after the standby's last entry
-				cuts[g] = entry.Origin()
-			}
+	for _, g := range h.s.groups.AwaitListed() {
+		if _, known := cuts[g]; !known && h.s.groups.WasAdded(g) { // after the standby's last entry
+			cuts[g] = entry.Origin()
 		}
 	}
 	if err := h.verify(ctx, f, cuts); err != nil {
