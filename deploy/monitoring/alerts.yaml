@@ -32,6 +32,27 @@ groups:
           summary: "A node of cluster {{ $labels.cluster_id }} has no quorum or no leader"
           remedy: "Start the unreachable nodes or repair the network: {{ $labels.nodes }}"
 
+      - alert: UnderstudyGroupUnavailable
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="group-without-quorum"})
+        for: 10s
+        annotations:
+          summary: "Some vhosts of cluster {{ $labels.cluster_id }} are unavailable"
+          remedy: "Start the unreachable nodes or repair the network: {{ $labels.nodes }}"
+
+      - alert: UnderstudyPlacement
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"too-few-replicas|rule-unmet|move-stuck|drain-blocked"})
+        for: 1m
+        annotations:
+          summary: "Replicas of cluster {{ $labels.cluster_id }} are not where they should be"
+          remedy: "Run understudy problems and understudy groups plan."
+
+      - alert: UnderstudyRecentWritesLost
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem="recent-writes-lost"})
+        for: 10s
+        annotations:
+          summary: "A group with sync: memory in cluster {{ $labels.cluster_id }} may have lost confirmed messages"
+          remedy: "Publish the messages from just before the failure again, and check the standby."
+
       - alert: UnderstudyNodeUnreachable
         expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"node-silent|partition"})
         for: 30s
@@ -159,6 +180,7 @@ groups:
             problem!~"no-leader|node-silent|partition|not-ready|node-excluded|group-stalled|group-stopped|memory|disk",
             problem!~"read-only|clock-skew|cluster-time|primary-unreachable|standby-absent|link-refused|link-halted",
             problem!~"hold-running-out|standby-lagging|standby-unhealthy|primary-unhealthy|confirms-blocked|confirms-degraded",
+            problem!~"group-without-quorum|too-few-replicas|rule-unmet|move-stuck|drain-blocked|recent-writes-lost",
             problem!~"exposed|split-brain|fenced|lost-tail|bridge-down|bridge-waiting|bridge-set-aside|backup-stale"})
         for: 1m
         annotations:

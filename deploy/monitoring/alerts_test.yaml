@@ -88,6 +88,12 @@ tests:
       - {series: 'understudy_problem{problem="bridge-waiting"}', values: 1x20}
       - {series: 'understudy_problem{problem="bridge-set-aside"}', values: 1x20}
       - {series: 'understudy_problem{problem="backup-stale"}', values: 1x20}
+      - {series: 'understudy_problem{problem="group-without-quorum"}', values: 1x20}
+      - {series: 'understudy_problem{problem="too-few-replicas"}', values: 1x20}
+      - {series: 'understudy_problem{problem="rule-unmet"}', values: 1x20}
+      - {series: 'understudy_problem{problem="move-stuck"}', values: 1x20}
+      - {series: 'understudy_problem{problem="drain-blocked"}', values: 1x20}
+      - {series: 'understudy_problem{problem="recent-writes-lost"}', values: 1x20}
       - {series: 'understudy_problem{problem="certificate-expires"}', values: 1x20}
       - {series: 'understudy_problem{problem="of-a-later-release"}', values: 1x20}
     promql_expr_test:
@@ -125,5 +131,11 @@ tests:
           - {labels: '{alertname="UnderstudyBridgeStuck", problem="bridge-waiting"}', value: 1}
           - {labels: '{alertname="UnderstudyBridgeStuck", problem="bridge-set-aside"}', value: 1}
           - {labels: '{alertname="UnderstudyBackupStale", problem="backup-stale"}', value: 1}
+          - {labels: '{alertname="UnderstudyGroupUnavailable", problem="group-without-quorum"}', value: 1}
+          - {labels: '{alertname="UnderstudyPlacement", problem="too-few-replicas"}', value: 1}
+          - {labels: '{alertname="UnderstudyPlacement", problem="rule-unmet"}', value: 1}
+          - {labels: '{alertname="UnderstudyPlacement", problem="move-stuck"}', value: 1}
+          - {labels: '{alertname="UnderstudyPlacement", problem="drain-blocked"}', value: 1}
+          - {labels: '{alertname="UnderstudyRecentWritesLost", problem="recent-writes-lost"}', value: 1}
           - {labels: '{alertname="UnderstudyProblem", problem="certificate-expires"}', value: 1}
           - {labels: '{alertname="UnderstudyProblem", problem="of-a-later-release"}', value: 1}

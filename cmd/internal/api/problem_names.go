@@ -4,4 +4,11 @@ package api
 const (
 	ProblemPanic        = "panic"
 	ProblemGroupStalled = "group-stalled"
+
+	ProblemGroupQuorum  = "group-without-quorum"
+	ProblemFewReplicas  = "too-few-replicas"
+	ProblemRuleUnmet    = "rule-unmet"
+	ProblemMoveStuck    = "move-stuck"
+	ProblemDrainBlocked = "drain-blocked"
+	ProblemWritesLost   = "recent-writes-lost"
 )

@@ -44,12 +44,15 @@ const (
 	RoleFenced  = "fenced"
 )
 
-// Quorum counts the voters that the answering node reaches, itself included.
+// Quorum counts the system group's voters that the answering node reaches, itself included.
 type Quorum struct {
 	Voters    int `json:"voters"`
 	Reachable int `json:"reachable"`
-	// Tolerates is how many more voters may fail; negative if the quorum is lost or not known.
+	// Tolerates is how many more nodes may fail before some group loses its quorum; negative if a
+	// quorum is lost or not known. A running group with one replica by its rule does not count.
 	Tolerates int `json:"tolerates"`
+	// Weakest is a data group that tolerates fewer failures than the system group, or 0.
+	Weakest uint64 `json:"weakest_group,omitempty"`
 }
 
 // NodeStatus is a member as the answering node sees it.
@@ -60,6 +63,10 @@ type NodeStatus struct {
 	// ContactAge is the time since its last answer: 0 for the answering node, null if there was none.
 	ContactAge *float64 `json:"contact_age_seconds"`
 	Reason     string   `json:"reason,omitempty"` // why it is not ready or excluded
+
+	Zone     string `json:"zone,omitempty"`
+	Proxy    bool   `json:"proxy,omitempty"`
+	Draining bool   `json:"draining,omitempty"`
 }
 
 // Answers reports whether the node is known to be a running member, ready or not.

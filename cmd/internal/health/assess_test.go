@@ -160,10 +160,12 @@ func outdated(id uint64) func(*Facts) {
 	return func(f *Facts) { f.Members[id-1].Fault = &Exclusion{"node has an older copy", "Start it on its own"} }
 }
 
-var states = []struct {
+type state struct {
 	want, says string
 	changes    changes
-}{
+}
+
+var states = append(placementStates, []state{
 	{"node-silent", "members remove 2", changes{dead(2)}},
 	{"no-leader!", "No quorum: 1 of 3 nodes reachable understudy@1 cannot reach understudy@2 and understudy@3", changes{dead(2, 3), leaderless, shovelDown}},
 	{"node-silent", "", changes{dead(2), func(f *Facts) { f.Accepted = []string{api.ProblemNodeSilent} }}},
@@ -258,7 +260,7 @@ var states = []struct {
 	{"primary-unhealthy", "its node-silent", changes{asStandby, alert(api.ProblemNoLeader, api.ProblemNodeSilent)}},
 	{"confirms-blocked!", "On the primary: Its remedy.", changes{asStandby, behind, alert(api.ProblemConfirmsBlocked)}},
 	{"confirms-degraded", "The primary reports", changes{asStandby, behind, alert(api.ProblemConfirmsDegraded)}},
-}
+}...)
 
 func TestEachProblemIsSeen(t *testing.T) {
 	seen := map[string]bool{api.ProblemVersions: true} // it takes a week: see below

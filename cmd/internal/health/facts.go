@@ -5,10 +5,12 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // Facts is everything that a node knows about itself, its cluster and replication.
@@ -20,7 +22,8 @@ type Facts struct {
 	Accepted []string
 
 	Cluster
-	Link Link
+	Placement Placement
+	Link      Link
 	// Rejoin is the state of the former primary's rejoin, and LostTails are the paths of the files
 	// that this node exported when it rejoined.
 	Rejoin    api.Rejoin
@@ -57,11 +60,15 @@ type Cluster struct {
 	Encrypted bool
 }
 
-// Member is a voter or learner. Silence, Failed and Report are unused for the node itself.
+// Member is a voter or learner of the system group. Silence, Failed and Report are unused for the node itself.
 type Member struct {
 	ID      uint64
 	Address string
 	Voter   bool
+
+	Zone            string
+	Proxy, Draining bool
+
 	// Silence is the time since its last answer, or since it was first asked.
 	Silence time.Duration
 	Failed  bool       // the latest question got no answer
@@ -72,11 +79,23 @@ type Member struct {
 // Exclusion describes a node that runs but cannot take part in its cluster.
 type Exclusion struct{ Cause, Remedy string }
 
-// Group is a Raft group on this node.
+// Group is a Raft group as this node sees it, with or without a replica.
 type Group struct {
 	ID, Leader uint64 // Leader is 0 for none
 	Error      string // why it has stopped
 	StalledAt  uint64 // the entry at which it is stalled; 0 if it is not
+
+	Voters []uint64 // empty if not known
+	Remote bool     // this node has no replica
+	Single bool     // its rule asks for one replica
+	replication.Durability
+}
+
+// Placement is what the planner works from.
+type Placement struct {
+	placement.Cluster
+	Running    []api.ReplicaMove // the moves in progress
+	RulesError string            // why the rules cannot be used
 }
 
 // Resource is memory or disk space.

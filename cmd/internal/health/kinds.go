@@ -43,6 +43,10 @@ var kinds = map[string]kind{
 		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemStandbyLagging,
 		api.ProblemBridge, api.ProblemBridgeWaits,
 	}},
+	api.ProblemGroupQuorum: {
+		delay: settle, ownView: true, relayed: true,
+		explains: []string{api.ProblemNotReady, api.ProblemStandbyLagging}, explainsOnNode: []string{api.ProblemNodeSilent},
+	},
 	api.ProblemNodeExcluded: {delay: settle, relayed: true, explainsOnNode: []string{
 		api.ProblemNodeSilent, api.ProblemPartition, api.ProblemNotReady, api.ProblemGroupStopped, api.ProblemStandbyLagging,
 	}},
@@ -58,6 +62,12 @@ var kinds = map[string]kind{
 	api.ProblemPeerAddress: {},
 	api.ProblemStreamLost:  {},
 	api.ProblemPanic:       {},
+
+	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
+	api.ProblemRuleUnmet:    {delay: settle, ownView: true, canWait: true, acceptable: true},
+	api.ProblemMoveStuck:    {ownView: true},
+	api.ProblemDrainBlocked: {delay: settle, ownView: true},
+	api.ProblemWritesLost:   {common: true, relayed: true, acceptable: true},
 
 	api.ProblemBridge:       {delay: 8 * time.Second},
 	api.ProblemBridgeWaits:  {delay: 5 * time.Second},

@@ -80,19 +80,21 @@ func aboutConfirms(id string) bool {
 	return id == api.ProblemConfirmsBlocked || id == api.ProblemConfirmsDegraded
 }
 
+func lacksQuorum(id string) bool { return id == api.ProblemNoLeader || id == api.ProblemGroupQuorum }
+
 // alert picks one report of the other cluster, or returns nil. A lost quorum counts only if no
 // node reports anything else, because a node that is cut off from its cluster reports that too.
 func (l *Link) alert() *wire.Alert {
 	if len(l.Alerts) == 0 {
 		return nil
 	}
-	return &l.Alerts[max(0, slices.IndexFunc(l.Alerts, func(t wire.Alert) bool { return t.ID != api.ProblemNoLeader }))]
+	return &l.Alerts[max(0, slices.IndexFunc(l.Alerts, func(t wire.Alert) bool { return !lacksQuorum(t.ID) }))]
 }
 
 // otherHasNoQuorum reports whether the other cluster cannot commit, which explains any lag.
 func (l *Link) otherHasNoQuorum() bool {
 	t := l.alert()
-	return t != nil && t.ID == api.ProblemNoLeader
+	return t != nil && lacksQuorum(t.ID)
 }
 
 func relayedAlert(f *Facts) []api.Problem {
@@ -106,7 +108,7 @@ func relayedAlert(f *Facts) []api.Problem {
 		if aboutConfirms(t.ID) {
 			p.ID = t.ID
 		}
-		if t.ID == api.ProblemNoLeader || t.ID == api.ProblemConfirmsBlocked {
+		if lacksQuorum(t.ID) || t.ID == api.ProblemConfirmsBlocked {
 			p.Severity = api.Critical
 		}
 	}

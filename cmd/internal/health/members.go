@@ -37,6 +37,7 @@ func (c *Cluster) Service() api.Status {
 		}
 	}
 	s.Quorum.Tolerates = running - majority(s.Quorum.Voters)
+	c.weaken(&s)
 	switch {
 	case !s.Ready && !c.excluded() && c.quorumLost():
 		s.Reason = fmt.Sprintf("no quorum: %d of %d nodes reachable", s.Quorum.Reachable, s.Quorum.Voters)
@@ -66,7 +67,7 @@ func (c *Cluster) role() string {
 func majority(voters int) int { return voters/2 + 1 }
 
 func (c *Cluster) status(m *Member) api.NodeStatus {
-	n := api.NodeStatus{ID: m.ID, Name: api.NodeName(m.ID), State: api.NodeRunning}
+	n := api.NodeStatus{ID: m.ID, Name: api.NodeName(m.ID), State: api.NodeRunning, Zone: m.Zone, Proxy: m.Proxy, Draining: m.Draining}
 	if m.ID == c.Self {
 		n.ContactAge, n.Reason = new(0.0), c.NotReady
 	} else if m.Report != nil {
@@ -161,7 +162,7 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 		}
 		found = append(found, api.Problem{
 			ID: api.ProblemNodeSilent, Severity: api.Warning, Node: api.NodeName(m.ID), What: api.NodeName(m.ID) + " is unreachable",
-			Why:    fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.", m.Address, m.Silence.Round(time.Second)),
+			Why:    fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.%s", m.Address, m.Silence.Round(time.Second), f.dispensable(m)),
 			Remedy: fmt.Sprintf("Start the node, or repair the network. If it is permanently lost: understudy members remove %d", m.ID),
 		})
 	}
@@ -207,8 +208,9 @@ func partitions(f *Facts) []api.Problem {
 
 func leaderlessGroups(f *Facts) []api.Problem {
 	var groups []uint64
+	down := f.down()
 	for _, g := range f.Groups {
-		if g.Leader == 0 && g.Error == "" {
+		if g.Leader == 0 && g.Error == "" && (f.quorumLost() || len(g.waitsFor(down)) == 0) {
 			groups = append(groups, g.ID)
 		}
 	}
@@ -239,11 +241,12 @@ func unreadyNodes(f *Facts) (found []api.Problem) {
 			Remedy: "Wait if the node is starting or catching up. Otherwise check its log, its disk and its network.",
 		})
 	}
-	if f.NotReady != "" { // also if it is no member
+	drained := slices.ContainsFunc(f.Members, func(m Member) bool { return m.ID == f.Self && f.drained(&m) })
+	if f.NotReady != "" && !drained { // also if it is no member
 		add(f.name(), f.NotReady)
 	}
 	for _, m := range f.in(api.NodeNotReady) {
-		if m.ID != f.Self {
+		if m.ID != f.Self && !f.drained(m) {
 			add(api.NodeName(m.ID), f.status(m).Reason)
 		}
 	}

@@ -79,30 +79,34 @@ func (b *balancer) relieve(from *node) {
 		if g == nil {
 			continue
 		}
-		waiting, isReserved := b.reserved[to]
-		if g.moving || from.busy() || to.busy() || isReserved && waiting.compare(gives) > 0 {
-			if limit = takes; !isReserved {
-				b.reserved[to] = gives
-			}
+		if g.moving || from.busy() || to.busy() || b.reserved[to].compare(gives) > 0 {
+			limit = takes
+			b.reserve(to, gives)
 			continue
 		}
 		b.start(g, Swap, from, to, fmt.Sprintf("node %d has %s and node %d has %d, and their shares are %.1f and %.1f",
 			from.ID, plural(from.replicas, "replica"), to.ID, to.replicas, b.share(from), b.share(to)))
 		b.sortTargets()
-		b.reserve(from)
+		b.reserveZone(from)
 		return
 	}
 }
 
-// reserve keeps less loaded origins from the targets while from is still more loaded than they are.
-func (b *balancer) reserve(from *node) {
+func (b *balancer) reserve(to *node, gives load) {
+	if b.reserved[to].compare(gives) <= 0 { // the zero load equals every other
+		b.reserved[to] = gives
+	}
+}
+
+// reserveZone reserves the nodes of from's zone to which it can give a replica in the next round.
+func (b *balancer) reserveZone(from *node) {
 	gives := giving(from.replicas, from)
 	for _, to := range b.targets {
 		if taking(to.replicas, to).compare(gives) >= 0 {
 			return
 		}
-		if waiting, ok := b.reserved[to]; (!ok || waiting.compare(gives) < 0) && to.zone == from.zone {
-			b.reserved[to] = gives
+		if to.zone == from.zone {
+			b.reserve(to, gives)
 		}
 	}
 }
