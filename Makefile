@@ -182,6 +182,7 @@ ifneq ($(filter $(or $(ONLY),health),health),)
 	$(GO) test ./interop/faults/health -count=1 -timeout 40m -v -args -long $(if $(STATE),-state='$(STATE)') $(if $(STRETCH),-stretch=$(STRETCH))
 endif
 ifneq ($(filter $(or $(ONLY),growth),growth),)
+	$(GO) test ./cmd/internal/placement -count=1 -timeout 40m -args -long $(if $(SEED),-seed=$(SEED))
 	$(GO) test -tags interop ./interop/faults/growth -count=1 -parallel 1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),encryption),encryption),)

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -61,6 +62,7 @@ type applier struct {
 	wake  chan struct{}
 
 	busy   atomic.Bool   // an item is being worked on
+	spent  atomic.Int64  // the time that it has been busy
 	steps  atomic.Uint64 // counts the entries and items done
 	logger *slog.Logger
 
@@ -110,7 +112,11 @@ func (a *applier) step() bool {
 		return false
 	}
 	a.busy.Store(true)
-	defer a.busy.Store(false)
+	began := time.Now()
+	defer func() {
+		a.spent.Add(int64(time.Since(began)))
+		a.busy.Store(false)
+	}()
 	r := &report{}
 	var responses []*pb.Message
 	applied := false

@@ -15,6 +15,9 @@ type progress struct {
 	match uint64
 }
 
+// ApplyTime returns how long the group's apply goroutine has been busy. Safe from any goroutine.
+func (g *Group) ApplyTime() time.Duration { return time.Duration(g.apply.spent.Load()) }
+
 // Status is the group as this node sees it. Safe from any goroutine.
 func (g *Group) Status() Status {
 	g.statusLock.Lock()

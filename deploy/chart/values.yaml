@@ -8,9 +8,23 @@ passwordSecret: ""
 # The number of initial members: 1, 3 or 5. Do not change it after the first install.
 nodes: 3
 
-# Additional nodes. They join as admin, with the password in passwordSecret, and become voters once
-# they have caught up.
+# Additional nodes. They join as admin, with the password in passwordSecret, and take their share of
+# the replicas.
 moreNodes: 0
+
+# Spreads the nodes over the hosts' zones, and gives each node its zone, so that a group's replicas are
+# in different ones.
+zones:
+  enabled: false
+  # The pod label with the zone. Kubernetes 1.35 and later copy topology.kubernetes.io/zone from the
+  # host. Before that, name the label that your admission controller sets.
+  podLabel: ""
+
+# Nodes that serve clients and hold no messages, behind the Service RELEASE-proxy. Their IDs start at 51.
+proxies:
+  count: 0
+  volumeSize: 5Gi # for users, vhosts and placement
+  resources: {} # empty uses the nodes' resources
 
 # How long a deleted pod keeps running while stopping it would lose the quorum. 0 never waits.
 stopWaitSeconds: 604800

@@ -549,6 +549,26 @@ func TestCallersWithoutAPasswordAskTheNodesOneAfterTheOther(t *testing.T) {
 	}
 }
 
+func TestOnlyGroupsWithAVoteOnTheNodeKeepItFromStopping(t *testing.T) {
+	for _, c := range []struct {
+		group api.Group
+		want  int
+	}{
+		{api.Group{Voters: []uint64{1, 2, 4}}, 503},
+		{api.Group{Voters: []uint64{1, 2, 3}}, 200},
+		{api.Group{Voters: []uint64{2, 4, 5}, Learners: []uint64{1}}, 200},
+		{api.Group{Voters: []uint64{4}}, 200},
+		{api.Group{Voters: []uint64{1}, Class: "durable"}, 503},
+		{api.Group{Voters: []uint64{1}, Class: "single"}, 200},
+	} {
+		f := voters(true, true, true, false, true)
+		f.groups = append(f.groups, c.group)
+		if w := f.call("GET", "/health/may-stop", ""); w.Code != c.want {
+			t.Errorf("%+v: %d %s, want %d", c.group, w.Code, w.Body, c.want)
+		}
+	}
+}
+
 func TestANodeThatAloneHoldsAGroupOfAClusterMayNotStop(t *testing.T) {
 	f := voters(true, true, true)
 	f.groups = append([]api.Group{{Group: 0, Leader: 1, Voters: []uint64{1}}}, f.groups...) // a promotion that was cut short

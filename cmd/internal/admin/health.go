@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 )
 
 // live passes whenever the process answers.
@@ -77,14 +78,18 @@ func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, local bool) {
 }
 
 // mayStop fails if a Raft group would lose its quorum without this node. Only ready voters count,
-// and a single node may always stop. Callers need no password, so they wait for each other: the
-// other nodes get one query at a time.
+// and a single node may always stop. So may the node of a group whose rule asks for one replica.
+// Callers need no password, so they wait for each other: the other nodes get one query at a time.
 func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	groups := h.o.Cluster.Groups()
 	if !slices.ContainsFunc(groups, func(g api.Group) bool { return len(g.Voters) > 1 }) {
 		passed(w, api.Health{Reason: "single node cluster"})
 		return
 	}
+	groups = slices.DeleteFunc(groups, func(g api.Group) bool {
+		self := func(id uint64) bool { return api.NodeName(id) == h.o.Cluster.Name() }
+		return !slices.ContainsFunc(g.Voters, self) || len(g.Voters) == 1 && g.Class == string(placement.Single)
+	})
 	select {
 	case h.asks <- struct{}{}:
 		defer func() { <-h.asks }()

@@ -93,7 +93,7 @@ func (c *Cluster) ownReport() *health.Report {
 	if at.IsZero() {
 		at = c.started
 	}
-	facts := c.clusterFacts()
+	facts := c.memberFacts()
 	r := facts.Report(time.Now(), v.Findings, time.Since(at))
 	r.Fenced = c.o.Link.ConfirmedFences()
 	return r

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/health"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -41,7 +42,7 @@ type Link interface {
 func (c *Cluster) facts() *health.Facts {
 	alarms, process := c.o.Gauges(), telemetry.ReadProcess(c.cfg.Data)
 	f := &health.Facts{
-		Cluster: c.clusterFacts(), Link: c.o.Link.Facts(), Clocks: c.clocks(), Port: c.peerPort(),
+		Cluster: c.clusterFacts(), Placement: c.placementFacts(), Link: c.o.Link.Facts(), Clocks: c.clocks(), Port: c.peerPort(),
 		Memory:       health.Resource{Alarm: alarms.Memory, Bytes: process.ResidentBytes, Limit: int64(alarms.MemoryLimitBytes)},
 		Disk:         health.Resource{Alarm: alarms.Disk, Bytes: process.DiskFreeBytes, Limit: int64(alarms.DiskLimitBytes)},
 		Certificates: c.Certificates(), Guest: c.hasGuest(), Accepted: c.acceptedWarnings(),
@@ -69,6 +70,20 @@ func (c *Cluster) facts() *health.Facts {
 }
 
 func (c *Cluster) clusterFacts() health.Cluster {
+	f := c.memberFacts()
+	for _, s := range c.groups.Statuses() {
+		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error, Voters: s.Voters, Remote: s.Remote, Durability: s.Durability}
+		g.Single = s.Group != groups.System && c.o.Mover.Class(s.Group) == placement.Single
+		if r, local := c.groups.Local(s.Group); local {
+			g.StalledAt, _ = r.Raft().Stalled()
+		}
+		f.Groups = append(f.Groups, g)
+	}
+	return f
+}
+
+// memberFacts is clusterFacts without the groups. Every other member asks for it each second.
+func (c *Cluster) memberFacts() health.Cluster {
 	system := c.groups.Status(groups.System)
 	f := health.Cluster{Self: c.cfg.NodeID, Version: c.o.Version, Standby: system.Standby, Encrypted: c.o.Encryption.Encrypts()}
 	if err := c.o.Ready(); err != nil {
@@ -82,15 +97,9 @@ func (c *Cluster) clusterFacts() health.Cluster {
 	}
 	for i, id := range slices.Concat(system.Voters, system.Learners) {
 		m := health.Member{ID: id, Address: system.Addresses[id], Voter: i < len(system.Voters), Fault: faults[id]}
+		m.Zone, m.Proxy, m.Draining = c.o.Mover.Member(id)
 		c.reports.fill(&m)
 		f.Members = append(f.Members, m)
-	}
-	for _, s := range c.groups.Statuses() {
-		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error}
-		if r, local := c.groups.Local(s.Group); local {
-			g.StalledAt, _ = r.Raft().Stalled()
-		}
-		f.Groups = append(f.Groups, g)
 	}
 	return f
 }

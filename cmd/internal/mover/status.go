@@ -108,6 +108,12 @@ func (s *Service) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 	return d, nil
 }
 
+// Member returns a node's record. It never waits.
+func (s *Service) Member(id uint64) (zone string, proxy, draining bool) {
+	m := s.read().Nodes[id]
+	return m.Zone, m.Proxy, m.Draining
+}
+
 // DescribeMembers fills in the fields of placement.
 func (s *Service) DescribeMembers(rows []api.Member) {
 	v, all := s.read(), s.set.Statuses()

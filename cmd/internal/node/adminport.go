@@ -24,7 +24,7 @@ func (n *Node) serveAdmin() error {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics), n.metrics.WatchEncryption(n.encryption.Last),
-		n.metrics.WatchLogins(n.identities.Status),
+		n.metrics.WatchLogins(n.identities.Status), n.metrics.WatchPlacement(n.management.PlacementMetrics),
 		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchDrills(n.drills.Passed), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}

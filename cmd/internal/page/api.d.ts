@@ -296,10 +296,15 @@ declare namespace api {
     running: boolean;
     state: string;
     alarms: string[];
+    zone: string;
+    weight: number;
+    draining: boolean;
+    replicas: number[];
   }
   interface NewMember {
     id: number;
     address: string;
+    role?: string;
   }
   interface Transfer {
     group: number;
@@ -318,6 +323,10 @@ declare namespace api {
     first_index: number;
     last_index: number;
     error?: string;
+    rule: string;
+    class: string;
+    replicas: number;
+    move?: ReplicaMove;
   }
   interface Fingerprint {
     group: number;
@@ -938,6 +947,51 @@ declare namespace api {
     address: string;
     version: number;
   }
+  interface Placement {
+    balance: boolean;
+    held?: string;
+    moves: ReplicaMove[];
+    plan: ReplicaMove[];
+    unmet: UnmetRule[];
+  }
+  interface ReplicaMove {
+    group: number;
+    kind: string;
+    from: number;
+    to: number;
+    reason: string;
+    since?: number;
+    step?: string;
+    waiting?: string;
+  }
+  interface UnmetRule {
+    rule: string;
+    groups: number[];
+    cause: string;
+    remedy: string;
+  }
+  interface NewMove {
+    group: number;
+    from: number;
+    to: number;
+  }
+  interface Balance {
+    on: boolean | null;
+  }
+  interface NewGroups {
+    rule: string;
+    total: number;
+  }
+  interface Drain {
+    node: number;
+    draining: boolean;
+    done: boolean;
+    voter: boolean;
+    leads: number[];
+    replicas: number[];
+    clients: number;
+    moves: ReplicaMove[];
+  }
   interface Policy {
     vhost: string;
     name: string;
@@ -1021,6 +1075,7 @@ declare namespace api {
     voters: number;
     reachable: number;
     tolerates: number;
+    weakest_group?: number;
   }
   interface NodeStatus {
     id: number;
@@ -1028,6 +1083,9 @@ declare namespace api {
     state: string;
     contact_age_seconds: number | null;
     reason?: string;
+    zone?: string;
+    proxy?: boolean;
+    draining?: boolean;
   }
   interface Replication {
     name: string;
@@ -1103,6 +1161,7 @@ declare namespace api {
     name: string;
     id: string;
     group: number;
+    class: string;
     metadata: VhostMetadata;
     cluster_state: Record<string, string>;
     tracing: boolean;

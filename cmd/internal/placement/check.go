@@ -79,24 +79,6 @@ func CheckRemove(c Cluster, id uint64) error {
 	return newState(c).checkGroups(id, (*group).checkWithout)
 }
 
-// CheckStop returns an error if a group that has a quorum would lose it while a node is stopped.
-func CheckStop(c Cluster, id uint64) error {
-	return newState(c).checkGroups(id, func(g *group, n *node) error {
-		rest := g.without(n)
-		switch up := count(rest, (*node).up); {
-		case !quorate(g.voters) || up > len(g.voters)/2:
-			return nil
-		case len(rest) == 0:
-			return fmt.Errorf("node %d is the only voter of %v, which would be unavailable: drain the node first", id, g)
-		case up == len(rest):
-			return fmt.Errorf("%v has only two voters and needs both for a quorum: add a node first", g)
-		default:
-			return fmt.Errorf("without node %d, only %d of %d voters of %v would be reachable, which is no quorum: %s",
-				id, up, len(g.voters), g, startFirst(rest))
-		}
-	})
-}
-
 // CheckDrain returns an error if the other nodes cannot take all of a node's replicas now. A drain
 // never leaves a group with fewer replicas than it has and its rule asks for.
 func CheckDrain(c Cluster, id uint64) error {

@@ -20,7 +20,7 @@ import (
 //	                   moving|recent GROUP KIND FROM TO
 //	plan, unmet        print Plan; Unmet and Underreplicated
 //	settle             prints Preview, and carries it out
-//	check              drain|remove|stop NODE, first RULE, or move GROUP KIND FROM TO, on each line
+//	check              drain|remove NODE, first RULE, or move GROUP KIND FROM TO, on each line
 //
 // A group's first voter leads it.
 func TestScripts(t *testing.T) {
@@ -158,7 +158,7 @@ func (s *script) check(words []string) any {
 	case "move":
 		err = CheckMove(s.Cluster, s.move(words))
 	default:
-		checks := map[string]func(Cluster, uint64) error{"drain": CheckDrain, "remove": CheckRemove, "stop": CheckStop}
+		checks := map[string]func(Cluster, uint64) error{"drain": CheckDrain, "remove": CheckRemove}
 		err = checks[words[0]](s.Cluster, s.number(words[1]))
 	}
 	if err == nil {

@@ -37,9 +37,9 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 		problem:     desc("problem", "Current problems, as listed by understudy problems. Absent if there is none.", "problem", "severity", "nodes"),
 		active:      desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
 		member:      desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
-		voters:      desc("quorum_voters", "Voters of the cluster."),
+		voters:      desc("quorum_voters", "Voters of the system group."),
 		reachable:   desc("quorum_reachable_voters", "Voters that this node reaches, itself included."),
-		tolerated:   desc("quorum_tolerated_failures", "Voters that may still fail; negative if the quorum is lost or not known."),
+		tolerated:   desc("quorum_tolerated_failures", "Nodes that may still fail before a group loses its quorum; negative if one is lost or not known."),
 		replication: desc("replication_state", "1 for the state of replication to each standby, or from the primary.", "remote", "state"),
 		lag:         desc("replication_lag_seconds", "Age of the oldest entry that the standby is missing. Absent if it is not known.", "remote"),
 	}, m.logger})

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/manual"
@@ -26,6 +27,9 @@ func allMetrics(t *testing.T) *Metrics {
 		t.Fatal(err)
 	}
 	if err := m.WatchEncryption(func() (x api.NodeEncryption) { return }); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchPlacement(func() Placement { return Placement{ApplyTime: map[uint64]time.Duration{0: 0}} }); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.WatchBackup(func() *float64 { return nil }); err != nil {

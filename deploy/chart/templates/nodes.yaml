@@ -19,22 +19,37 @@
 {{- /* Fewer than three nodes never have one to spare. --reuse-values may lack the value. */}}
 {{- $wait := ge $replicas 3 | ternary (dig "stopWaitSeconds" 604800 .Values.AsMap) 0 | include "understudy.text" }}
 {{- if not (regexMatch "^[0-9]+$" $wait) }}{{ fail "stopWaitSeconds: must be a whole number of seconds, such as 3600" }}{{ end }}
+{{- $zones := .Values.zones | default dict }}
+{{- if and $zones.enabled (not $zones.podLabel) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "zones.podLabel: Kubernetes before 1.35 does not label a pod with its zone; name the label that your admission controller sets" }}
+{{- end }}
+{{- $proxies := .Values.proxies | default dict }}
+{{- $proxyCount := $proxies.count | default 0 | include "understudy.text" }}
+{{- /* A node that replaces a removed one adds 100 to its ID, so all ordinals stay below 100. */}}
+{{- if not (regexMatch "^[1-4]?[0-9]$" $proxyCount) }}{{ fail "proxies.count: must be a whole number from 0 to 49" }}{{ end }}
+{{- $hasProxies := ne $proxyCount "0" }}
+{{- if and $hasProxies (gt $replicas 50) }}{{ fail "moreNodes: with proxies, whose IDs start at 51, there can be at most 50 nodes" }}{{ end }}
+{{- /* The proxies' pods also have the nodes' labels, so they share the DNS domain, certificate and network policy. */}}
+{{- range $proxy := $hasProxies | ternary (list false true) (list false) }}
+{{- with $ }}
+{{- $wait := $proxy | ternary "0" $wait }}
+{{- $labels := printf "app.kubernetes.io/name: understudy, app.kubernetes.io/instance: %s%s" $name ($proxy | ternary ", app.kubernetes.io/component: proxy" "") }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
-  labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+  name: {{ $name }}{{ if $proxy }}-proxy{{ end }}
+  labels: { {{- $labels -}} }
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ $replicas }}
+  replicas: {{ $proxy | ternary $proxyCount $replicas }}
   # Pods start in parallel, because no node is ready without a quorum. Ordinals are the node IDs.
   podManagementPolicy: Parallel
-  ordinals: {start: 1}
+  ordinals: {start: {{ $proxy | ternary 51 1 }}}
   selector:
-    matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+    matchLabels: { {{- $labels -}} }
   template:
     metadata:
-      labels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+      labels: { {{- $labels -}} }
     spec:
       # The wait of the preStop hook, and a minute for the drain (--drain-seconds).
       terminationGracePeriodSeconds: {{ add $wait 60 }}
@@ -47,6 +62,15 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+      {{- if $zones.enabled }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ $proxy | ternary "ScheduleAnyway" "DoNotSchedule" }}
+          labelSelector:
+            matchLabels: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}}
+            matchExpressions: [{key: app.kubernetes.io/component, operator: {{ $proxy | ternary "In" "NotIn" }}, values: [proxy]}]
+      {{- end }}
       containers:
         - name: understudy
           image: {{ required "image: name the release's image, such as REGISTRY/understudy:VERSION" .Values.image | quote }}
@@ -54,6 +78,9 @@ spec:
             - serve
             - --peer=$(POD).{{ $domain }}:7400
             - --metrics=:15692
+            {{- if $proxy }}
+            - --role=proxy
+            {{- end }}
             - --default-user=admin
             - --default-pass-file=/etc/understudy/password/password
             - --join=http{{ if .Values.tls.adminSecret }}s{{ end }}://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:15672
@@ -108,6 +135,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: UNDERSTUDY_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- if $zones.enabled }}
+            - name: UNDERSTUDY_ZONE
+              valueFrom: {fieldRef: {fieldPath: {{ $zones.podLabel | default "topology.kubernetes.io/zone" | printf "metadata.labels['%s']" | quote }}}}
+            {{- end }}
             {{- /* A standby starts with one node, which loads the initial snapshot. The others join it. */}}
             - name: UNDERSTUDY_CLUSTER
               value: "{{ range $i := until (empty $pair.standby | ternary (int .Values.nodes) 1) }}{{ if $i }},{{ end }}{{ add1 $i }}={{ $name }}-{{ add1 $i }}.{{ $domain }}:7400{{ end }}"
@@ -136,7 +167,7 @@ spec:
                 command: [/usr/bin/understudy, pre-stop, "--admin-url=http://127.0.0.1:15692", "--timeout={{ $wait }}s", "--service={{ $domain }}"]
           {{- end }}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-          resources: {{ toJson .Values.resources }}
+          resources: {{ and $proxy $proxies.resources | default .Values.resources | toJson }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/understudy}
             {{- range $volume, $secret := $secrets }}{{ if $secret }}
@@ -153,8 +184,10 @@ spec:
         {{- with .Values.volume.storageClass }}
         storageClassName: {{ quote . }}
         {{- end }}
-        resources: {requests: {storage: {{ include "understudy.text" .Values.volume.size | quote }}}}
+        resources: {requests: {storage: {{ $proxy | ternary ($proxies.volumeSize | default "5Gi") .Values.volume.size | include "understudy.text" | quote }}}}
 ---
+{{- end }}
+{{- end }}
 # Draining hosts evicts one node at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -194,3 +227,18 @@ spec:
     {{- if .Values.metricsOnClientService }}
     - {name: metrics, port: 15692}
     {{- end }}
+{{- if $hasProxies }}
+---
+# The Service for clients that are to use only the proxies.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-proxy
+spec:
+  selector: {app.kubernetes.io/name: understudy, app.kubernetes.io/instance: {{ $name }}, app.kubernetes.io/component: proxy}
+  ports:
+    - {name: amqp, port: 5672}
+    {{- if .Values.tls.clientSecret }}
+    - {name: amqps, port: 5671}
+    {{- end }}
+{{- end }}

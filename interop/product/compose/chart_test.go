@@ -54,6 +54,7 @@ var everything = map[string]any{
 	"nodes": 1, "moreNodes": 2, "settings": map[string]any{"log-level": "error"}, "volume": map[string]any{"size": "1Gi", "storageClass": "fast"},
 	"tls":    map[string]any{"clientSecret": "clients", "nodeSecret": "nodes"},
 	"backup": map[string]any{"to": "/backup", "tokenSecret": "token", "envSecret": "aws", "claim": "backups"},
+	"zones":  map[string]any{"enabled": true, "podLabel": "example.org/zone"}, "proxies": map[string]any{"count": 1},
 }
 
 // needed are the values without which there is no chart.
@@ -110,9 +111,29 @@ func TestTheChartEncryptsVolumesAndBackupsOnRequest(t *testing.T) {
 	}
 }
 
+func TestZonesAndProxiesThatCannotWorkAreRefused(t *testing.T) {
+	for want, values := range map[string]object{
+		"zones.podLabel: ": {"zones": object{"enabled": true}},
+		"proxies.count: ":  {"proxies": object{"count": 50}},
+		"whole number":     {"proxies": object{"count": -1}},
+		"moreNodes: ":      {"proxies": object{"count": 1}, "moreNodes": 48},
+	} {
+		if _, err := render(t, needed(values)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: got %v, want %s", values, err, want)
+		}
+	}
+	text, err := helm(t, needed(object{"zones": object{"enabled": true}}), "template", "mq", "--kube-version=1.35.0")
+	if err != nil || !strings.Contains(text, "metadata.labels['topology.kubernetes.io/zone']") || !strings.Contains(text, "DoNotSchedule") {
+		t.Errorf("with Kubernetes 1.35: %v\n%s", err, text)
+	}
+	if text, err := render(t, needed(object{"zones": nil, "proxies": nil})); err != nil || strings.Contains(text, "proxy") || strings.Contains(text, "zone") {
+		t.Errorf("with the values of an older chart: %v\n%s", err, text)
+	}
+}
+
 func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 	validator := programs.Python(t, "kubernetes-validate-1.37.0", "kubernetes-validate==1.37.0")
-	for besides, more := range map[string]map[string]any{"": nil, "Deployment\n": everything} {
+	for besides, more := range map[string]map[string]any{"": nil, "Service\nDeployment\nStatefulSet\n": everything} {
 		_, err := helm(t, needed(more), "lint", "--strict", oldestKubernetes)
 		must(t, err)
 		text, err := render(t, needed(more))
@@ -162,6 +183,7 @@ type container struct {
 // play is the container of a pod. Whatever it mounts is one folder.
 func (c *container) play(name, index, folder string) *service {
 	fields := map[string]string{"metadata.name": name, "metadata.labels['apps.kubernetes.io/pod-index']": index}
+	fields["metadata.labels['example.org/zone']"] = "zone-" + index
 	s := &service{Environment: map[string]string{}, hook: slices.Clone(c.Lifecycle.PreStop.Exec.Command)}
 	for _, e := range c.Env {
 		s.Environment[e.Name] = e.Value + fields[e.ValueFrom.FieldRef.FieldPath]
@@ -203,20 +225,23 @@ func TestAllPodsKilledAtOnceServeAgainInWhateverOrderTheyStart(t *testing.T) {
 	killAll(t, pods(t, map[string]any{"settings": map[string]any{"log-format": "json", "log-level": "warn"}}, secrets(t)))
 }
 
-func TestFurtherPodsVoteOverTLSAndTheBackupHasTheirCluster(t *testing.T) {
+func TestFurtherPodsAndAProxyJoinOverTLSAndTheBackupHasTheirCluster(t *testing.T) {
 	folder := secrets(t)
 	all := pods(t, everything, folder)
 	first := all["mq-1"]
 	first.start(t)
 	first.ready(t)
-	for _, name := range []string{"mq-2", "mq-3", "mq-backup-0"} {
+	for _, name := range []string{"mq-2", "mq-3", "mq-proxy-51", "mq-backup-0"} {
 		all[name].start(t)
 	}
 	must(t, harness.Await(harness.Patience, func(context.Context) error {
-		if said, err := first.ask(t, "members", "list"); err != nil || strings.Count(said, "voter") != 3 {
+		said, err := first.ask(t, "members", "list")
+		if err != nil || strings.Count(said, "voter") != 3 || strings.Count(said, "proxy") != 1 || strings.Count(said, "zone-") != 4 {
 			return fmt.Errorf("the members are %s (%v)", said, err)
 		}
-		_, err := first.ask(t, "backup", "verify", "--from", folder)
+		_, err = first.ask(t, "backup", "verify", "--from", folder)
 		return err
 	}))
+	_, err := all["mq-proxy-51"].ready(t).QueueDeclare("through-the-proxy", true, false, false, false, nil)
+	must(t, err)
 }

@@ -133,7 +133,7 @@ func TestARestrictedNamespaceAcceptsTheChartAndItsPods(t *testing.T) {
 	}
 
 	const pods = "/api/v1/namespaces/apps/pods?fieldValidation=Strict"
-	for workload, name := range map[string]string{"statefulsets/mq": "mq-1", "deployments/mq-backup": "mq-backup-1"} {
+	for workload, name := range map[string]string{"statefulsets/mq": "mq-1", "statefulsets/mq-proxy": "mq-proxy-51", "deployments/mq-backup": "mq-backup-1"} {
 		pod, spec := s.podOf(t, workload, name)
 		must(t, s.call(http.MethodPost, pods, pod, nil))
 		if got := fmt.Sprint(spec["imagePullSecrets"]); got != "[map[name:registry] map[name:mirror]]" {

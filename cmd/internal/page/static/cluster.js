@@ -1,7 +1,7 @@
 // The cluster's nodes, versions and Raft groups, and the details of replication.
 
 import { html } from "./vendor.js";
-import { count, counted, duration, listed, nodeName, time } from "./format.js";
+import { counted, duration, listed, nodeName, time } from "./format.js";
 import { send } from "./http.js";
 import { useLive } from "./live.js";
 import { useViewer } from "./viewer.js";
@@ -10,6 +10,7 @@ import { Table } from "./table.js";
 import { Action, Field, text } from "./actions.js";
 import { NodeState, Quorum, Replication, shortName, Verdict } from "./status.js";
 import { Failover, PromotionReport } from "./failover.js";
+import { groupList, Groups, Moves } from "./placement.js";
 
 /** @typedef {import("./status.js").Health} Health */
 
@@ -18,6 +19,8 @@ export function Cluster({ health }) {
   const { admin } = useViewer();
   /** @type {import("./live.js").Live<api.Link>} */
   const link = useLive("link");
+  /** @type {import("./live.js").Live<api.Group[]>} */
+  const { data: groups } = useLive("groups");
   if (link.error) return html`<h1 tabindex="-1">Cluster</h1><${LoadError} error=${link.error} subject="the cluster" />`;
   const role = link.data?.role;
   return html`
@@ -26,11 +29,12 @@ export function Cluster({ health }) {
     ${role === "standby" && html`<${Failover} />`}
     ${role === "promoted" && html`<${PromotionReport} />`}
     <${Members} health=${health} />
+    <${Moves} groups=${groups} />
     <${Section} title="Replication" id="replication">
       <${Replication} status=${health.status} />
       ${link.data && html`<${role === "standby" ? StandbyDetails : PrimaryDetails} link=${link.data} status=${health.status} />`}
     </${Section}>
-    <${Groups} />`;
+    <${Groups} groups=${groups} nodes=${health.status?.nodes} />`;
 }
 
 const Rename = () => html`
@@ -47,14 +51,15 @@ function Members({ health }) {
   const member = (/** @type {api.NodeStatus} */ n) => cluster?.members.find((m) => m.id === n.id);
   /** @type {import("./table.js").Column<api.NodeStatus>[]} */
   const columns = [
-    { title: "Node", cell: (n) => html`${nodeName(n.name)} ${n.id === cluster?.node && html`<span class="quiet">(this node)</span>`}<small>${member(n)?.address}</small>` },
-    { title: "State", cell: (n) => html`<${NodeState} node=${n} />` },
-    { title: "Raft role", minor: true, cell: (n) => member(n)?.role },
+    { title: "Node", cell: (n) => html`${nodeName(n.name)} ${n.id === cluster?.node && html`<span class="quiet">(this node)</span>`}<small>${member(n)?.address}</small>${n.zone && html`<small>zone ${n.zone}</small>`}` },
+    { title: "State", cell: (n) => html`${n.draining && html`<${Badge} tone="warn">draining</${Badge}> `}<${NodeState} node=${n} />` },
+    { title: "Role in group 0", minor: true, cell: (n) => member(n)?.role },
     { title: "Version", long: true, cell: (n) => {
       const reader = upgrade?.readers[cluster?.members.findIndex((m) => m.id === n.id) ?? -1]; // the members come first, in order
       return html`${reader?.version || "–"} ${upgrade && reader && reader.level < upgrade.next && html`<${Badge} tone="warn">outdated</${Badge}>`}`;
     } },
-    { title: "Leader of groups", minor: true, long: true, cell: (n) => member(n)?.leads.join(", ") || "none" },
+    { title: "Replica of groups", minor: true, long: true, cell: (n) => groupList(member(n)?.replicas) },
+    { title: "Leader of groups", minor: true, long: true, cell: (n) => groupList(member(n)?.leads) },
   ];
   return html`
     <${Section} title="Nodes" id="members">
@@ -73,24 +78,6 @@ function UpgradeStatus({ upgrade: u }) {
     <${Status} tone="warn" label="Upgrade not finalized">
       All nodes run the new version. The upgrade becomes final ${u.at ? `at ${time(u.at)}` : "a day after the last node"}, or now with <code>understudy upgrade finish</code>. Until then you can downgrade.
     </${Status}>`;
-}
-
-/** @type {import("./table.js").Column<api.Group>[]} */
-const groupColumns = [
-  { title: "Group", slim: true, cell: (g) => g.group },
-  { title: "Leader", cell: (g) => (g.error ? html`<${Badge} tone="bad">stopped</${Badge}><small>${g.error}</small>` : g.leader ? `Node ${g.leader}` : html`<${Badge} tone="bad">none</${Badge}>`) },
-  { title: "Voters", minor: true, cell: (g) => g.voters.join(", ") },
-  { title: "Applied index", number: true, cell: (g) => count(g.applied) },
-  { title: "Log entries", number: true, minor: true, cell: (g) => count(g.last_index - g.first_index + 1) },
-];
-
-function Groups() {
-  /** @type {import("./live.js").Live<api.Group[]>} */
-  const groups = useLive("groups");
-  return html`
-    <${Section} title="Raft groups" id="groups" aside=${html`<span class="quiet">Group 0 holds the users. Each vhost is in one of the others.</span>`}>
-      <${Table} caption="Raft groups" rows=${groups.data} id=${["group"]} columns=${groupColumns} />
-    </${Section}>`;
 }
 
 /** @param {number | null} seconds @param {string} never */

@@ -77,9 +77,10 @@ export function Verdict({ health: { status, verdict, stale }, children }) {
  * @param {{ health: Health }} p */
 export function Quorum({ health: { status, stale } }) {
   if (!status || stale) return html`<${Status} label="Quorum unknown" />`;
-  const { voters, reachable, tolerates } = status.quorum, text = `${reachable} of ${counted(voters, "voting node")} reachable.`;
+  const { voters, reachable, tolerates, weakest_group: weakest } = status.quorum;
+  const text = `${reachable} of ${counted(voters, "voting node")} reachable.${weakest ? ` Raft group ${weakest} has the least to spare.` : ""}`;
   if (tolerates > 0) return html`<${Status} tone="good" label=${`Tolerates ${counted(tolerates, "node failure")}`}>${text}</${Status}>`;
-  if (tolerates < 0) return html`<${Status} tone="bad" label="No quorum">${text}</${Status}>`;
+  if (tolerates < 0) return html`<${Status} tone="bad" label=${weakest && 2 * reachable > voters ? `No quorum in group ${weakest}` : "No quorum"}>${text}</${Status}>`;
   if (voters === 1) return html`<${Status} label="Single node">It tolerates no node failure.</${Status}>`;
   return html`<${Status} tone="warn" label="Tolerates no node failure">${text}</${Status}>`;
 }

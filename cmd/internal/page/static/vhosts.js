@@ -7,6 +7,7 @@ import { href } from "./router.js";
 import { Name } from "./components.js";
 import { List } from "./list.js";
 import { Action, Field, requireTypedName, Select, text } from "./actions.js";
+import { Durability } from "./placement.js";
 
 /** @type {import("./actions.js").Submit} */
 async function addVhost(form) {
@@ -26,6 +27,7 @@ const columns = [
   { title: "Vhost", cell: (v) => html`<a class="row" href=${href(["queues", v.name])}><${Name} of=${v.name} /></a>` },
   { title: "Description", long: true, minor: true, cell: (v) => html`<${Name} of=${v.description} none="" />` },
   { title: "Raft group", number: true, minor: true, cell: (v) => v.group },
+  { title: "Durability", minor: true, cell: (v) => html`<${Durability} of=${v.class} />` },
   { title: "Messages", number: true, cell: (v) => count(v.messages) },
   { title: "", cell: (v) => (v.protected_from_deletion ? html`<span class="quiet">protected</span>` : html`
     <${Action} title="Delete vhost" label="Delete" danger run=${deleteVhost(v.name)} notice="Vhost deleted.">
