@@ -112,11 +112,11 @@ type Effects struct {
 	// Node limits what is gathered to sessions attached at that node; 0 gathers all (tests).
 	Node uint64
 	// Voters, if not nil, adds the effects of every node that is not among them: those may have no
-	// replica. Foreign is set when there may be such an effect in List.
-	Voters  []uint64
-	Foreign bool
-	List    []Effect
+	// replica. Feeds separates them.
+	Voters []uint64
+	List   []Effect
 	// Linked says that an EffectLink is among them: they are rare, and nobody should have to look for them.
+	// It is also set with a new Summary, and when the store has replaced the machine.
 	Linked bool
 	// Unread says that there are dead letters whose records are to be read: Machine.Unread.
 	Unread bool
@@ -130,6 +130,12 @@ type Effects struct {
 	Events  []Event
 	Taps    []Tap
 	Rebound bool
+
+	// Grown has the streams with new messages that this node reads without having a replica.
+	Grown []StreamEnd
+
+	foreign  bool // the last entry may have added something for another node
+	outdated bool // the last entry may have changed the Summary
 }
 
 // Code classes a refusal. Each protocol has one table from Code to its own reply code or condition.

@@ -1,182 +1,257 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// fedBodyBytesMax limits the bodies that are sent with one entry's effects. The node fetches the rest.
-const fedBodyBytesMax = 8 << 20
+// A node without a replica is fed: a replica collects that node's effects too, and sends them.
 
 // collects reports whether the effects for a node are wanted.
 func (fx *Effects) collects(node uint64) bool {
 	if fx.Node == node || fx.Node == 0 {
 		return true
 	}
-	if fx.Voters == nil || node == 0 || slices.Contains(fx.Voters, node) {
+	if !fx.feeds(node) {
 		return false
 	}
-	fx.Foreign = true
+	fx.foreign = true
 	return true
 }
 
-// IsFor reports whether an effect concerns the given node. Some concern every node.
-func (e *Effect) IsFor(node uint64) bool {
-	return e.Node == node || e.Kind == EffectNode || e.Kind == EffectLink
+// feeds reports whether a node may have no replica.
+func (fx *Effects) feeds(node uint64) bool {
+	return fx.Voters != nil && node != 0 && !slices.Contains(fx.Voters, node)
 }
 
-// Where an encoded effect's record is.
-const (
-	recordNone   uint8 = iota
-	recordInline       // no replica could read it later
-	recordNext         // the next of the bodies
-	recordSame         // the same body as the last effect that has one
-)
+// StreamEnd says that a stream (Kept.Stream) has messages up to the offset before Next.
+type StreamEnd struct{ Stream, Next uint64 }
 
-// EncodeEffects encodes a node's effects, for a node that has no replica. With withBodies it also
-// returns the records that are at hand; DecodeEffects works without them.
-func EncodeEffects(list []Effect, node uint64, withBodies bool) (effects, bodies []byte) {
-	c, last := rowCoder{encoding: true}, message.Loc(0)
-	for i := range list {
-		e := &list[i]
-		if e.Node != node {
+// Feeds separates the effects of other nodes from a replica's own, entry by entry. Call Begin before
+// each Machine.Apply and Separate after it. One Feeds belongs to one Machine.
+//
+// A node gets the group's Summary with its first attachment under a registration, and with each
+// entry that may have changed it. So it has the summary before any effect that depends on it.
+type Feeds struct {
+	// Self is the replica's node. If Effects.Node differs, the replica is muted: its node is fed too.
+	Self uint64
+
+	from    struct{ list, steps, events, taps int } // where the last entry begins in the Effects
+	summary []byte                                  // encoded; nil if it is outdated
+	bounded bool                                    // by the summary, a vhost's confirms depend on the lag
+	briefed map[uint64]uint64                       // by node: the incarnation that has had the summary
+
+	// The rest describes the last entry.
+	index  uint64
+	others Effects
+	grown  []grownFor
+	nodes  []uint64 // that get anything
+	briefs []uint64 // that get the summary
+}
+
+type grownFor struct {
+	node uint64
+	StreamEnd
+}
+
+// Begin notes where the next entry's effects begin.
+func (f *Feeds) Begin(fx *Effects) {
+	f.from.list, f.from.steps, f.from.events, f.from.taps = len(fx.List), len(fx.Steps), len(fx.Events), len(fx.Taps)
+}
+
+// Nodes returns the other nodes that get anything of the last entry.
+func (f *Feeds) Nodes() []uint64 { return f.nodes }
+
+// Separate removes everything from fx that entry index has added for other nodes.
+func (f *Feeds) Separate(m *Machine, index uint64, fx *Effects) {
+	f.forget()
+	outdated, foreign := fx.outdated, fx.foreign
+	if fx.outdated, fx.foreign = false, false; outdated {
+		f.summary = nil
+	}
+	if fx.Voters == nil {
+		return
+	}
+	f.index = index
+	if foreign || outdated { // a muted replica also drops its EffectLink
+		f.move(m, fx)
+	}
+	if m.link.Role == RoleStandby { // the registrations are those of the primary's nodes
+		return
+	}
+	if outdated || m.link.Confirms != entry.GateOff || len(m.kept) > 0 {
+		f.inform(m, fx, outdated)
+	}
+	if len(f.briefs) > 0 {
+		f.summarize(m)
+	}
+}
+
+// forget releases the last entry's effects, which point into that entry.
+func (f *Feeds) forget() {
+	if o := &f.others; len(f.nodes)+len(o.List) > 0 {
+		clear(o.List)
+		*o = Effects{List: o.List[:0]}
+		f.grown, f.nodes, f.briefs = f.grown[:0], f.nodes[:0], f.briefs[:0]
+	}
+}
+
+func include(nodes *[]uint64, node uint64) {
+	if !slices.Contains(*nodes, node) {
+		*nodes = append(*nodes, node)
+	}
+}
+
+func (f *Feeds) move(m *Machine, fx *Effects) {
+	// route reports whether something for a node stays in fx, and whether it goes to that node.
+	route := func(node uint64) (stays, goes bool) {
+		if node == fx.Node || node == 0 {
+			return true, false
+		}
+		if node != f.Self {
+			include(&f.nodes, node)
+		}
+		return false, node != f.Self
+	}
+	divide(&fx.List, f.from.list, &f.others.List, func(e *Effect) (stays, goes bool) {
+		switch {
+		case e.Session == 0 && e.Command != entry.KindAttach: // for every node
+			return fx.Node == f.Self, e.Kind == EffectLink
+		case e.Kind == EffectAttached:
+			f.brief(m.node(e.Node), fx)
+		}
+		return route(e.Node)
+	})
+	divide(&fx.Steps, f.from.steps, &f.others.Steps, func(x **Step) (bool, bool) { return route((*x).Node) })
+	divide(&fx.Events, f.from.events, &f.others.Events, func(x *Event) (bool, bool) { return route(x.Node) })
+	divide(&fx.Taps, f.from.taps, &f.others.Taps, func(x *Tap) (bool, bool) { return route(x.Node) })
+}
+
+// divide keeps the elements of a list from a position on that stay, and appends those that go to
+// another list.
+func divide[T any](list *[]T, from int, others *[]T, route func(*T) (stays, goes bool)) {
+	all, n := *list, from
+	for i := from; i < len(all); i++ {
+		stays, goes := route(&all[i])
+		if goes {
+			*others = append(*others, all[i])
+		}
+		if stays {
+			all[n] = all[i]
+			n++
+		}
+	}
+	clear(all[n:])
+	*list = all[:n]
+}
+
+// brief gives a node the summary, unless it has had one under its registration.
+func (f *Feeds) brief(n *node, fx *Effects) {
+	if n == nil || n.Node == f.Self || !fx.feeds(n.Node) || f.briefed[n.Node] == n.Incarnation {
+		return
+	}
+	if f.briefed == nil {
+		f.briefed = map[uint64]uint64{}
+	}
+	f.briefed[n.Node] = n.Incarnation
+	include(&f.briefs, n.Node)
+}
+
+// inform adds what a fed node needs besides effects: a changed summary, the new ends of the streams
+// that it reads, and in mode bounded the index of every entry, by which it measures the lag.
+func (f *Feeds) inform(m *Machine, fx *Effects, outdated bool) {
+	fed := false
+	for _, n := range m.nodes {
+		if !n.Up || n.Node == f.Self || !fx.feeds(n.Node) {
 			continue
 		}
-		record := recordNone
-		switch stored := e.Kind == EffectDelivered || e.Kind == EffectGot; {
-		case e.Record == nil:
-		case !stored:
-			record = recordInline
-		case e.Loc == last:
-			record = recordSame
-		case withBodies && len(bodies)+len(e.Record) <= fedBodyBytesMax:
-			record, last, bodies = recordNext, e.Loc, append(bodies, e.Record...)
+		fed = true
+		if f.summarize(m); outdated {
+			include(&f.briefs, n.Node)
 		}
-		c.effect(e, &record)
+		if outdated || f.bounded {
+			include(&f.nodes, n.Node)
+		}
 	}
-	return c.buf, bodies
+	if fed {
+		f.noteGrown(m, fx)
+	}
 }
 
-// DecodeEffects appends the effects of EncodeEffects to list. Their records point into bodies.
-func DecodeEffects(list []Effect, effects, bodies []byte) ([]Effect, error) {
-	c := rowCoder{buf: effects}
-	var last []byte
-	for len(c.buf) > 0 && c.err == nil {
-		var e Effect
-		var record uint8
-		if c.effect(&e, &record); record == recordNext {
-			last = nil
-			if int(e.Size) <= len(bodies) {
-				last, bodies = bodies[:e.Size:e.Size], bodies[e.Size:]
+func (f *Feeds) noteGrown(m *Machine, fx *Effects) {
+	var seen map[uint64]bool
+	for i := len(m.kept) - 1; i >= 0; i-- {
+		k := &m.kept[i]
+		if k.Kind != KeptMessage || seen[k.Stream] {
+			continue
+		}
+		if seen == nil {
+			seen = map[uint64]bool{}
+		}
+		seen[k.Stream] = true
+		var told []uint64
+		for _, c := range m.readersOf(k.Stream) {
+			if node := c.channel.session.Node; node != f.Self && fx.feeds(node) && !slices.Contains(told, node) {
+				told = append(told, node)
+				include(&f.nodes, node)
+				f.grown = append(f.grown, grownFor{node, StreamEnd{k.Stream, k.Offset + 1}})
 			}
 		}
-		if record >= recordNext {
-			e.Record = last
+	}
+}
+
+// readersOf returns the consumers of a stream (Kept.Stream).
+func (m *Machine) readersOf(stream uint64) []*consumer {
+	at, found := slices.BinarySearchFunc(m.vhosts, uint32(stream>>32), func(v *vhost, number uint32) int { return compare(v.Vhost, number) })
+	if !found || m.vhosts[at].queue[uint32(stream)] == nil {
+		return nil
+	}
+	return m.vhosts[at].queue[uint32(stream)].consumers
+}
+
+func (f *Feeds) summarize(m *Machine) {
+	if f.summary != nil {
+		return
+	}
+	s, c := m.Summary(), rowCoder{encoding: true}
+	c.summary(s)
+	f.summary = c.buf
+	f.bounded = s.Link.Confirms != entry.GateOff && slices.ContainsFunc(s.Confirms, func(c Confirm) bool { return c.Mode == ConfirmBounded })
+}
+
+// Encode encodes the last entry's effects for one of Nodes. With withBodies it also returns the
+// records that the entry carries; DecodeEffects works without them.
+func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
+	c, o := feedEncoder{rowCoder: rowCoder{encoding: true}, withBodies: withBodies}, &f.others
+	if c.u64(&f.index); slices.Contains(f.briefs, node) {
+		c.item(itemSummary)
+		c.buf = append(c.buf, f.summary...)
+	}
+	for i := range o.List {
+		if e := &o.List[i]; e.Node == node || e.Kind == EffectLink {
+			c.add(e)
 		}
-		list = append(list, e)
 	}
-	if c.err != nil {
-		return list, fmt.Errorf("effects from another node: %w", c.err)
+	for _, x := range o.Steps {
+		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // those are in their effects
+			c.item(itemStep).step(x)
+		}
 	}
-	return list, nil
-}
-
-func (c *rowCoder) effect(e *Effect, record *uint8) {
-	for _, v := range []*uint8{(*uint8)(&e.Kind), (*uint8)(&e.Command), (*uint8)(&e.Code), (*uint8)(&e.State), (*uint8)(&e.Outcome), record} {
-		c.u8(v)
+	for i := range o.Events {
+		if o.Events[i].Node == node {
+			c.item(itemEvent).event(&o.Events[i])
+		}
 	}
-	status, extra := e.Status != nil, e.Extra != nil
-	c.booleans(&e.Redelivered, &e.Resent, &e.NoAck, &e.Active, &e.Windowed, &status, &extra)
-	c.u16(&e.Channel)
-	for _, v := range []*uint32{&e.Count, &e.Messages, &e.Consumers, &e.Size} {
-		c.u32(v)
+	for i := range o.Taps {
+		if o.Taps[i].Node == node {
+			c.item(itemTap).tap(&o.Taps[i])
+		}
 	}
-	for _, v := range []*uint64{&e.Session, &e.Epoch, &e.Node, &e.Tag, &e.Request, &e.Incarnation, &e.Number, (*uint64)(&e.Loc)} {
-		c.u64(v)
+	for i := range f.grown {
+		if f.grown[i].node == node {
+			c.item(itemGrown).streamEnd(&f.grown[i].StreamEnd)
+		}
 	}
-	c.str(&e.Name)
-	c.str(&e.Text)
-	c.parts(&e.Parts)
-	if *record == recordInline {
-		c.bytes(&e.Record)
-	}
-	if status {
-		c.sessionStatus(allocated(&e.Status))
-	}
-	if extra {
-		c.extra(allocated(&e.Extra))
-	}
-}
-
-// allocated returns *p, which it allocates if that is nil.
-func allocated[T any](p **T) *T {
-	if *p == nil {
-		*p = new(T)
-	}
-	return *p
-}
-
-// codeEach encodes or decodes a list.
-func codeEach[T any](c *rowCoder, list *[]T, code func(*T)) {
-	n := uint64(len(*list))
-	if c.count(&n); !c.encoding && n > 0 {
-		*list = make([]T, n)
-	}
-	for i := range *list {
-		code(&(*list)[i])
-	}
-}
-
-func (c *rowCoder) sessionStatus(s *SessionStatus) {
-	inFlight, released := int64(s.InFlight), int64(s.Released)
-	c.u8((*uint8)(&s.State))
-	c.u32(&s.Expiry)
-	c.boolean(&s.KeepInFlight)
-	c.i64(&inFlight)
-	c.i64(&released)
-	s.InFlight, s.Released = int(inFlight), int(released)
-	codeEach(c, &s.Channels, func(h *ChannelStatus) { c.u16(&h.Number); c.u64(&h.Highest); c.u64s(&h.InFlight) })
-	codeEach(c, &s.Publishers, func(p *PublisherStatus) { c.str(&p.Name); c.u64(&p.Last) })
-}
-
-func (c *rowCoder) extra(x *Extra) {
-	step := x.Step != nil
-	c.booleans(&x.Counted, &x.Waited, &x.Moved, &x.NewKey, &step)
-	for _, v := range []*uint32{&x.Failed, &x.Acquired, &x.EarlierFailures} {
-		c.u32(v)
-	}
-	for _, v := range []*string{&x.Exchange, &x.RoutingKey, &x.FirstQueue, &x.FirstReason} {
-		c.str(v)
-	}
-	c.bytes(&x.Remarks)
-	codeEach(c, &x.Deaths, func(d *Death) {
-		c.str(&d.Queue)
-		c.str(&d.Reason)
-		c.u64(&d.Count)
-		c.i64(&d.Time)
-		c.boolean(&d.Published)
-		c.str(&d.Exchange)
-		c.strs(&d.Keys)
-	})
-	if step {
-		c.step(allocated(&x.Step))
-	}
-}
-
-func (c *rowCoder) step(s *Step) {
-	c.u8((*uint8)(&s.Kind))
-	c.str((*string)(&s.Trouble))
-	c.boolean(&s.Multiple)
-	for _, v := range []*string{&s.Trace, &s.Vhost, &s.Queue} {
-		c.str(v)
-	}
-	for _, v := range []*uint32{&s.QueueID, &s.Attempt, &s.Queues} {
-		c.u32(v)
-	}
-	for _, v := range []*uint64{&s.Node, &s.Number, &s.Origin, &s.Tag, &s.Letter, &s.Generation} {
-		c.u64(v)
-	}
-	c.i64(&s.Stamp)
+	return c.buf, c.bodies
 }

@@ -309,7 +309,7 @@ func (m *Machine) ours(cluster string) bool {
 func (m *Machine) linked(cmd entry.Kind, text string) {
 	m.touch(&m.link)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectLink, Command: cmd, Text: text})
-	m.fx.Linked = true
+	m.fx.Linked, m.fx.outdated = true, true
 }
 
 func (m *Machine) applyLinkAttach(x *entry.LinkAttach) {
@@ -388,7 +388,7 @@ func (m *Machine) applyLinkFenceCancel(x *entry.LinkFenceCancel) {
 	if !m.mayFence(x.Cluster) || f.takenBack(x.Switch) {
 		return
 	}
-	f.Cancelled = x.Switch
+	f.Cancelled, m.fx.outdated = x.Switch, true
 	if f.Switch != x.Switch || f.By.Number > 0 {
 		m.touch(&m.link)
 		return
@@ -419,7 +419,7 @@ func (m *Machine) ownGeneration() entry.Generation {
 
 // liftFence resumes deliveries.
 func (m *Machine) liftFence(f *Fence) {
-	*f = Fence{Cancelled: f.Cancelled}
+	*f, m.fx.outdated = Fence{Cancelled: f.Cancelled}, true
 	m.touch(&m.link)
 	m.passOverGroup(passWake, 0)
 }

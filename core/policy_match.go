@@ -245,6 +245,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 // finishChange lists the policy as it is now.
 func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 	c := v.change
+	m.fx.outdated = true
 	*v.rankingOf(c.operator), v.change, v.rollout = c.ranking, nil, rollout{}
 	if old := c.old; old != nil {
 		at, _ := v.searchPolicy(old.Name, old.Operator)

@@ -230,7 +230,7 @@ func (m *Machine) loadTraced(c *rowCoder) {
 
 // tell has a node tell of a step; nil if nobody asked for that node's.
 func (m *Machine) tell(node uint64, x Step) *Step {
-	if m.fx.Node != 0 && m.fx.Node != node {
+	if !m.fx.collects(node) {
 		return nil
 	}
 	x.Node = node
@@ -240,7 +240,9 @@ func (m *Machine) tell(node uint64, x Step) *Step {
 // addStep adds a step to those that are told; nil if there are too many.
 func (m *Machine) addStep(fx *Effects, x Step) *Step {
 	if len(fx.Steps) >= stepsMax {
-		fx.StepsOver++
+		if own := fx.Node == 0 || x.Node == 0 || x.Node == fx.Node; own || fx.Node == m.header.Leader { // the leader counts for fed nodes
+			fx.StepsOver++
+		}
 		return nil
 	}
 	x.Stamp, x.Generation = m.header.Stamp, m.header.Generation

@@ -162,7 +162,7 @@ func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 	if v.Name, v.QueueType = x.Name, x.QueueType; renamed {
 		v.matchOwn(v.policies...)
 	}
-	m.vhost[v.Name] = v
+	m.vhost[v.Name], m.fx.outdated = v, m.fx.outdated || renamed
 	m.touch(v)
 }
 
@@ -200,7 +200,7 @@ func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 	if v == nil || v.Deleted {
 		return
 	}
-	v.Deleted, m.fx.Rebound = true, true
+	v.Deleted, m.fx.Rebound, m.fx.outdated = true, true, true
 	m.touch(v)
 	m.drainLater(v)
 	delete(m.vhost, v.Name)

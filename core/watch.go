@@ -37,6 +37,7 @@ type Watcher interface {
 // Tap is a publish or a delivery for the firehose. The node of the client's session reports it.
 type Tap struct {
 	Index                   uint64 // of the entry
+	Node                    uint64 // reports it
 	Vhost, User, Connection string
 	Channel                 uint16
 	Queue                   string   // of a delivery; "" for a publish
@@ -66,17 +67,18 @@ func (m *Machine) provideExchange(v *vhost, name string) {
 
 // noteRebound tells every node that the listeners of events or of the log have changed.
 func (m *Machine) noteRebound(source string) {
-	m.fx.Rebound = m.fx.Rebound || source == ExchangeEvent || source == ExchangeLog
+	rebound := source == ExchangeEvent || source == ExchangeLog
+	m.fx.Rebound, m.fx.outdated = m.fx.Rebound || rebound, m.fx.outdated || rebound || source == ExchangeTrace
 }
 
 // newTap appends a tap for a channel's message, and returns it. It returns nil if the firehose is
-// off, or if another node has the session.
+// off, or if the effects of the session's node are not collected.
 func (m *Machine) newTap(h *channel) *Tap {
 	s, fx := h.session, m.fx
-	if fx.Watcher == nil || fx.Node != 0 && fx.Node != s.Node || s.reports() || !fx.Watcher.Traces(s.vhost.Name) {
+	if fx.Watcher == nil || s.reports() || !fx.collects(s.Node) || !fx.Watcher.Traces(s.vhost.Name) {
 		return nil
 	}
-	fx.Taps = append(fx.Taps, Tap{Index: m.index, Vhost: s.vhost.Name, User: s.User, Connection: s.Connection, Channel: h.Number})
+	fx.Taps = append(fx.Taps, Tap{Index: m.index, Node: s.Node, Vhost: s.vhost.Name, User: s.User, Connection: s.Connection, Channel: h.Number})
 	return &fx.Taps[len(fx.Taps)-1]
 }
 

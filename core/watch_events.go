@@ -12,6 +12,7 @@ import (
 // Event is a change for the event exchange, with RabbitMQ's routing key and header names.
 type Event struct {
 	Index   uint64 // of the entry
+	Node    uint64 // reports it
 	Stamp   int64  // Unix ms
 	Key     string
 	Headers message.Table
@@ -40,19 +41,20 @@ func (m *Machine) noteActor(cmd entry.Command) {
 	}
 }
 
-// watched reports whether this node is to report the events of the current command. That is the
-// node that proposed the command, or the leader if that node is down. Every replica comes to the
-// same answer, so each event is reported once.
+// watched reports whether the events of the current command are collected.
 func (m *Machine) watched() bool {
 	fx := m.fx
-	if fx.Watcher == nil || !fx.Rebound && !fx.Watcher.WantsEvents() {
-		return false
+	return fx.Watcher != nil && (fx.Rebound || fx.Watcher.WantsEvents()) && fx.collects(m.reporter())
+}
+
+// reporter returns the node that reports the events of the current command: the node that proposed
+// the command, or the leader if that node is down. Every replica comes to the same answer, so each
+// event is reported once.
+func (m *Machine) reporter() uint64 {
+	if n := m.node(m.batch.Node); n == nil || !n.Up {
+		return m.header.Leader
 	}
-	reporter := m.batch.Node
-	if n := m.node(reporter); n == nil || !n.Up {
-		reporter = m.header.Leader
-	}
-	return fx.Node == 0 || fx.Node == reporter
+	return m.batch.Node
 }
 
 // report appends an event. fields are names and values in turn.
@@ -61,7 +63,7 @@ func (m *Machine) report(key, user string, fields ...any) {
 	for i := 0; i < len(fields); i += 2 {
 		headers = append(headers, message.Field{Key: fields[i].(string), Value: fields[i+1]})
 	}
-	m.fx.Events = append(m.fx.Events, Event{Index: m.index, Stamp: m.header.Stamp, Key: key, Headers: headers})
+	m.fx.Events = append(m.fx.Events, Event{Index: m.index, Node: m.reporter(), Stamp: m.header.Stamp, Key: key, Headers: headers})
 }
 
 // module returns RabbitMQ's internal name of the queue's type.
@@ -100,7 +102,7 @@ func (m *Machine) reportQueuePolicy(q *queue) {
 }
 
 func (m *Machine) reportExchange(v *vhost, x *exchange) {
-	switch {
+	switch m.fx.outdated = m.fx.outdated || x.gone; {
 	case !m.watched():
 	case x.gone:
 		m.report("exchange.deleted", m.actor, "vhost", v.Name, "name", x.Name)

@@ -44,7 +44,7 @@ func (b *Broker) Pause(id uint64, fx *core.Effects) {
 	for first < len(fx.List) && fx.List[first].Kind != core.EffectBacklog {
 		first++
 	}
-	g := b.groups[id]
+	g := b.group(id)
 	if g == nil || first == len(fx.List) {
 		return
 	}

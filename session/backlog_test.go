@@ -21,7 +21,7 @@ func TestASessionWithABacklogSubmitsNothingUntilItIsGone(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f, e := &fakeGroup{}, &fakeEndpoint{}
 			b := newBroker(f)
-			s := &Session{id: 5, group: b.groups[1], endpoint: e}
+			s := &Session{id: 5, group: b.group(1), endpoint: e}
 			s.group.sessions[s.id] = s
 			backlog(b, true)
 			s.Do(&entry.TxSelect{})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -113,8 +114,9 @@ type Options struct {
 	// ExchangeType returns the type of an exchange, for the topic permissions of external users.
 	// May be nil. Safe from any goroutine.
 	ExchangeType func(vhost, exchange string) (kind string, known bool)
-	// HeldFrom is core.Machine.HeldFrom. May be nil. Safe from any goroutine.
-	HeldFrom func(vhost, user, owner, key string) []string
+	// HeldFrom is core.Machine.HeldFrom; an error refuses the client. May be nil. Safe from any
+	// goroutine.
+	HeldFrom func(vhost, user, owner, key string) ([]string, error)
 	// Denied receives refusals, except consecutive repeats within a session. May be nil. Safe from
 	// any goroutine.
 	Denied func(user, vhost, text string)
@@ -133,6 +135,8 @@ type Options struct {
 	// Policy returns the session policy of a connection; nil means NoPolicy. Safe from any
 	// goroutine.
 	Policy func(vhost, user, connectionName string) core.SessionPolicy
+	// FindPolicy, if set, replaces Policy. An error refuses the client.
+	FindPolicy func(vhost, user, connectionName string) (core.SessionPolicy, error)
 	// ExpiryMax caps a session's expiry, in seconds. SessionsMax limits the named sessions of a
 	// user in a vhost. 0 is unlimited.
 	ExpiryMax, SessionsMax uint32
@@ -152,7 +156,7 @@ type Broker struct {
 	log     *slog.Logger
 	node    uint64
 	home    func(string) (Home, bool)
-	groups  map[uint64]*group
+	groups  atomic.Pointer[map[uint64]*group] // AddGroup replaces the map
 	access  *auth.Registry
 	topics  func(vhost, exchange string) bool
 	denied  func(user, vhost, text string)
@@ -161,14 +165,16 @@ type Broker struct {
 	admit   func(context.Context) error
 	reach   func(context.Context, uint64) error
 	level   func(group uint64) (uint64, string)
-	policy  func(vhost, user, connectionName string) core.SessionPolicy
+	policy  func(vhost, user, connectionName string) (core.SessionPolicy, error)
 	bounds  struct{ expiry, sessions uint32 }
 	trace   func(string, uint64, *message.Record) []byte
 	reports Reports
 	Stats   Stats
 
 	exchangeType func(vhost, exchange string) (string, bool)
-	heldFrom     func(vhost, user, owner, key string) []string
+	heldFrom     func(vhost, user, owner, key string) ([]string, error)
+	newGroup     func(id uint64, s Submitter, c Contents) *group
+	readAhead    atomic.Int64 // bytes that all sessions have fetched and not yet sent
 }
 
 // Stats are counters since the node's start. The state machines have their own (core.Counters).
@@ -179,6 +185,8 @@ type group struct {
 	log       *slog.Logger
 	submitter Submitter
 	contents  Contents
+	fetcher   Fetcher       // nil if contents is none
+	readAhead *atomic.Int64 // the broker's
 	published func(string, *Event)
 	read      func(stream, offset uint64, since int64) Reader
 	withheld  func(group, session uint64, on func(channel uint16) bool) []Delivery
@@ -204,10 +212,10 @@ type attempt struct {
 
 // New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
-	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere), groups: map[uint64]*group{}}
+	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere)}
 	b.level, b.trace, b.log, b.reports = o.Level, o.Trace, o.Logger, o.Reports
 	b.exchangeType, b.heldFrom, b.reach = o.ExchangeType, o.HeldFrom, o.Enter
-	b.admit, b.policy, b.bounds.expiry, b.bounds.sessions = o.Admit, o.Policy, o.ExpiryMax, o.SessionsMax
+	b.admit, b.bounds.expiry, b.bounds.sessions = o.Admit, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
 	}
@@ -217,18 +225,36 @@ func New(o Options) *Broker {
 	if b.admit == nil {
 		b.admit = func(context.Context) error { return nil }
 	}
-	if b.policy == nil {
-		b.policy = func(string, string, string) core.SessionPolicy { return NoPolicy }
+	if b.policy = o.FindPolicy; b.policy == nil {
+		b.policy = infallible(o.Policy)
 	}
-	for id, s := range o.Submit {
-		b.groups[id] = &group{
-			node: o.Node, submitter: s, contents: o.Contents[id], published: o.Published, withheld: o.Withheld, log: o.Logger, reason: "node is starting",
+	b.newGroup = func(id uint64, s Submitter, c Contents) *group {
+		g := &group{
+			node: o.Node, submitter: s, contents: c, published: o.Published, withheld: o.Withheld, log: o.Logger, reason: "node is starting",
 			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{}, closing: map[uint64]chan *Error{},
 			read: func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
 		}
+		g.fetcher, _ = c.(Fetcher)
+		g.readAhead = &b.readAhead
+		return g
 	}
+	groups := map[uint64]*group{}
+	for id, s := range o.Submit {
+		groups[id] = b.newGroup(id, s, o.Contents[id])
+	}
+	b.groups.Store(&groups)
 	return b
 }
+
+// AddGroup adds a data group that the cluster has gained. Calls must not overlap.
+func (b *Broker) AddGroup(id uint64, s Submitter, c Contents) {
+	groups := maps.Clone(*b.groups.Load())
+	groups[id] = b.newGroup(id, s, c)
+	b.groups.Store(&groups)
+}
+
+// group returns a data group, or nil.
+func (b *Broker) group(id uint64) *group { return (*b.groups.Load())[id] }
 
 // Connect is Attach for a client's connection, subject to Options.Admit.
 func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
@@ -242,13 +268,13 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 // refusal is an *Error.
 func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
 	home, ok := b.home(a.Vhost)
-	g := b.groups[home.Group]
+	g := b.group(home.Group)
 	if !ok || g == nil {
 		return nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
 	}
 	if b.reach != nil {
 		if err := b.reach(ctx, home.Group); err != nil {
-			return nil, &Error{Code: core.CodeConnectionForced, Text: err.Error()}
+			return nil, unavailable(err)
 		}
 	}
 	if err := b.awaitLevel(ctx, home.Group, a.Level); err != nil {
@@ -274,8 +300,12 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		}
 	}()
 	cmd, err := b.ask(a, s)
+	var unreadable string
 	if err == nil {
-		err = g.attach(ctx, &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: b.unreadable(s, cmd.Key)}, s)
+		unreadable, err = b.unreadable(s, cmd.Key)
+	}
+	if err == nil {
+		err = g.attach(ctx, &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}, s)
 	}
 	if err == nil {
 		if why := s.outlawed(); why != nil { // revoked meanwhile; Reauthorize may have missed it
@@ -289,6 +319,11 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	attached = true
 	b.Stats.Attached.Add(1)
 	return s, nil
+}
+
+// unavailable is the refusal of a client that may succeed later, or at another node.
+func unavailable(cause error) error {
+	return &Error{Code: core.CodeConnectionForced, Text: cause.Error()}
 }
 
 // about marks a refusal as Named if the client requested a named session.
@@ -309,7 +344,11 @@ func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	if a.Part != nil {
 		r.Key, r.Expiry = a.Part.Key, a.Part.Expiry
 	} else {
-		r, err = ParseRequest(a.Properties, a.ClientID, b.policyOf(a))
+		policy, unknown := b.policyOf(a)
+		if unknown != nil {
+			return cmd, unavailable(unknown)
+		}
+		r, err = ParseRequest(a.Properties, a.ClientID, policy)
 	}
 	if err != nil {
 		return cmd, &Error{Code: core.CodeNotAllowed, Text: err.Error(), Named: true}
@@ -397,7 +436,7 @@ func (g *group) abandon(request uint64) bool {
 
 // Attached reports whether a session is attached to this node by a connection that is not closing.
 func (b *Broker) Attached(id, session uint64) bool {
-	g := b.groups[id]
+	g := b.group(id)
 	if g == nil {
 		return false
 	}
@@ -434,7 +473,7 @@ func (g *group) insist(registration uint64, command []byte) {
 
 // Registered reports that the node may submit commands to the group.
 func (b *Broker) Registered(id, _ uint64) {
-	if g := b.groups[id]; g != nil {
+	if g := b.group(id); g != nil {
 		g.mu.Lock()
 		g.registered = true
 		g.registration++
@@ -445,7 +484,7 @@ func (b *Broker) Registered(id, _ uint64) {
 // Unregistered reports that the node has lost its registration. It closes the group's endpoints
 // with reason.
 func (b *Broker) Unregistered(id uint64, reason string) {
-	g := b.groups[id]
+	g := b.group(id)
 	if g == nil {
 		return
 	}
@@ -470,7 +509,7 @@ func (b *Broker) Unregistered(id uint64, reason string) {
 // Dispatch passes the effects of an apply round to the endpoints. It is called from the group's
 // apply goroutine.
 func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
-	g := b.groups[id]
+	g := b.group(id)
 	if g == nil {
 		return
 	}

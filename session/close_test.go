@@ -40,7 +40,7 @@ func TestCloseSucceedsOnlyOnceTheEndIsApplied(t *testing.T) {
 				if err := <-result; (err == nil) != (c.cause == "") || err != nil && !strings.Contains(err.Error(), c.cause) {
 					t.Errorf("got %v, want the cause %q", err, c.cause)
 				}
-				if n := len(b.groups[1].closing); n > 0 {
+				if n := len(b.group(1).closing); n > 0 {
 					t.Errorf("%d sessions are still closing", n)
 				}
 			})

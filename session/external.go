@@ -141,27 +141,31 @@ func (s *Session) owner() string {
 
 // unreadable returns the queues from which a named session holds deliveries that its user may no
 // longer read, as entry.AttachOwned.Unreadable.
-func (b *Broker) unreadable(s *Session, key string) string {
+func (b *Broker) unreadable(s *Session, key string) (string, error) {
 	if key == "" || s.access == nil || b.heldFrom == nil {
-		return ""
+		return "", nil
 	}
 	if b.level != nil {
 		if level, _ := b.level(s.home.Group); level < entry.LevelGuards {
-			return ""
+			return "", nil
 		}
 	}
+	queues, err := b.heldFrom(s.vhost, s.user, s.owner(), key)
+	if err != nil {
+		return "", unavailable(err)
+	}
 	var lines strings.Builder
-	for _, queue := range b.heldFrom(s.vhost, s.user, s.owner(), key) {
+	for _, queue := range queues {
 		if !strings.HasPrefix(queue, replyTo) && s.access.StillReads(queue) != "" && lines.Len() < unreadableBytesMax {
 			lines.WriteString(queue + "\n")
 		}
 	}
-	return lines.String()
+	return lines.String(), nil
 }
 
 // External returns the identities of the external users that have a session on this node.
 func (b *Broker) External() (list []*auth.Identity) {
-	for _, g := range b.groups {
+	for _, g := range *b.groups.Load() {
 		g.mu.Lock()
 		for _, s := range g.sessions {
 			if s.external != nil && !s.cut {

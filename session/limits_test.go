@@ -70,7 +70,7 @@ func TestAUsersChannelsAreLimited(t *testing.T) {
 func TestAPanicWhileAttachingCountsNoConnection(t *testing.T) {
 	s, _, b, _ := guarded(t, core.PermissionInfo{})
 	s.Detach()
-	g := b.groups[1]
+	g := b.group(1)
 	g.submitter = nil
 	defer func() {
 		if recover() == nil || len(b.usage.byUser) != 0 || len(g.attaching) != 0 {

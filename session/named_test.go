@@ -92,9 +92,9 @@ func TestABadRequestIsRefusedBeforeTheLog(t *testing.T) {
 func TestAPolicyIsAskedByVhostUserAndName(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
-	b.policy = func(vhost, user, name string) core.SessionPolicy {
+	b.policy = infallible(func(vhost, user, name string) core.SessionPolicy {
 		return core.SessionPolicy{Session: "connection-name", Expiry: int64(len(vhost + user + name))}
-	}
+	})
 	_, cmd, err := asked(t, b, f, &fakeEndpoint{}, properties("connection_name", "billing"), attachedEvent)
 	if err != nil || cmd.Key != "billing" || cmd.Expiry != 9 {
 		t.Errorf("asked %+v, %v", cmd, err)
@@ -103,10 +103,10 @@ func TestAPolicyIsAskedByVhostUserAndName(t *testing.T) {
 
 func TestAPolicyIsAskedByTheContainerIDOfAConnectionWithoutAName(t *testing.T) {
 	b, by := newBroker(&fakeGroup{}), ""
-	b.policy = func(_, _, name string) core.SessionPolicy {
+	b.policy = infallible(func(_, _, name string) core.SessionPolicy {
 		by = name
 		return core.SessionPolicy{Session: "client-id", InFlight: "refused before the log is asked"}
-	}
+	})
 	if _, err := b.Attach(t.Context(), Attach{Vhost: "/", ClientID: "billing"}, &fakeEndpoint{}); err == nil || by != "billing" {
 		t.Errorf("asked by %q, %v", by, err)
 	}

@@ -9,12 +9,22 @@ import (
 )
 
 // policyOf returns the session policy of a connection, and reports a pattern that gave up on it.
-func (b *Broker) policyOf(a Attach) core.SessionPolicy {
-	p := b.policy(a.Vhost, a.User, cmp.Or(ConnectionName(a.Properties), a.ClientID))
+func (b *Broker) policyOf(a Attach) (core.SessionPolicy, error) {
+	p, err := b.policy(a.Vhost, a.User, cmp.Or(ConnectionName(a.Properties), a.ClientID))
 	if p.Undecided != "" {
 		limits.PatternSteps.Report(b.log, fmt.Sprintf("policy '%s' in vhost '%s'", p.Undecided, a.Vhost))
 	}
-	return p
+	return p, err
+}
+
+// infallible returns Options.Policy, which may be nil, as an Options.FindPolicy.
+func infallible(policy func(vhost, user, name string) core.SessionPolicy) func(string, string, string) (core.SessionPolicy, error) {
+	return func(vhost, user, name string) (core.SessionPolicy, error) {
+		if policy == nil {
+			return NoPolicy, nil
+		}
+		return policy(vhost, user, name), nil
+	}
 }
 
 // cappedExpiry returns the expiry that a session gets. Bridges and the parts of a connection ask

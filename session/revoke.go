@@ -104,7 +104,7 @@ func noEntry(user, vhost string) string {
 // from now on, and the session leaves the machine without waiting for the client. To be called when the registry has
 // changed. With Client.Links, a consumer that may no longer read ends alone.
 func (b *Broker) Reauthorize() {
-	for _, g := range b.groups {
+	for _, g := range *b.groups.Load() {
 		g.reauthorize()
 	}
 }

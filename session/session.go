@@ -78,6 +78,7 @@ type Session struct {
 	err   error  // the error of an earlier submit
 
 	pause pause
+	ahead readAhead
 
 	pending []Event // events gathered by the current Dispatch
 
@@ -301,24 +302,6 @@ func (s *Session) Written(channel uint16, tag uint64) error {
 // concurrently with the command methods. If it fails, the session has ended (Endpoint.Closed).
 func (s *Session) Progress(channel uint16, consumer string, offset uint64) {
 	_ = s.group.submitter.SubmitLater(entry.Append(nil, &entry.Progress{Ref: s.ref(channel), Tag: consumer, Offset: offset}), 1)
-}
-
-// Content returns a delivery's record and, for a fragmented body, the parts that precede the
-// record's own. It is safe from any goroutine.
-func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
-	if record = e.Record; record == nil {
-		if record, err = s.group.contents.Content(e.Loc, e.Size); err != nil {
-			return nil, nil, err
-		}
-	}
-	for _, p := range e.Parts {
-		b, err := s.group.contents.Content(p.Loc, p.Size)
-		if err != nil {
-			return nil, nil, err
-		}
-		parts = append(parts, b)
-	}
-	return record, parts, nil
 }
 
 // Read returns a reader of the stream that a core.EffectReading names.

@@ -37,7 +37,7 @@ func (s *Session) releaseWithheld(on func(channel uint16) bool) {
 
 // Connected reports whether a session of a group has a connection to this node that takes events.
 func (b *Broker) Connected(id, session uint64) bool {
-	g := b.groups[id]
+	g := b.group(id)
 	if g == nil {
 		return false
 	}
@@ -47,9 +47,27 @@ func (b *Broker) Connected(id, session uint64) bool {
 	return s != nil && !s.cut
 }
 
+// VhostOf returns the vhost of the session that an event is for, or "" if the session is not
+// attached to this node and the event does not attach it.
+func (b *Broker) VhostOf(id uint64, e *Event) string {
+	g := b.group(id)
+	if g == nil {
+		return ""
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if s := g.sessions[e.Session]; s != nil {
+		return s.vhost
+	}
+	if try := g.attaching[e.Request]; try != nil && e.Kind == core.EffectAttached {
+		return try.session.vhost
+	}
+	return ""
+}
+
 // Disconnect closes the connection of a session that uses too many of the node's resources.
 func (b *Broker) Disconnect(id, session uint64, reason string) {
-	g := b.groups[id]
+	g := b.group(id)
 	if g == nil {
 		return
 	}

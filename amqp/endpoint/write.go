@@ -66,11 +66,17 @@ func (c *Conn) isOver() bool {
 	}
 }
 
+// expecter is an optional interface of a Session: see session.Session.Expect.
+type expecter interface{ Expect([]session.Event) }
+
 // turn does one round of the writer. A round must not allocate: during a garbage collection, each
 // goroutine's first allocation has to mark 64 KiB, and thousands of writers would stall the node.
 func (c *Conn) turn(events []session.Event, notices []Notice) error {
 	sender, clock := c.protocol.Sender, &c.clock
 	if len(events)+len(notices) > 0 {
+		if s, ok := c.Session().(expecter); ok {
+			s.Expect(events)
+		}
 		if err := sender.Send(events, notices); err != nil {
 			return err
 		}

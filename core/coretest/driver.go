@@ -119,10 +119,7 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 	}
 	d.note(fx.List)
 	d.Steps = fx.Steps
-	other := core.Effects{Node: d.Index % 3} // as node 1 or 2 gathers them, or nobody
-	if err := d.replica.Apply(d.Index+replicaAhead, data, &other); err != nil {
-		d.t.Fatal(err)
-	}
+	other := d.applyFeeding(data, &fx)
 	if got, want := d.replica.Work().Steps-replicaSteps, d.Machine.Work().Steps-steps; got != want {
 		d.t.Fatalf("entry %d: %d steps of work, and %d on the replica", d.Index, want, got)
 	}
@@ -152,11 +149,7 @@ func (d *Driver) compare(effects, others []core.Effect) {
 	}
 	for i := range others {
 		e := others[i]
-		e.Loc, e.Parts = d.moved(e.Loc), slices.Clone(e.Parts)
-		for k := range e.Parts {
-			e.Parts[k].Loc = d.moved(e.Parts[k].Loc)
-		}
-		if !reflect.DeepEqual(effects[i], e) {
+		if e.Content = d.movedContent(e.Content); !reflect.DeepEqual(effects[i], e) {
 			d.t.Fatalf("entry %d: effect %d is\n%+v and on the replica\n%+v", d.Index, i, effects[i], e)
 		}
 	}
@@ -192,6 +185,14 @@ func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 // toldBy are the steps of traced messages that a node tells of.
 func toldBy(node uint64, all []*core.Step) []*core.Step {
 	return slices.DeleteFunc(slices.Clone(all), func(x *core.Step) bool { return node != 0 && x.Node != node })
+}
+
+func (d *Driver) movedContent(c core.Content) core.Content {
+	c.Loc, c.Parts = d.moved(c.Loc), slices.Clone(c.Parts)
+	for k := range c.Parts {
+		c.Parts[k].Loc = d.moved(c.Parts[k].Loc)
+	}
+	return c
 }
 
 // moved is where a record of the replica's log lies in the driver's.

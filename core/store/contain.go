@@ -23,7 +23,12 @@ func (g *Group) applyContained(index uint64, data []byte) (err error) {
 		g.partial = err != nil
 		g.applying.Store(0)
 	}()
-	return g.m.Apply(index, data, &g.fx)
+	g.feeds.Begin(&g.fx)
+	err = g.m.Apply(index, data, &g.fx)
+	if m, ok := g.m.(*core.Machine); ok && err == nil {
+		g.feeds.Separate(m, index, &g.fx)
+	}
+	return err
 }
 
 func (g *Group) noteEntry(index uint64) {

@@ -3,22 +3,50 @@ package store
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/understudy-mq/understudy/core"
 )
 
-// The methods of this file implement replication.Feeder, and belong to the apply goroutine.
+// The methods of this file implement replication.Feeder, and belong to the apply goroutine unless
+// they say otherwise.
 
 // nobody is the id of no node: a muted group collects its effects.
 const nobody = math.MaxUint64
 
-// gathering is the state for the effects of nodes without a replica.
-type gathering struct {
-	from    int           // where the last entry's effects begin
-	effects []core.Effect // of the last entry, for other nodes
-	nodes   []uint64      // that have any of them
+// Fed describes the effects that a node takes from other nodes' replicas.
+type Fed struct {
+	// Active is set while they are the source of the effects. The group's own state is then empty,
+	// or at another entry.
+	Active bool
+	// Index is the last entry whose effects came that way; 0 if this process has always had its own.
+	Index uint64
+	// Summary is the group's as of Index, or nil if that is not known.
+	Summary *core.Summary
 }
+
+// Fed returns the state of the feed. Safe from any goroutine, also within View.
+func (g *Group) Fed() Fed {
+	if f := g.fed.Load(); f != nil {
+		return *f
+	}
+	return Fed{}
+}
+
+func (g *Group) changeFed(change func(*Fed)) {
+	g.marks.Lock()
+	defer g.marks.Unlock()
+	f := g.Fed()
+	change(&f)
+	g.fed.Store(&f)
+}
+
+// ForgetSummary is called when the node has registered anew, because it has missed the changes in
+// between. Safe from any goroutine.
+func (g *Group) ForgetSummary() { g.changeFed(func(f *Fed) { f.Summary = nil }) }
+
+// Emitted returns the last entry of this replica whose effects were handed on, and whose messages
+// readers of streams can see. Safe from any goroutine.
+func (g *Group) Emitted() uint64 { return g.emitted.Load() }
 
 // Gather makes Apply also collect the effects of every node that is not among voters.
 func (g *Group) Gather(voters []uint64) {
@@ -34,41 +62,61 @@ func (g *Group) Mute(on bool) {
 	}
 }
 
-// separate moves the last entry's effects for other nodes out of this node's list.
-func (g *Group) separate() {
-	o := &g.others
-	clear(o.effects)
-	o.effects, o.nodes = o.effects[:0], o.nodes[:0]
-	if !g.fx.Foreign {
-		return
+func (g *Group) muted() bool { return g.fx.Node != g.o.Node }
+
+// takeOver makes this replica the source of the effects, if it is not yet and the next entry's are
+// not discarded. The feed's last effects go first: the machine would merge its confirms into them.
+func (g *Group) takeOver() {
+	if f := g.fed.Load(); f != nil && f.Active && !g.muted() {
+		g.emit()
+		g.changeFed(func(f *Fed) { f.Active, f.Summary = false, nil })
+		g.fx.Linked, g.fx.Rebound = true, true
 	}
-	own := g.fx.List[:o.from]
-	for _, e := range g.fx.List[o.from:] {
-		switch {
-		case e.IsFor(g.fx.Node):
-			own = append(own, e)
-		case e.Node != g.o.Node:
-			if o.effects = append(o.effects, e); !slices.Contains(o.nodes, e.Node) {
-				o.nodes = append(o.nodes, e.Node)
-			}
-		}
-	}
-	clear(g.fx.List[len(own):])
-	g.fx.List, g.fx.Foreign = own, false
+}
+
+// resetFeeds is called when the machine has been replaced.
+func (g *Group) resetFeeds() {
+	g.feeds = core.Feeds{Self: g.o.Node}
+	g.emitted.Store(0) // until the next Round
 }
 
 // Gathered returns the other nodes for which the last entry has effects.
-func (g *Group) Gathered() []uint64 { return g.others.nodes }
+func (g *Group) Gathered() []uint64 { return g.feeds.Nodes() }
 
-// Effects encodes the last entry's effects for a node: see core.EncodeEffects.
+// Effects encodes the last entry's effects for a node: see core.Feeds.Encode.
 func (g *Group) Effects(node uint64, withBodies bool) (effects, bodies []byte) {
-	return core.EncodeEffects(g.others.effects, node, withBodies)
+	return g.feeds.Encode(node, withBodies)
 }
 
 // Deliver adds another replica's Effects to those of the next Round.
-func (g *Group) Deliver(effects, bodies []byte) (err error) {
-	g.fx.List, err = core.DecodeEffects(g.fx.List, effects, bodies)
-	return err
+func (g *Group) Deliver(effects, bodies []byte) error {
+	index, summary, err := core.DecodeEffects(&g.fx, effects, bodies)
+	if err != nil {
+		return err
+	}
+	if summary == nil && !g.Fed().Active && g.Conf() != nil { // a snapshot has skipped entries
+		g.View(func(m *core.Machine) { summary = m.Summary() })
+	}
+	g.changeFed(func(f *Fed) {
+		g.fx.Linked = g.fx.Linked || !f.Active
+		if f.Active, f.Index = true, index; summary != nil {
+			f.Summary = summary
+		}
+	})
+	return nil
+}
+
+// handOver makes the feed the source of the effects, with the summary of the state that is about
+// to be discarded.
+func (g *Group) handOver() {
+	if g.Fed().Active {
+		return
+	}
+	next := Fed{Active: true, Index: g.applied.index}
+	if !g.muted() {
+		g.View(func(m *core.Machine) { next.Summary = m.Summary() })
+	}
+	g.changeFed(func(f *Fed) { *f = next })
 }
 
 // Vacate replaces the state by an empty one at index and term, without a membership. It is on disk
@@ -88,6 +136,7 @@ func (g *Group) Vacate(index, term uint64) error {
 	if err := g.adopt(state); err != nil {
 		return err
 	}
+	g.handOver()
 	g.become(m, state)
 	return nil
 }

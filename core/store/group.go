@@ -53,6 +53,8 @@ type Group struct {
 	o  GroupOptions
 
 	where   atomic.Pointer[place]
+	fed     atomic.Pointer[Fed] // written under marks
+	emitted atomic.Uint64
 	staging sync.Mutex // held by a Stage or an Install
 
 	marks   sync.Mutex // guards applied, durable, conf, link, stamp
@@ -71,7 +73,7 @@ type Group struct {
 	partial  bool // an entry was applied in part
 	fx       core.Effects
 	job      *job // the newest checkpoint, finished or running
-	others   gathering
+	feeds    core.Feeds
 	prepared prepared
 	refs     references
 	kept     keeper
@@ -82,7 +84,7 @@ type Group struct {
 // its format is of a newer version, or if a row is unreadable; that error names the group and the
 // row's key.
 func (d *DB) Group(id uint64, o GroupOptions) (*Group, error) {
-	g := &Group{id: id, db: d, o: o, fx: core.Effects{Node: o.Node, Watcher: o.Watcher}}
+	g := &Group{id: id, db: d, o: o, fx: core.Effects{Node: o.Node, Watcher: o.Watcher}, feeds: core.Feeds{Self: o.Node}}
 	d.mu.Lock()
 	taken := d.groups[id] != nil
 	if !taken {
@@ -119,6 +121,7 @@ func (g *Group) boot() error {
 		return err
 	}
 	g.applied, g.durable, g.conf = state.mark(), state.mark(), state.conf
+	g.emitted.Store(state.index)
 	g.where.Store(&place{generation: state.generation, floor: floor})
 	g.refs = countReferences(g.m, swept)
 	g.m.SetFloor(swept)
@@ -156,11 +159,10 @@ func (g *Group) Apply(index, term uint64, data []byte) error {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
 	}
 	next := g.after(index, term, data) // first, because hashing loads the data into the CPU cache
-	g.others.from = len(g.fx.List)
+	g.takeOver()
 	if err := g.applyContained(index, data); err != nil {
 		return fmt.Errorf("group %d: entry %d: %w", g.id, index, err)
 	}
-	g.separate()
 	if kept := g.m.Kept(); len(kept) > 0 {
 		if g.o.OnKept != nil {
 			g.o.OnKept(g.id, index, kept)
@@ -221,17 +223,18 @@ func (g *Group) emit() {
 	if err := g.kept.set.Flush(); err != nil {
 		g.db.fail(err)
 	}
-	if len(g.fx.List)+len(g.fx.Steps)+len(g.fx.Events)+len(g.fx.Taps) > 0 || g.fx.Unread || g.fx.Rebound {
+	if len(g.fx.List)+len(g.fx.Steps)+len(g.fx.Events)+len(g.fx.Taps)+len(g.fx.Grown) > 0 || g.fx.Unread || g.fx.Rebound || g.fx.Linked {
 		if g.o.OnEffects != nil {
 			g.o.OnEffects(g.id, &g.fx)
 		}
 		g.resetEffects()
 	}
+	g.emitted.Store(g.applied.index)
 }
 
 // resetEffects clears the effects, which releases the entries that they point into.
 func (g *Group) resetEffects() {
-	g.fx.Linked, g.fx.Unread, g.fx.Rebound, g.fx.Events, g.fx.Taps = false, false, false, nil, nil
+	g.fx.Linked, g.fx.Unread, g.fx.Rebound, g.fx.Events, g.fx.Taps, g.fx.Grown = false, false, false, nil, nil, nil
 	clear(g.fx.Steps)
 	g.fx.Steps, g.fx.StepsOver = g.fx.Steps[:0], 0
 	if cap(g.fx.List) > effectsKept {

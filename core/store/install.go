@@ -338,7 +338,8 @@ func (g *Group) become(m machine, state stateMeta) {
 		g.db.fail(err)
 	}
 	g.evac, g.prepared = nil, prepared{}
-	g.fx.List, g.fx.Linked, g.fx.Steps, g.fx.Events, g.fx.Taps = nil, false, nil, nil, nil
+	g.fx.List, g.fx.Linked, g.fx.Steps, g.fx.Events, g.fx.Taps = nil, true, nil, nil, nil
+	g.resetFeeds()
 	g.where.Store(&place{generation: state.generation, floor: floor})
 	g.marks.Lock()
 	g.applied, g.durable, g.conf = state.mark(), state.mark(), state.conf

@@ -58,7 +58,7 @@ func (g *group) dispatch(fx *core.Effects) {
 			continue
 		}
 		if e.Session != current {
-			current, vhost = e.Session, g.vhostOf(e.Session, g.vhosts, (*core.Machine).SessionVhost)
+			current, vhost = e.Session, g.vhostOf(e.Session, g.vhosts, func() string { return g.sessionVhost(e) })
 			mode = g.mode(vhost)
 		}
 		switch {
@@ -212,14 +212,14 @@ func (g *group) prune() {
 func (g *group) overfull(id uint64, b *backlog) bool {
 	surplus := len(b.items) - b.results
 	if surplus > surplusMax {
-		g.g.View(func(m *core.Machine) { surplus -= m.SessionInFlight(id) })
+		surplus -= g.inFlight(id, b)
 	}
 	return surplus > surplusMax
 }
 
 // withHeld calls f with the backlogs of a group, locked, unless the group has none for certain.
 func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
-	if g := x.groups[id]; g != nil && g.on.Load() {
+	if g := x.group(id); g != nil && g.on.Load() {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		f(g.held)

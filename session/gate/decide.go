@@ -26,7 +26,7 @@ type decision struct {
 // Decide looks at every group, as is to be done a few times a second: it takes note of how far the standby is behind, and
 // where this node leads the group has changes of the gate proposed.
 func (x *Gate) Decide() {
-	for _, g := range x.groups {
+	for _, g := range *x.groups.Load() {
 		if g.on.Load() {
 			g.decide(x.o.Now())
 		}
@@ -41,7 +41,7 @@ func (g *group) decide(now time.Time) {
 		g.release()
 	}
 	state, standby, why := g.evaluate(now)
-	changes := (state != g.link.Confirms || standby != g.link.ConfirmsFor) && g.link.Role != core.RoleStandby
+	changes := (state != g.link.Confirms || standby != g.link.ConfirmsFor) && g.link.Role != core.RoleStandby && !g.unknown
 	d := decision{state, standby, now}
 	again := d.state == g.decided.state && d.standby == g.decided.standby && now.Sub(g.decided.at) < proposalPause
 	changes = changes && !again && g.gate.o.Leads(g.id)
@@ -56,7 +56,7 @@ func (g *group) decide(now time.Time) {
 
 // sample takes note of what is applied by now.
 func (g *group) sample(now time.Time) {
-	index, _ := g.g.Applied()
+	index := g.index()
 	if n := len(g.samples); n > 0 && g.samples[n-1].index == index {
 		return
 	}
@@ -112,7 +112,7 @@ func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 
 // candidate is a standby that has all that is applied, or had it a moment ago; of several the first by name.
 func (g *group) candidate(now time.Time) (string, bool) {
-	applied, _ := g.g.Applied()
+	applied := g.index()
 	x := g.gate
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -145,7 +145,7 @@ func (x *Gate) present(name string, now time.Time) bool {
 // behind than the policy's bound, as of the last look. A new map.
 func (x *Gate) Slow() map[string]string {
 	slow := map[string]string{}
-	for _, g := range x.groups {
+	for _, g := range *x.groups.Load() {
 		if g.on.Load() {
 			g.slow(slow)
 		}

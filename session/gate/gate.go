@@ -34,12 +34,14 @@ type Options struct {
 	Connected func(group, session uint64) bool
 	// Disconnect closes the connection of a session with too many held effects; may be nil.
 	Disconnect func(group, session uint64, reason string)
+	// VhostOf is Broker.VhostOf, for a FedGroup. Without it, all vhosts wait as the strictest one.
+	VhostOf func(group uint64, e *core.Effect) string
 }
 
 // Gate holds a node's effects until a standby has their entries. See the package documentation.
 type Gate struct {
 	o      Options
-	groups map[uint64]*group
+	groups atomic.Pointer[map[uint64]*group] // AddGroup replaces the map
 
 	mu       sync.Mutex // guards standbys; taken after a group's mu
 	standbys map[string]*standby
@@ -58,11 +60,16 @@ type group struct {
 	g    Group
 	on   atomic.Bool // a vhost has a policy, so effects may have to wait
 
+	source FedGroup // g, if it is one
+
 	// strict is set while a vhost is in mode sync, so that its streams' positions are tracked.
 	strict  atomic.Bool
 	streams horizons
 
 	mu       sync.Mutex
+	fed      bool     // link and confirms are from a summary
+	unknown  bool     // there is no summary, so everything waits
+	unmarked position // messages of streams up to here may lack their marks
 	link     core.Link
 	confirms []core.Confirm
 	relaxed  map[string]position         // see consent.go
@@ -108,21 +115,42 @@ func New(o Options) *Gate {
 	if o.Disconnect == nil {
 		o.Disconnect = func(uint64, uint64, string) {}
 	}
-	x := &Gate{o: o, groups: map[uint64]*group{}, standbys: map[string]*standby{}}
-	for id, g := range o.Groups {
-		x.groups[id] = &group{
-			gate: x, id: id, g: g,
-			vhosts: map[uint64]string{}, owners: map[uint64]string{}, held: map[uint64]*backlog{},
-		}
-		x.groups[id].refresh()
+	if o.VhostOf == nil {
+		o.VhostOf = func(uint64, *core.Effect) string { return unknownVhost }
 	}
+	x := &Gate{o: o, standbys: map[string]*standby{}}
+	groups := map[uint64]*group{}
+	for id, g := range o.Groups {
+		groups[id] = x.newGroup(id, g)
+	}
+	x.groups.Store(&groups)
 	return x
 }
+
+func (x *Gate) newGroup(id uint64, state Group) *group {
+	g := &group{
+		gate: x, id: id, g: state,
+		vhosts: map[uint64]string{}, owners: map[uint64]string{}, held: map[uint64]*backlog{},
+	}
+	g.source, _ = state.(FedGroup)
+	g.refresh()
+	return g
+}
+
+// AddGroup adds a data group that the cluster has gained. Calls must not overlap.
+func (x *Gate) AddGroup(id uint64, g Group) {
+	groups := maps.Clone(*x.groups.Load())
+	groups[id] = x.newGroup(id, g)
+	x.groups.Store(&groups)
+}
+
+// group returns a data group, or nil.
+func (x *Gate) group(id uint64) *group { return (*x.groups.Load())[id] }
 
 // Dispatch passes a group's effects on, and holds those that must wait. It is called from the apply
 // goroutine.
 func (x *Gate) Dispatch(id uint64, fx *core.Effects) {
-	g := x.groups[id]
+	g := x.group(id)
 	if g == nil {
 		x.o.Dispatch(id, fx)
 		return
@@ -154,7 +182,7 @@ func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	if !more {
 		return false
 	}
-	for group, g := range x.groups {
+	for group, g := range *x.groups.Load() {
 		if g.on.Load() && (group == id || id == systemGroup) {
 			g.mu.Lock()
 			g.release()
@@ -195,10 +223,10 @@ func (x *Gate) Position(name string, id uint64) uint64 {
 // Wants reports whether anything in a group waits for standbys, which should then report their
 // positions without delay. For the system group that is so if it is for any data group.
 func (x *Gate) Wants(id uint64) bool {
-	if g := x.groups[id]; g != nil {
+	if g := x.group(id); g != nil {
 		return g.on.Load()
 	}
-	for _, g := range x.groups {
+	for _, g := range *x.groups.Load() {
 		if g.on.Load() {
 			return true
 		}
@@ -208,7 +236,7 @@ func (x *Gate) Wants(id uint64) bool {
 
 // applied returns how far this node has applied the group and the system group.
 func (g *group) applied() (p position) {
-	p.index, _ = g.g.Applied()
+	p.index = g.index()
 	p.system, _ = g.gate.o.System.Applied()
 	return p
 }
@@ -226,7 +254,7 @@ func (g *group) covered() position {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	s := x.standbys[g.link.ConfirmsFor]
-	if s == nil {
+	if s == nil || g.unknown {
 		return position{}
 	}
 	return position{s.covered[g.id], s.covered[systemGroup]}
@@ -236,7 +264,7 @@ const systemGroup = 0
 
 // Refresh rereads a group that has changed without effects, by the installation of a snapshot.
 func (x *Gate) Refresh(id uint64) {
-	if g := x.groups[id]; g != nil {
+	if g := x.group(id); g != nil {
 		g.refresh()
 	}
 }
@@ -245,12 +273,12 @@ func (x *Gate) Refresh(id uint64) {
 func (g *group) refresh() {
 	g.mu.Lock()
 	was, policies := g.link, g.confirms
-	g.g.View(func(m *core.Machine) { g.link, g.confirms = m.Link(), m.Confirms() })
+	g.read()
 	g.noteRelaxed(policies)
 	g.set(g.gate.o.Now())
 	g.release()
 	leftOver := g.link.Guard.Off && g.link.Confirms != entry.GateOff // by failover; Decide turns it off
-	g.on.Store(len(g.confirms) > 0 || g.link.Guard.Holds() || leftOver)
+	g.on.Store(len(g.confirms) > 0 || g.link.Guard.Holds() || leftOver || g.unknown)
 	now := g.link
 	changed := now.Confirms != was.Confirms || now.ConfirmsFor != was.ConfirmsFor
 	if changed {
@@ -283,7 +311,7 @@ func (g *group) set(now time.Time) (changed bool) {
 			modes[c.Vhost] = core.ConfirmAsync
 		}
 	}
-	if g.link.Guard.Holds() {
+	if g.link.Guard.Holds() || g.unknown {
 		modes[unknownVhost] = core.ConfirmSync
 	}
 	changed = !maps.Equal(modes, g.modes)
@@ -295,7 +323,7 @@ func (g *group) set(now time.Time) (changed bool) {
 // mode returns how a vhost waits at present. Under an odd guard, a vhost that is not listed waits
 // as in mode sync: it may have been deleted by an entry that the standby lacks. g.mu is held.
 func (g *group) mode(vhost string) core.ConfirmMode {
-	if mode, listed := g.modes[vhost]; listed || !g.link.Guard.Holds() {
+	if mode, listed := g.modes[vhost]; listed || !g.link.Guard.Holds() && !g.unknown {
 		return mode
 	}
 	return core.ConfirmSync
@@ -327,12 +355,14 @@ func (g *group) late(c *core.Confirm, now time.Time) bool {
 const cachedMax = 1 << 16
 
 // vhostOf returns the vhost of a session or a stream from a cache, or else by find. g.mu is held.
-func (g *group) vhostOf(id uint64, cache map[uint64]string, find func(*core.Machine, uint64) string) string {
+func (g *group) vhostOf(id uint64, cache map[uint64]string, find func() string) string {
 	if name, known := cache[id]; known {
 		return name
 	}
-	var name string
-	g.g.View(func(m *core.Machine) { name = find(m, id) })
+	name := find()
+	if name == unknownVhost && g.fed { // a named session may attach to this node again
+		return name
+	}
 	if len(cache) >= cachedMax {
 		clear(cache)
 	}
@@ -364,7 +394,7 @@ func (g *group) release() {
 // applied of the group so far. Code that reads messages from the state machine without an effect
 // calls it between reading and replying. The error is that of ctx.
 func (x *Gate) Await(ctx context.Context, id uint64, vhost string) error {
-	g := x.groups[id]
+	g := x.group(id)
 	if g == nil || !g.strict.Load() {
 		return nil
 	}

@@ -42,14 +42,14 @@ type mark struct {
 // Kept marks the messages that entry index adds to the streams of vhosts in mode sync. It must be
 // called from the apply goroutine before readers can see them.
 func (x *Gate) Kept(id, index uint64, kept []core.Kept) {
-	g := x.groups[id]
+	g := x.group(id)
 	if g == nil || !g.strict.Load() {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	at := g.applied()
-	if at.index = index; at.within(g.covered()) {
+	if at.index = index; g.fed || at.within(g.covered()) {
 		return
 	}
 	var last uint64 // the stream of the previous message
@@ -59,10 +59,32 @@ func (x *Gate) Kept(id, index uint64, kept []core.Kept) {
 			continue
 		}
 		last = k.Stream
-		if vhost := g.vhostOf(k.Stream, g.owners, (*core.Machine).StreamVhost); g.mode(vhost) == core.ConfirmSync {
+		if vhost := g.vhostOf(k.Stream, g.owners, func() string { return g.streamVhost(k.Stream) }); g.mode(vhost) == core.ConfirmSync {
 			g.streams.add(k.Stream, vhost, mark{k.Offset, at})
 		}
 	}
+}
+
+func (g *group) streamVhost(stream uint64) (name string) {
+	g.g.View(func(m *core.Machine) { name = m.StreamVhost(stream) })
+	return name
+}
+
+// Marked reports whether Reader stops before every message of a stream that has to wait, wherever
+// the reader begins. It is for readers that started at another replica. Messages that this replica
+// got from a snapshot or before a restart have no marks, so the standby must have those first.
+func (x *Gate) Marked(id, stream uint64) bool {
+	g := x.group(id)
+	if g == nil {
+		return true
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.fed || !g.strict.Load() {
+		return !g.fed
+	}
+	vhost := g.vhostOf(stream, g.owners, func() string { return g.streamVhost(stream) })
+	return g.mode(vhost) != core.ConfirmSync || g.unmarked.within(g.covered())
 }
 
 func (s *horizons) add(stream uint64, vhost string, m mark) {
@@ -122,7 +144,7 @@ func (s *horizons) limit(stream uint64) uint64 {
 
 // Reader wraps a reader of a group's stream so that it stops before the messages that have to wait.
 func (x *Gate) Reader(id, stream uint64, from session.Reader) session.Reader {
-	g := x.groups[id]
+	g := x.group(id)
 	if g == nil {
 		return from
 	}

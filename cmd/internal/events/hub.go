@@ -69,11 +69,16 @@ func (h *Hub) WantsEvents() bool { return h != nil && h.events.listeners.Load() 
 
 // ReadBindings notes whether a group's event exchange and log exchange have bindings.
 func (h *Hub) ReadBindings(m *core.Machine) {
+	h.SetBindings(m.Group(), m.HasBindings(h.o.EventVhost, core.ExchangeEvent), m.HasBindings(LogVhost, core.ExchangeLog))
+}
+
+// SetBindings is ReadBindings for a group without a replica here.
+func (h *Hub) SetBindings(group uint64, events, log bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for f, vhost := range map[*feed]string{&h.events: h.o.EventVhost, &h.log: LogVhost} {
-		if delete(f.boundIn, m.Group()); m.HasBindings(vhost, f.exchange) {
-			f.boundIn[m.Group()] = true
+	for f, bound := range map[*feed]bool{&h.events: events, &h.log: log} {
+		if delete(f.boundIn, group); bound {
+			f.boundIn[group] = true
 		}
 		f.listeners.Store(int32(len(f.boundIn)))
 	}

@@ -1,42 +1,41 @@
 package groups
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// contentQuestion begins a request for a message; the group, the location and the size follow.
-const contentQuestion = "\x00content"
+// kindContents requests a list of contents. The response has the first of them, and the following
+// ones up to one that cannot be read or exceeds contentsBytes.
+const kindContents = "contents"
 
-// fetchTimeout is the time for one replica's answer.
-const fetchTimeout = 2 * time.Second
+const (
+	contentsBytes = 4 << 20
+	partBytes     = 12 // of an encoded message.Part
+)
+
+var errRequest = errors.New("malformed request")
+
+// Remote implements session.Fetcher.
+func (r *Replica) Remote() bool { return !r.Current() }
 
 // Content reads a stored message: from this node's replica if that has it, else from another.
 func (r *Replica) Content(loc message.Loc, size uint32) ([]byte, error) {
 	b, err := r.localContent(loc, size)
-	if g := r.Raft(); err == nil || g == nil || g.HasReplica() && !errors.Is(err, ErrNoReplica) {
+	if err == nil || r.Raft() == nil || r.Local() && r.State.Fed().Index == 0 {
 		return b, err
 	}
-	question := []byte(contentQuestion)
-	for _, n := range []uint64{r.ID, uint64(loc), uint64(size)} {
-		question = binary.BigEndian.AppendUint64(question, n)
+	list, err := r.FetchContents([]message.Part{{Loc: loc, Size: size}})
+	if err != nil {
+		return nil, err
 	}
-	status := r.Raft().Status()
-	for _, id := range append([]uint64{status.Leader}, status.Voters...) {
-		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
-		b, _ := r.set.node.Ask(ctx, id, question)
-		if cancel(); len(b) == int(size) {
-			return b, nil
-		}
-	}
-	return nil, fmt.Errorf("group %d: no replica has returned the message at entry %d", r.ID, loc.Index())
+	return list[0], nil
 }
 
 // localContent reads no entry that this node has not applied: it might not be the committed one.
@@ -47,17 +46,62 @@ func (r *Replica) localContent(loc message.Loc, size uint32) ([]byte, error) {
 	return r.State.Content(loc, size)
 }
 
+// FetchContents implements session.Fetcher.
+func (r *Replica) FetchContents(contents []message.Part) (list [][]byte, err error) {
+	q := Request{Kind: kindContents, Body: appendParts(nil, contents)}
+	for _, c := range contents {
+		q.Index = max(q.Index, c.Loc.Index())
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), FetchTimeout)
+	defer cancel()
+	rest, err := r.Fetch(ctx, q)
+	for _, c := range contents {
+		if int(c.Size) > len(rest) {
+			break
+		}
+		list, rest = append(list, rest[:c.Size:c.Size]), rest[c.Size:]
+	}
+	if err == nil && len(list) == 0 {
+		err = errors.New("the response is too short")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("fetch the message at entry %d: %w", contents[0].Loc.Index(), err)
+	}
+	return list, nil
+}
+
+func serveContents(r *Replica, body []byte) (response []byte, err error) {
+	for i, c := range parseParts(body) {
+		if c.Size > 4*contentsBytes || i > 0 && len(response)+int(c.Size) > contentsBytes {
+			break
+		}
+		b, err := r.localContent(c.Loc, c.Size)
+		if err != nil && i == 0 {
+			return nil, err
+		} else if err != nil {
+			break
+		}
+		response = append(response, b...)
+	}
+	if response == nil {
+		return nil, errRequest
+	}
+	return response, nil
+}
+
+func appendParts(dst []byte, parts []message.Part) []byte {
+	for _, p := range parts {
+		dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, uint64(p.Loc)), p.Size)
+	}
+	return dst
+}
+
+func parseParts(b []byte) (parts []message.Part) {
+	for p := range slices.Chunk(b[:len(b)-len(b)%partBytes], partBytes) {
+		parts = append(parts, message.Part{Loc: message.Loc(binary.BigEndian.Uint64(p)), Size: binary.BigEndian.Uint32(p[8:])})
+	}
+	return parts
+}
+
 // View is Set.View for this group.
 func (r *Replica) View(read func(*core.Machine)) { r.set.View(r.ID, read) }
-
-// Answer answers another node's question about a group, and reports whether it was one.
-func (s *Set) Answer(question []byte) (answer []byte, known bool) {
-	q, ok := bytes.CutPrefix(question, []byte(contentQuestion))
-	if !ok || len(q) != 24 {
-		return nil, false
-	}
-	if r := s.Replica(binary.BigEndian.Uint64(q)); r != nil {
-		answer, _ = r.localContent(message.Loc(binary.BigEndian.Uint64(q[8:])), uint32(binary.BigEndian.Uint64(q[16:])))
-	}
-	return answer, true
-}

@@ -23,10 +23,14 @@ type Replica struct {
 	answered    atomic.Uint64 // the last entry that another node's answer to a Query reflected
 
 	sent, received atomic.Pointer[codedSummary] // the last ones
+
+	fetchedFrom atomic.Uint64 // the node that answered the last Request
+	pins        pins
 }
 
 var (
 	_ session.Submitter  = (*Replica)(nil)
+	_ session.Fetcher    = (*Replica)(nil)
 	_ session.Joiner     = (*Replica)(nil)
 	_ replication.Feeder = (*store.Group)(nil)
 )

@@ -27,6 +27,9 @@ type Set struct {
 
 	served sync.Map // the functions of Query.Serve, by name
 
+	handlers sync.Map      // Handler by kind
+	fetching chan struct{} // has an element for each TryFetch
+
 	adding  sync.Mutex // guards the fields below
 	db      *store.DB
 	options store.GroupOptions
@@ -41,7 +44,9 @@ type table struct {
 
 // New returns the groups of node self in a cluster with the given number of data groups.
 func New(self uint64, dataGroups int, log *slog.Logger) *Set {
-	s, t := &Set{self: self, log: log}, &table{}
+	s, t := &Set{self: self, log: log, fetching: make(chan struct{}, fetchesAtOnce)}, &table{}
+	s.Serve(kindContents, serveContents)
+	s.Serve(kindPin, servePin)
 	for id := range uint64(dataGroups + 1) {
 		t.ids, t.replicas = append(t.ids, id), append(t.replicas, &Replica{ID: id, set: s})
 	}

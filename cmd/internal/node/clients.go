@@ -81,24 +81,6 @@ func (n *Node) serveClients() {
 	}
 }
 
-// isTopic says whether an exchange is a topic exchange, or is not known to this node yet: what is published right behind
-// the exchange's declaration is judged before that is applied.
-func (n *Node) isTopic(vhost, exchange string) bool {
-	kind, known := n.exchangeType(vhost, exchange)
-	return !known || kind == "topic"
-}
-
-func (n *Node) exchangeType(vhost, exchange string) (kind string, known bool) {
-	n.viewVhost(vhost, func(m *core.Machine) { kind, known = m.ExchangeType(vhost, exchange) })
-	return kind, known
-}
-
-// heldFrom returns the queues from which a named session has unsettled deliveries.
-func (n *Node) heldFrom(vhost, user, owner, key string) (queues []string) {
-	n.viewVhost(vhost, func(m *core.Machine) { queues = m.HeldFrom(vhost, user, owner, key) })
-	return queues
-}
-
 // sessionsAtOnce are looked at while the group waits.
 const sessionsAtOnce = 1024
 
@@ -119,11 +101,4 @@ func (n *Node) heldElsewhere(user string) (connections, channels int) {
 func (n *Node) vhostHome(name string) (session.Home, bool) {
 	v, ok := n.accounts.Vhost(name)
 	return session.Home{ID: v.ID, Group: v.Group}, ok && (n.formed.Load() || n.groups.IsStandby())
-}
-
-// sessionPolicy answers what a vhost's policies say of the session of a connection.
-func (n *Node) sessionPolicy(vhost, user, connectionName string) core.SessionPolicy {
-	policy := session.NoPolicy
-	n.viewVhost(vhost, func(m *core.Machine) { policy = m.SessionPolicy(vhost, user, connectionName) })
-	return policy
 }

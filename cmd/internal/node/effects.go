@@ -5,6 +5,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
+	"github.com/understudy-mq/understudy/session/gate"
 )
 
 // dispatch passes the effects of an applied entry on: those of the system group to the accounts,
@@ -26,8 +27,19 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 		n.accounts.Applied(n.cfg.NodeID, fx)
 		return
 	}
+	if len(fx.Grown) > 0 {
+		n.readers.grown(group, fx.Grown)
+	}
 	n.broker.Pause(group, fx)
 	n.gate.Dispatch(group, fx)
+}
+
+// serveFedNodes makes this node's replicas answer the requests of nodes that have none.
+func (n *Node) serveFedNodes() {
+	n.readers.gate = func() *gate.Gate { return n.gate } // it does not exist yet
+	n.groups.Serve(kindRead, n.readers.serve)
+	n.groups.Serve(kindComplete, n.streams.serveComplete)
+	n.groups.Serve(kindAwait, n.serveAwait)
 }
 
 // codec returns the functions with which replication builds entries without knowing their format.

@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -19,10 +20,14 @@ import (
 // balancing off.
 func joinWithoutReplicas(t *testing.T, member *Node, id uint64) *Node {
 	t.Helper()
-	c := settings(t, id)
+	return joinWithSettings(t, member, settings(t, id))
+}
+
+func joinWithSettings(t *testing.T, member *Node, c config.Config) *Node {
+	t.Helper()
 	c.Join = "http://" + address(member, protocolHTTP)
 	succeeds(t, member.mover.SetBalance(t.Context(), false))
-	if err := member.raft.Change(t.Context(), 0, replication.Add, id, c.Peer); err != nil {
+	if err := member.raft.Change(t.Context(), 0, replication.Add, c.NodeID, c.Peer); err != nil {
 		t.Fatal(err)
 	}
 	n := start(t, c)
@@ -35,11 +40,15 @@ func moveReplica(t *testing.T, group uint64, from, to *Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
-	err := to.raft.AddReplica(ctx, group)
+	err := to.raft.Change(ctx, 0, replication.Promote, to.cfg.NodeID, "") // or the mover empties it again
+	if err == nil {
+		err = to.raft.AddReplica(ctx, group)
+	}
 	if err == nil {
 		err = to.raft.SwapVoters(ctx, group, to.cfg.NodeID, from.cfg.NodeID)
 	}
 	if err == nil {
+		eventually(t, "the new replica has the streams", func() bool { return to.streams.copied(ctx, group, from.cfg.NodeID) == nil })
 		err = to.raft.RetireReplica(ctx, group, from.cfg.NodeID)
 	}
 	if err != nil {

@@ -38,7 +38,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -107,6 +106,9 @@ type Node struct {
 	store  *store.DB
 	raft   *replication.Node
 	broker *session.Broker
+
+	lookups lookups
+	readers streamReaders
 
 	listeners  []port
 	shares     descriptors.Shares
@@ -317,30 +319,31 @@ func (n *Node) openStore() error {
 		OnEffects: n.dispatch,
 		Watcher:   n.reports,
 		OnKept:    func(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) },
-		Pinned:    func(group uint64, visit func(message.Loc, uint32)) { n.gate.Contents(group, visit) },
+		Pinned:    n.pinned,
 	})
 	if err != nil {
 		return err
 	}
 	submit := make(map[uint64]session.Submitter)
 	contents := make(map[uint64]session.Contents)
-	streams := make(map[uint64]*store.Group)
 	for _, r := range n.groups.Replicas()[1:] {
-		submit[r.ID], contents[r.ID], streams[r.ID] = r, r, r.State
+		submit[r.ID], contents[r.ID] = r, r
 	}
+	n.groups.OnAdded(func(r *groups.Replica) { n.broker.AddGroup(r.ID, r, r) })
+	n.serveFedNodes()
 	n.openAccounts()
 	trace, published := n.trace()
 	n.broker = session.New(session.Options{
 		Trace: trace, Published: published,
 		Level: func(group uint64) (uint64, string) { return n.groups.Level(group), n.levels.levelHeld() },
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
-			return n.gate.Reader(group, stream, streams[group].Read(stream, offset, since))
+			return n.readers.read(n.groups.Replica(group), stream, offset, since)
 		},
 		Withheld: func(group, id uint64, on func(channel uint16) bool) []session.Delivery {
 			return n.gate.Withheld(group, id, on)
 		},
 		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
-		Elsewhere: n.heldElsewhere, Policy: n.sessionPolicy,
+		Elsewhere: n.heldElsewhere, FindPolicy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.isTopic, ExchangeType: n.exchangeType, HeldFrom: n.heldFrom, Logger: n.log, Reports: n.reports,
 		Enter: func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
@@ -445,6 +448,9 @@ func (n *Node) observer() replication.Observer {
 	return replication.Observer{
 		Covered: func(name string, group, index uint64) { n.gate.Covered(name, group, index) },
 		Registered: func(group, incarnation uint64) {
+			if r := n.groups.Replica(group); r != nil {
+				r.State.ForgetSummary()
+			}
 			n.gate.Refresh(group) // a snapshot may have changed the guard
 			n.broker.Registered(group, incarnation)
 			n.groups.SetRegistered(group, true)

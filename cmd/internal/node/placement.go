@@ -34,7 +34,7 @@ func (n *Node) diskUsage() (used, size uint64) {
 
 // mayRetire returns the reason why a node must keep its replica of a group for now, or nil.
 func (n *Node) mayRetire(ctx context.Context, group, node uint64) error {
-	for _, check := range []func(context.Context, uint64, uint64) error{n.site.MayRetire} {
+	for _, check := range []func(context.Context, uint64, uint64) error{n.streams.copied, n.site.MayRetire} {
 		if err := check(ctx, group, node); err != nil {
 			return err
 		}

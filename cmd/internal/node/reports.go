@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/events"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -94,9 +95,8 @@ func (r reports) StreamRead(group uint64, tap core.Tap, messages []message.Numbe
 	if !r.Traces(tap.Vhost) {
 		return
 	}
-	bound := false
-	r.n.groups.View(group, func(m *core.Machine) { bound = m.HasBindings(tap.Vhost, core.ExchangeTrace) })
-	for i := 0; bound && i < len(messages); i++ {
+	traits, _ := r.traits(r.n.groups.Replica(group), tap.Vhost)
+	for i := 0; traits.Firehose && i < len(messages); i++ {
 		tap.Record, tap.Size = messages[i].Record, uint32(len(messages[i].Record))
 		r.Tapped(group, tap)
 	}
@@ -105,12 +105,12 @@ func (r reports) StreamRead(group uint64, tap core.Tap, messages []message.Numbe
 // applied passes on the reports of an apply round. It leaves out those of entries that the log had
 // when this process started, because the previous process may have published them.
 func (r reports) applied(group uint64, fx *core.Effects) {
-	replica, ok := r.n.groups.Local(group)
-	if !ok {
+	replica := r.n.groups.Replica(group)
+	if replica == nil {
 		return
 	}
 	if fx.Rebound {
-		replica.State.View(r.ReadBindings)
+		r.setBindings(group, func(vhost string) (core.VhostTraits, bool) { return r.traits(replica, vhost) })
 	}
 	registered := r.n.groups.Registered(group) // then even an entry that replaced an uncommitted one is new
 	for _, e := range fx.Events {
@@ -125,13 +125,55 @@ func (r reports) applied(group uint64, fx *core.Effects) {
 	}
 }
 
-func (r reports) readBindings() {
-	for _, id := range r.n.groups.Data() {
-		r.n.groups.TryView(id, r.ReadBindings)
+// traits returns a vhost's traits if this node knows them without a request.
+func (r reports) traits(replica *groups.Replica, vhost string) (t core.VhostTraits, known bool) {
+	if s := replica.Summary(); s != nil {
+		return s.Traits(vhost), true
+	}
+	replica.State.View(func(m *core.Machine) { t, known = m.Traits(vhost), replica.Current() })
+	return t, known
+}
+
+// setBindings notes a group's bindings, unless they are not known.
+func (r reports) setBindings(group uint64, traits func(vhost string) (core.VhostTraits, bool)) {
+	ofEvents, known := traits(r.n.cfg.EventExchangeVhost)
+	ofLog := ofEvents
+	if known && r.n.cfg.LogExchange && r.n.cfg.EventExchangeVhost != events.LogVhost {
+		ofLog, known = traits(events.LogVhost)
+	}
+	if known {
+		r.SetBindings(group, ofEvents.Events, ofLog.Log && ofLog.Name == events.LogVhost)
 	}
 }
 
-// watchBindings calls readBindings until ctx is done.
+// readBindings reads the bindings in this node's replicas.
+func (r reports) readBindings() {
+	for _, replica := range r.n.groups.Replicas()[1:] {
+		if replica.Current() {
+			replica.State.TryView(r.ReadBindings)
+		}
+	}
+}
+
+// fetchBindings reads the bindings in the other groups, where no summary supplies them.
+func (r reports) fetchBindings(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 10*bindingsInterval)
+	defer cancel()
+	for _, replica := range r.n.groups.Replicas()[1:] {
+		if replica.Current() || replica.Summary() != nil {
+			continue
+		}
+		r.setBindings(replica.ID, func(vhost string) (core.VhostTraits, bool) {
+			if r.n.replicaOf(vhost) != replica {
+				return core.VhostTraits{}, true
+			}
+			t, err := traitsQuery.Ask(ctx, r.n.groups, replica.ID, vhost)
+			return t, err == nil && replica.Summary() == nil // a summary may be newer
+		})
+	}
+}
+
+// watchBindings keeps the bindings up to date until ctx is done.
 func (r reports) watchBindings(ctx context.Context) {
 	tick := time.NewTicker(bindingsInterval)
 	defer tick.Stop()
@@ -139,6 +181,7 @@ func (r reports) watchBindings(ctx context.Context) {
 		select {
 		case <-tick.C:
 			r.readBindings()
+			r.fetchBindings(ctx)
 		case <-ctx.Done():
 			return
 		}

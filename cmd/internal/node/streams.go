@@ -3,7 +3,10 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -65,6 +68,43 @@ func (f *streamFetcher) answer(text []byte) (answer []byte, about bool) {
 	return answer, true
 }
 
+// kindComplete asks a replica whether it has all messages of its streams. The response is empty.
+const kindComplete = "streams complete"
+
+func (f *streamFetcher) serveComplete(r *groups.Replica, _ []byte) ([]byte, error) {
+	var missing uint64
+	for _, l := range r.State.Files().Lacking() {
+		missing += l.To - l.From
+	}
+	if missing == 0 {
+		return nil, nil
+	}
+	f.wake()
+	return nil, fmt.Errorf("%d messages of streams are still to be copied", missing)
+}
+
+// copied returns nil if a group's streams do not depend on the replica at node from: a majority of
+// the other voters has all their messages, and no other voter is known to lack any.
+func (f *streamFetcher) copied(ctx context.Context, group, from uint64) error {
+	r := f.groups.Replica(group)
+	if r == nil {
+		return groups.ErrNoReplica
+	}
+	others := slices.DeleteFunc(slices.Clone(f.groups.Status(group).Voters), func(id uint64) bool { return id == from })
+	complete := 0
+	for _, id := range others {
+		if _, err := r.FetchFrom(ctx, id, groups.Request{Kind: kindComplete}); err == nil {
+			complete++
+		} else if !errors.Is(err, groups.ErrLater) {
+			return err
+		}
+	}
+	if complete <= len(others)/2 {
+		return fmt.Errorf("only %d of %d replicas have confirmed that they have all messages of streams", complete, len(others))
+	}
+	return nil
+}
+
 // wake signals that a reader waits for missing messages.
 func (f *streamFetcher) wake() {
 	select {
@@ -107,7 +147,8 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 		return false
 	}
 	silent := false
-	for _, peer := range f.groups.Members() {
+	status := f.groups.Status(group.ID)
+	for _, peer := range slices.Concat(status.Voters, status.Learners) {
 		if peer == f.groups.Self() {
 			continue
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/tracing"
 	"github.com/understudy-mq/understudy/core"
@@ -41,24 +41,27 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	if n.tracer == nil {
 		return nil, nil
 	}
-	raised := make([]atomic.Bool, len(n.groups.All())) // a level never falls, and asking for it waits for the group
+	var raised sync.Map // groups at traceLevel: a level never falls, and asking for it waits for the group
 	return func(vhost string, group uint64, r *message.Record) []byte {
 		s := n.tracer.Sampling()
-		if p := n.traces.Load(); p != nil {
-			s = p.sampling(s, vhost, group, r)
+		if replica := n.groups.Replica(group); !replica.Current() {
+			s = n.fedSampling(s, vhost, replica, r)
+		} else if p := n.traces.Load(); p != nil {
+			s = p.sampling(s, vhost, replica, r)
 		}
 		return n.tracer.Begin(s, r, func() bool {
-			if !raised[group].Load() {
-				raised[group].Store(n.groups.Level(group) >= traceLevel)
+			_, ok := raised.Load(group)
+			if !ok && n.groups.Level(group) >= traceLevel {
+				raised.Store(group, true)
+				return true
 			}
-			return raised[group].Load()
+			return ok
 		})
 	}, n.tracer.Published
 }
 
 // tracePolicies is what policies say of which messages are traced, looked up once in a while for each destination.
 type tracePolicies struct {
-	n      *Node
 	vhosts []string // that have any
 	known  sync.Map // core.Sampling by destination
 }
@@ -71,9 +74,9 @@ func (n *Node) watchTraces(ctx context.Context) {
 	tick := time.NewTicker(tracesEvery)
 	defer tick.Stop()
 	for n.tracer != nil {
-		p := &tracePolicies{n: n}
-		for _, g := range n.groups.Data() {
-			n.groups.View(g, func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
+		p := &tracePolicies{}
+		for _, r := range n.groups.Locals()[1:] {
+			r.State.View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
 		}
 		if len(p.vhosts) == 0 {
 			p = nil
@@ -88,23 +91,62 @@ func (n *Node) watchTraces(ctx context.Context) {
 }
 
 // sampling is what counts for a message: ours, unless a policy says something else.
-func (p *tracePolicies) sampling(ours core.Sampling, vhost string, group uint64, r *message.Record) core.Sampling {
+func (p *tracePolicies) sampling(ours core.Sampling, vhost string, replica *groups.Replica, r *message.Record) core.Sampling {
 	if !slices.Contains(p.vhosts, vhost) {
 		return ours
 	}
-	to := [3]string{vhost, string(r.Exchange)}
-	if to[1] == "" {
-		to[2] = string(r.RoutingKey)
-	}
+	to := destinationOf(vhost, r)
 	if s, known := p.known.Load(to); known {
 		return s.(core.Sampling)
 	}
-	p.n.groups.View(group, func(m *core.Machine) {
+	replica.State.View(func(m *core.Machine) {
 		if s, ok := m.TracePolicy(to[0], to[1], to[2]); ok {
 			ours = s
 		}
 	})
 	p.known.Store(to, ours)
+	return ours
+}
+
+// destinationOf returns the vhost, the exchange and, for the default exchange, the queue of a message.
+func destinationOf(vhost string, r *message.Record) names {
+	to := names{vhost, string(r.Exchange)}
+	if to[1] == "" {
+		to[2] = string(r.RoutingKey)
+	}
+	return to
+}
+
+// tracePolicy is the sampling that policies set for a destination.
+type tracePolicy struct {
+	Sampling    core.Sampling
+	Set, Exists bool
+}
+
+func readTracePolicy(m *core.Machine, to names) (p tracePolicy) {
+	p.Sampling, p.Set = m.TracePolicy(to[0], to[1], to[2])
+	if to[1] != "" {
+		_, p.Exists = m.ExchangeType(to[0], to[1])
+	} else {
+		_, p.Exists = m.Queue(to[0], to[2])
+	}
+	return p
+}
+
+// fedSampling is sampling at a node that is fed.
+func (n *Node) fedSampling(ours core.Sampling, vhost string, replica *groups.Replica, r *message.Record) core.Sampling {
+	if s := replica.Summary(); s == nil || !s.Traits(vhost).TracePolicies {
+		return ours
+	}
+	p := n.lookups.tracePolicies.ask(n.groups, replica, tracePolicyQuery, destinationOf(vhost, r), func(p tracePolicy) time.Duration {
+		if p.Exists {
+			return withSummary
+		}
+		return tracesEvery
+	})
+	if p.Set {
+		return p.Sampling
+	}
 	return ours
 }
 

@@ -56,6 +56,17 @@ func startTraced(t *testing.T, change func(*config.Config)) *traced {
 	return x
 }
 
+func TestAProxyTracesItsClientsMessagesByPolicy(t *testing.T) {
+	x := startTraced(t, nil)
+	c := settings(t, 2)
+	c.OTLPEndpoint = x.r.URL()
+	adminCall(t, x.n, "PUT", "/api/policies/%2F/p", `{"pattern":"^q$","apply-to":"queues","definition":{"trace":1}}`, 201)
+	x.ch = confirming(t, joinWithSettings(t, x.n, c))
+	x.publish("", "q", amqp.Publishing{Headers: amqp.Table{}})
+	succeeds(t, x.get("q").Ack(false))
+	x.await("publish q", "deliver q", "ack q")
+}
+
 func (x *traced) queue(name string, args amqp.Table) {
 	x.Helper()
 	if _, err := x.ch.QueueDeclare(name, true, false, false, false, args); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/source"
@@ -98,15 +99,24 @@ func New(o Options) *Site {
 	s.switchover = &switchover{s: s}
 	data := map[uint64]gate.Group{}
 	for _, r := range s.groups.Replicas()[1:] {
-		data[r.ID] = r.State
+		data[r.ID] = gated{r.State}
 	}
 	s.gate = gate.New(gate.Options{
 		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
 		Cluster: o.ClusterID, Changed: s.gateChanged,
-		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect,
+		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
+	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
 	s.failover = s.newFailover()
 	return s
+}
+
+// gated is a group's state as a gate.FedGroup.
+type gated struct{ *store.Group }
+
+func (g gated) Feed() (fed bool, index uint64, summary *core.Summary) {
+	f := g.Fed()
+	return f.Active, f.Index, f.Summary
 }
 
 // Gate returns the gate between the state machines and the broker, where confirms wait for the

@@ -1,0 +1,187 @@
+package groups
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+)
+
+// A Request is for message bodies, which a Query would copy and encode, and load on the leader. It
+// names an entry, and only a replica that has applied that entry answers. No leader is needed.
+
+// Request is a request to a replica of a group.
+type Request struct {
+	Kind  string // as given to Serve
+	Index uint64 // the replica must have applied this entry
+	Body  []byte
+}
+
+// Handler answers the body of a Request. With ErrLater the requester tries the other replicas, and
+// then this one again.
+type Handler func(r *Replica, body []byte) ([]byte, error)
+
+// ErrLater means that a replica cannot answer a request at present.
+var ErrLater = errors.New("no replica of the Raft group can answer at present")
+
+// requestPrefix begins a request. The group, the index, the kind, a zero byte and the body follow.
+const requestPrefix = "\x00fetch"
+
+// The first byte of a response. An empty response means ErrLater.
+const (
+	responseBody = iota
+	responseError
+)
+
+const (
+	// fetchesAtOnce bounds a node's concurrent requests, and so the memory of their responses.
+	fetchesAtOnce = 8
+	// attemptTimeout is the time for one replica's response.
+	attemptTimeout = 2 * time.Second
+	// FetchTimeout is how long a client's request may wait for a replica to respond.
+	FetchTimeout = 15 * time.Second
+	// applyWait is how long a replica waits for the entry that a request names.
+	applyWait = 50 * time.Millisecond
+)
+
+// Serve sets the handler of a kind of request. It must be called before the groups start.
+func (s *Set) Serve(kind string, h Handler) { s.handlers.Store(kind, h) }
+
+// Current reports whether this node's own replica is the source of its clients' effects, and so as
+// new as everything that they have seen.
+func (r *Replica) Current() bool { return r.Local() && !r.State.Fed().Active }
+
+// Summary returns the summary from the group's feed. It is nil if the node is not fed, or has had no
+// client in the group since it registered.
+func (r *Replica) Summary() *core.Summary {
+	if !r.registered.Load() {
+		return nil
+	}
+	return r.State.Fed().Summary
+}
+
+// Fetch repeats TryFetch while that returns ErrLater, until ctx ends.
+func (r *Replica) Fetch(ctx context.Context, q Request) ([]byte, error) {
+	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+		response, err := r.TryFetch(ctx, q)
+		if !errors.Is(err, ErrLater) {
+			return response, err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// TryFetch asks the group's voters in turn, and returns the first response. The error is that of a
+// handler if a majority has failed, and otherwise ErrLater.
+func (r *Replica) TryFetch(ctx context.Context, q Request) (response []byte, err error) {
+	select {
+	case r.set.fetching <- struct{}{}:
+		defer func() { <-r.set.fetching }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("group %d: %w", r.ID, ErrLater)
+	}
+	voters, failures := r.voters(), 0
+	for _, id := range voters {
+		if response, err = r.FetchFrom(ctx, id, q); err == nil {
+			r.fetchedFrom.Store(id)
+			return response, nil
+		}
+		if !errors.Is(err, ErrLater) {
+			if failures++; failures > len(voters)/2 {
+				return nil, err
+			}
+		}
+	}
+	return nil, fmt.Errorf("group %d: %w", r.ID, ErrLater)
+}
+
+// voters returns the group's voters in the order in which to ask them: the one that answered last,
+// then the followers, of which each node prefers another, then the leader.
+func (r *Replica) voters() []uint64 {
+	status := r.set.Status(r.ID)
+	if len(status.Voters) == 0 {
+		return nil
+	}
+	first, answered := r.set.self%uint64(len(status.Voters)), r.fetchedFrom.Load()
+	ids := slices.Concat(status.Voters[first:], status.Voters[:first])
+	rank := func(id uint64) int {
+		switch id {
+		case answered:
+			return -1
+		case status.Leader:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(ids, func(a, b uint64) int { return rank(a) - rank(b) })
+	return ids
+}
+
+// FetchFrom sends a request to one node, which may be this one. The error is ErrLater if that node
+// does not respond or has no replica.
+func (r *Replica) FetchFrom(ctx context.Context, node uint64, q Request) ([]byte, error) {
+	if node == r.set.self {
+		return r.serve(q)
+	}
+	question := binary.BigEndian.AppendUint64([]byte(requestPrefix), r.ID)
+	question = append(binary.BigEndian.AppendUint64(question, q.Index), q.Kind+"\x00"...)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	response, err := r.set.node.Ask(ctx, node, append(question, q.Body...))
+	switch {
+	case err != nil || len(response) == 0:
+		return nil, ErrLater
+	case response[0] != responseBody:
+		return nil, fmt.Errorf("node %d: %s", node, response[1:])
+	}
+	return response[1:], nil
+}
+
+// Answer responds to another node's Request, and reports whether the question was one.
+func (s *Set) Answer(question []byte) (response []byte, known bool) {
+	q, ok := bytes.CutPrefix(question, []byte(requestPrefix))
+	if !ok || len(q) < 16 {
+		return nil, false
+	}
+	r := s.Replica(binary.BigEndian.Uint64(q))
+	if r == nil {
+		return nil, true
+	}
+	kind, body, _ := bytes.Cut(q[16:], []byte{0})
+	switch body, err := r.serve(Request{string(kind), binary.BigEndian.Uint64(q[8:]), body}); {
+	case errors.Is(err, ErrLater):
+		return nil, true
+	case err != nil:
+		return append([]byte{responseError}, err.Error()...), true
+	default:
+		return append([]byte{responseBody}, body...), true
+	}
+}
+
+func (r *Replica) serve(q Request) ([]byte, error) {
+	h, known := r.set.handlers.Load(q.Kind)
+	if !known || r.Raft() == nil || !r.Local() {
+		return nil, ErrLater
+	}
+	if r.State.Emitted() < q.Index {
+		ctx, cancel := context.WithTimeout(context.Background(), applyWait)
+		defer cancel()
+		if r.Raft().Await(ctx, func() bool { return r.State.Emitted() >= q.Index }) != nil {
+			return nil, ErrLater
+		}
+	}
+	response, err := h.(Handler)(r, q.Body)
+	if !r.Local() { // the replica was discarded meanwhile
+		return nil, ErrLater
+	}
+	return response, err
+}

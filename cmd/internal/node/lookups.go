@@ -1,0 +1,136 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// This file has the reads of a group's state that sessions cause. They work without a replica too.
+
+// names are the arguments of a query: a vhost, then names within it.
+type names [4]string
+
+var (
+	sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy { return m.SessionPolicy(x[0], x[1], x[2]) })
+	heldFromQuery      = groups.NewQuery("held-from", func(m *core.Machine, x names) []string { return m.HeldFrom(x[0], x[1], x[2], x[3]) })
+	traitsQuery        = groups.NewQuery("vhost-traits", (*core.Machine).Traits)
+	tracePolicyQuery   = groups.NewQuery("trace-policy", readTracePolicy)
+)
+
+// lookups has the results of queries that would otherwise be sent for each message.
+type lookups struct {
+	exchangeTypes queryCache[groups.Object, groups.Found[string]]
+	tracePolicies queryCache[names, tracePolicy]
+}
+
+// queryCache keeps a query's results at a fed node, until the feed brings another summary.
+type queryCache[A comparable, R any] struct {
+	mu     sync.Mutex
+	groups map[uint64]*cachedResults[A, R]
+}
+
+type cachedResults[A comparable, R any] struct {
+	summary *core.Summary
+	results map[A]cachedResult[R]
+}
+
+type cachedResult[R any] struct {
+	value R
+	until time.Time // zero for no limit
+}
+
+// resultsCached bounds the results of one query in one group.
+const resultsCached = 1 << 14
+
+// Lifetimes of a cached result, besides a duration.
+const (
+	notCached   time.Duration = 0
+	withSummary time.Duration = -1
+)
+
+// ask returns a query's result, or zero if no replica answers. lifetime says how long a result holds.
+func (c *queryCache[A, R]) ask(set *groups.Set, r *groups.Replica, q *groups.Query[A, R], args A, lifetime func(R) time.Duration) R {
+	summary := r.Summary()
+	if summary == nil {
+		value, _ := q.Ask(context.Background(), set, r.ID, args)
+		return value
+	}
+	c.mu.Lock()
+	cached := c.groups[r.ID]
+	if cached == nil || cached.summary != summary || len(cached.results) >= resultsCached {
+		if cached = (&cachedResults[A, R]{summary, map[A]cachedResult[R]{}}); c.groups == nil {
+			c.groups = map[uint64]*cachedResults[A, R]{}
+		}
+		c.groups[r.ID] = cached
+	}
+	result, known := cached.results[args]
+	c.mu.Unlock()
+	if known && (result.until.IsZero() || time.Now().Before(result.until)) {
+		return result.value
+	}
+	value, err := q.Ask(context.Background(), set, r.ID, args)
+	if d := lifetime(value); err == nil && d != notCached {
+		if result = (cachedResult[R]{value: value}); d != withSummary {
+			result.until = time.Now().Add(d)
+		}
+		c.mu.Lock()
+		cached.results[args] = result
+		c.mu.Unlock()
+	}
+	return value
+}
+
+// replicaOf returns the group of a vhost, or nil.
+func (n *Node) replicaOf(vhost string) *groups.Replica {
+	if home, ok := n.vhostHome(vhost); ok {
+		return n.groups.Replica(home.Group)
+	}
+	return nil
+}
+
+// isTopic says whether an exchange is a topic exchange, or is not known to this node yet: what is published right behind
+// the exchange's declaration is judged before that is applied.
+func (n *Node) isTopic(vhost, exchange string) bool {
+	kind, known := n.exchangeType(vhost, exchange)
+	return !known || kind == "topic"
+}
+
+func (n *Node) exchangeType(vhost, exchange string) (kind string, known bool) {
+	r := n.replicaOf(vhost)
+	if r == nil {
+		return "", false
+	}
+	x := n.lookups.exchangeTypes.ask(n.groups, r, groups.ExchangeType, groups.Object{Vhost: vhost, Name: exchange}, func(x groups.Found[string]) time.Duration {
+		if x.OK {
+			return withSummary
+		}
+		return notCached
+	})
+	return x.Value, x.OK
+}
+
+// heldFrom returns the queues from which a named session has unsettled deliveries.
+func (n *Node) heldFrom(vhost, user, owner, key string) ([]string, error) {
+	r := n.replicaOf(vhost)
+	if r == nil {
+		return nil, nil
+	}
+	return heldFromQuery.Ask(context.Background(), n.groups, r.ID, names{vhost, user, owner, key})
+}
+
+// sessionPolicy returns what a vhost's policies say of the session of a connection.
+func (n *Node) sessionPolicy(vhost, user, connectionName string) (core.SessionPolicy, error) {
+	r := n.replicaOf(vhost)
+	if r == nil {
+		return session.NoPolicy, nil
+	}
+	if s := r.Summary(); s != nil && !s.Traits(vhost).SessionPolicies {
+		return session.NoPolicy, nil
+	}
+	return sessionPolicyQuery.Ask(context.Background(), n.groups, r.ID, names{vhost, user, connectionName})
+}

@@ -1,0 +1,79 @@
+package core
+
+import "slices"
+
+// Summary is the part of a group's state that a node without a replica needs in order with its
+// effects. A summary never changes. A node gets another one whenever this one may be outdated, and
+// after each change of a policy and each deletion of an exchange.
+type Summary struct {
+	// Link has Role, Fence, Guard and the three fields of confirms. The others are zero.
+	Link     Link
+	Confirms []Confirm     // Machine.Confirms
+	Vhosts   []VhostTraits // of the vhosts that have any
+}
+
+// VhostTraits says which of the rarely used features a vhost has.
+type VhostTraits struct {
+	Name                           string
+	SessionPolicies, TracePolicies bool
+	// The following say which exchanges have bindings.
+	Events, Log, Firehose bool
+}
+
+// Traits returns the traits of a vhost.
+func (s *Summary) Traits(vhost string) VhostTraits {
+	if i := slices.IndexFunc(s.Vhosts, func(t VhostTraits) bool { return t.Name == vhost }); i >= 0 {
+		return s.Vhosts[i]
+	}
+	return VhostTraits{Name: vhost}
+}
+
+// Summary returns the group's summary.
+func (m *Machine) Summary() *Summary {
+	l := &m.link
+	s := &Summary{Confirms: m.Confirms(), Link: Link{
+		Role: l.Role, Fence: l.Fence, Guard: l.Guard, Confirms: l.Confirms, ConfirmsFor: l.ConfirmsFor, ConfirmsWhy: l.ConfirmsWhy,
+	}}
+	for _, v := range m.vhosts {
+		if t := m.Traits(v.Name); !v.Deleted && t != (VhostTraits{Name: v.Name}) {
+			s.Vhosts = append(s.Vhosts, t)
+		}
+	}
+	return s
+}
+
+// Traits returns the traits of a vhost.
+func (m *Machine) Traits(vhost string) VhostTraits {
+	t, v := VhostTraits{Name: vhost}, m.vhost[vhost]
+	if v == nil {
+		return t
+	}
+	t.Events, t.Log, t.Firehose = m.HasBindings(vhost, ExchangeEvent), m.HasBindings(vhost, ExchangeLog), v.taps > 0
+	for _, p := range v.policies {
+		_, traces := p.definition.Get(policyTrace)
+		t.SessionPolicies, t.TracePolicies = t.SessionPolicies || p.ApplyTo == "connections", t.TracePolicies || traces
+	}
+	return t
+}
+
+func (c *rowCoder) summary(s *Summary) {
+	l := &s.Link
+	c.u8((*uint8)(&l.Role))
+	l.Fence.code(c)
+	c.u64(&l.Guard.Number)
+	c.str(&l.Guard.Standby)
+	c.boolean(&l.Guard.Off)
+	c.u8((*uint8)(&l.Confirms))
+	c.str(&l.ConfirmsFor)
+	c.str(&l.ConfirmsWhy)
+	codeEach(c, &s.Confirms, func(x *Confirm) {
+		c.str(&x.Vhost)
+		c.u8((*uint8)(&x.Mode))
+		c.i64(&x.MaxLag)
+		c.i64(&x.Degrade)
+	})
+	codeEach(c, &s.Vhosts, func(t *VhostTraits) {
+		c.str(&t.Name)
+		c.booleans(&t.SessionPolicies, &t.TracePolicies, &t.Events, &t.Log, &t.Firehose)
+	})
+}

@@ -1,0 +1,184 @@
+package session
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Fetcher is an optional interface of Contents, for a group whose messages may be on other nodes.
+type Fetcher interface {
+	// Remote reports whether each call of Content takes a round trip at present.
+	Remote() bool
+	// FetchContents returns the first of the contents, and as many following ones as it can read.
+	FetchContents(contents []message.Part) ([][]byte, error)
+}
+
+// The bounds of reading ahead. Beyond them a session only needs more round trips.
+const (
+	fetchBytes        = 1 << 20  // of one batch
+	fetchContents     = 4096     // of one batch
+	sessionAheadBytes = 4 << 20  // that one session has fetched and not sent
+	nodeAheadBytes    = 64 << 20 // likewise, of all sessions
+	expectedContents  = 1 << 16  // that a session remembers
+	aheadIdle         = 2 * time.Second
+)
+
+// readAhead fetches a session's bodies in batches. The endpoint asks for a body when its socket has
+// room, so a slow client holds back the next batch too.
+type readAhead struct {
+	mu       sync.Mutex
+	expected []message.Part // not fetched yet, in the order of their events
+	fetched  map[message.Loc]fetchedContent
+	bytes    int         // of fetched
+	idle     *time.Timer // frees fetched: the endpoint drops the events of closed channels
+}
+
+type fetchedContent struct {
+	data []byte
+	uses int // that are still expected
+}
+
+// Expect announces events that the endpoint is about to send, so that Content can fetch their
+// messages together. It is safe from any goroutine.
+func (s *Session) Expect(events []Event) {
+	if f := s.group.fetcher; f == nil || !f.Remote() {
+		return
+	}
+	a := &s.ahead
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.expected) >= expectedContents { // most of them were never asked for
+		a.expected = nil
+	}
+	for i := 0; i < len(events) && len(a.expected) < expectedContents; i++ {
+		e := &events[i]
+		if e.Record == nil && e.Size > 0 {
+			a.expected = append(a.expected, message.Part{Loc: e.Loc, Size: e.Size})
+		}
+		if e.Kind != core.EffectBrowsed { // a selector may decline it first
+			a.expected = append(a.expected, e.Parts...)
+		}
+	}
+}
+
+// Content returns a delivery's record and, for a fragmented body, the parts that precede the
+// record's own. It is safe from any goroutine.
+func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
+	if record = e.Record; record == nil {
+		if record, err = s.content(message.Part{Loc: e.Loc, Size: e.Size}); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, p := range e.Parts {
+		b, err := s.content(p)
+		if err != nil {
+			return nil, nil, err
+		}
+		parts = append(parts, b)
+	}
+	return record, parts, nil
+}
+
+func (s *Session) content(c message.Part) ([]byte, error) {
+	g, a := s.group, &s.ahead
+	if g.fetcher == nil || !g.fetcher.Remote() {
+		return g.contents.Content(c.Loc, c.Size)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if x, ok := a.fetched[c.Loc]; ok {
+		if x.uses--; x.uses > 0 {
+			a.fetched[c.Loc] = x
+		} else {
+			delete(a.fetched, c.Loc)
+			s.countAhead(-len(x.data))
+		}
+		return x.data, nil
+	}
+	if a.bytes > sessionAheadBytes-fetchBytes {
+		s.dropAhead()
+	}
+	batch, reserved := a.batch(c, int(min(fetchBytes, nodeAheadBytes-g.readAhead.Load()))), int64(0)
+	for _, x := range batch[1:] {
+		reserved += int64(x.Size)
+	}
+	g.readAhead.Add(reserved)
+	defer g.readAhead.Add(-reserved)
+	list, err := g.fetcher.FetchContents(batch)
+	if err != nil {
+		return nil, err
+	}
+	s.keepAhead(batch[1:len(list)], list[1:])
+	return list[0], nil
+}
+
+// batch returns c and up to room bytes that are expected after it, and expects them no longer.
+func (a *readAhead) batch(c message.Part, room int) []message.Part {
+	from := slices.Index(a.expected, c)
+	if from < 0 {
+		return []message.Part{c}
+	}
+	to := from + 1
+	for ; to < len(a.expected) && to-from < fetchContents; to++ {
+		if room -= int(a.expected[to].Size); room < 0 {
+			break
+		}
+	}
+	batch := slices.Clone(a.expected[from:to])
+	copy(a.expected[to-from:], a.expected[:from]) // those of other links, which are usually few
+	if a.expected = a.expected[to-from:]; len(a.expected) == 0 {
+		a.expected = nil
+	}
+	return batch
+}
+
+// keepAhead stores fetched contents until they are asked for. s.ahead.mu is held.
+func (s *Session) keepAhead(contents []message.Part, data [][]byte) {
+	a := &s.ahead
+	if len(contents) == 0 {
+		return
+	}
+	if a.fetched == nil {
+		a.fetched = map[message.Loc]fetchedContent{}
+	}
+	for i, c := range contents {
+		x := a.fetched[c.Loc]
+		if x.uses++; x.uses == 1 {
+			x.data = data[i]
+			s.countAhead(len(x.data))
+		}
+		a.fetched[c.Loc] = x
+	}
+	if a.idle != nil {
+		a.idle.Reset(aheadIdle)
+		return
+	}
+	a.idle = time.AfterFunc(aheadIdle, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		s.dropAhead()
+	})
+}
+
+// dropAhead frees the fetched contents. They are expected again, since a slow client may still want
+// them. s.ahead.mu is held.
+func (s *Session) dropAhead() {
+	a := &s.ahead
+	var again []message.Part
+	for loc, x := range a.fetched {
+		again = append(again, message.Part{Loc: loc, Size: uint32(len(x.data))})
+	}
+	slices.SortFunc(again, func(x, y message.Part) int { return cmp.Compare(x.Loc, y.Loc) })
+	a.expected, a.fetched = append(again, a.expected...), nil
+	s.countAhead(-a.bytes)
+}
+
+func (s *Session) countAhead(bytes int) {
+	s.ahead.bytes += bytes
+	s.group.readAhead.Add(int64(bytes))
+}
