@@ -86,8 +86,8 @@ func (f *feed) take(frame *feedFrame) error {
 			f.delivered = true
 		}
 		f.cursor.Store(frame.to)
-		f.handOver()
 	}
+	f.handOver() // also without new entries: a snapshot may have brought the replica to the cursor
 	frame.entries = nil
 	f.took(frame, gap)
 	return nil
