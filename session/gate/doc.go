@@ -19,6 +19,10 @@
 // up once. With automatic failover the group's guard (entry.Guard) replaces these proposals, and a
 // vhost without a policy is in mode sync. So is one whose policy the standby does not have yet.
 //
+// A node without a replica takes the state, the policies and each entry's index from its feed
+// (FedGroup), and holds everything while it does not have them. Its readers of streams are stopped
+// by the gate of the replica that they read (Marked).
+//
 // Guarantees: a channel's effects keep their order, and reach only the connection that they were
 // made for. All held effects of a vhost are released when it stops waiting. A held delivery keeps
 // no body in memory; Contents makes the store keep it. A disconnected client's backlog is dropped,

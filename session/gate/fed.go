@@ -52,8 +52,8 @@ func (g *group) sessionVhost(e *core.Effect) (name string) {
 	return name
 }
 
-// fedDeliveriesMax is how many held deliveries of a session a fed node takes to be in flight.
-const fedDeliveriesMax = 1 << 20
+// fedDeliveries is how many held deliveries of a session a fed node takes to be in flight.
+const fedDeliveries = 1 << 20
 
 // inFlight returns how many deliveries of a session are not settled. g.mu is held.
 func (g *group) inFlight(session uint64, b *backlog) (n int) {
@@ -66,5 +66,5 @@ func (g *group) inFlight(session uint64, b *backlog) (n int) {
 			n++
 		}
 	}
-	return min(n, fedDeliveriesMax)
+	return min(n, fedDeliveries)
 }

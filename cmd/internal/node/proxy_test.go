@@ -17,6 +17,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
+// patientLag keeps publishers from being blocked while a test's standby is away.
+var patientLag = message.Field{Key: "link-max-lag", Value: "10m"}
+
 // withProxy starts a node with the replicas, and one without.
 func withProxy(t *testing.T, c config.Config) (replica, proxy *Node) {
 	t.Helper()
@@ -68,7 +71,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 	standby := start(t, to)
 	ready(t, standby)
 	early := confirming(t, proxy) // it learns of the policy in the feed
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"})
+	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, patientLag)
 	eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
 	late := joinWithoutReplicas(t, source, 3) // and this one with its first client
 	nodes, channels := []*Node{proxy, late}, []*amqp.Channel{early, confirming(t, late)}
@@ -107,7 +110,7 @@ func TestHeldConfirmsStayHeldWhileTheirNodeGainsAndLosesTheReplica(t *testing.T)
 	source, other := withProxy(t, from)
 	standby := start(t, to)
 	ready(t, standby)
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"})
+	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, patientLag)
 	eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
 	nodes, channels, group := []*Node{source, other}, []*amqp.Channel{confirming(t, source), confirming(t, other)}, home(source)
 	stop(t, standby)
