@@ -60,7 +60,8 @@ type Cluster struct {
 	Encrypted bool
 }
 
-// Member is a voter or learner of the system group. Silence, Failed and Report are unused for the node itself.
+// Member is a voter or learner of the system group. Silence, Failed and Report are unused for the
+// node itself.
 type Member struct {
 	ID      uint64
 	Address string

@@ -80,7 +80,7 @@ func aboutConfirms(id string) bool {
 	return id == api.ProblemConfirmsBlocked || id == api.ProblemConfirmsDegraded
 }
 
-func lacksQuorum(id string) bool { return id == api.ProblemNoLeader || id == api.ProblemGroupQuorum }
+func aboutQuorum(id string) bool { return id == api.ProblemNoLeader || id == api.ProblemGroupQuorum }
 
 // alert picks one report of the other cluster, or returns nil. A lost quorum counts only if no
 // node reports anything else, because a node that is cut off from its cluster reports that too.
@@ -88,13 +88,13 @@ func (l *Link) alert() *wire.Alert {
 	if len(l.Alerts) == 0 {
 		return nil
 	}
-	return &l.Alerts[max(0, slices.IndexFunc(l.Alerts, func(t wire.Alert) bool { return !lacksQuorum(t.ID) }))]
+	return &l.Alerts[max(0, slices.IndexFunc(l.Alerts, func(t wire.Alert) bool { return !aboutQuorum(t.ID) }))]
 }
 
 // otherHasNoQuorum reports whether the other cluster cannot commit, which explains any lag.
 func (l *Link) otherHasNoQuorum() bool {
 	t := l.alert()
-	return t != nil && lacksQuorum(t.ID)
+	return t != nil && aboutQuorum(t.ID)
 }
 
 func relayedAlert(f *Facts) []api.Problem {
@@ -108,7 +108,7 @@ func relayedAlert(f *Facts) []api.Problem {
 		if aboutConfirms(t.ID) {
 			p.ID = t.ID
 		}
-		if lacksQuorum(t.ID) || t.ID == api.ProblemConfirmsBlocked {
+		if aboutQuorum(t.ID) || t.ID == api.ProblemConfirmsBlocked {
 			p.Severity = api.Critical
 		}
 	}

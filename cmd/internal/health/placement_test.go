@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
 )
 
-// grown makes the cluster five nodes and the proxy 6. Group 1 is on the nodes 1 to 3, and group 2 on
-// the nodes 3 to 5.
+// grown makes the cluster five nodes and the proxy 6. Group 1 is on the nodes 1 to 3, and group 2
+// on the nodes 3 to 5.
 func grown(f *Facts) {
 	for id := uint64(4); id <= 6; id++ {
 		f.Members = append(f.Members, Member{ID: id, Voter: id < 6, Proxy: id == 6, Report: &Report{Version: "0.3.0", Silence: map[uint64]float64{}}})

@@ -52,7 +52,7 @@ func blocker(f *Facts, probe error) string {
 		return l.silence()
 	case probe != nil:
 		return sentence("The primary would not accept a switchover: " + probe.Error())
-	case t != nil && (lacksQuorum(t.ID) || t.ID == api.ProblemFenced):
+	case t != nil && (aboutQuorum(t.ID) || t.ID == api.ProblemFenced):
 		return sentence("The primary reports: " + t.What)
 	case s.State == api.ReplicationLagging:
 		return fmt.Sprintf("The replication lag is %v. %s", rounded(*s.LagSeconds), l.backlog(s.LagEntries))

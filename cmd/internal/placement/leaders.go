@@ -44,7 +44,7 @@ func (s *state) returnLeader(g *group) {
 	}
 }
 
-// mayLead reports whether n is at least as fit to lead as the group's leader, apart from its load.
+// mayLead reports whether n is as fit to lead as the group's leader, apart from its load.
 // A node whose disk runs full gives its leaderships away, and must not get them back.
 func (g *group) mayLead(n *node) bool {
 	return n.usable() && (g.rule.leads[n.zone] || !g.rule.leads[g.leader.zone]) && (!n.full() || g.leader.full())
@@ -54,12 +54,12 @@ func (g *group) mayLead(n *node) bool {
 // moving, because their shares of the leaders are about to change.
 func (s *state) balanceLeaders() {
 	var origins []*node
-	least, leaders, weight := load{1, 0}, 0, 0 // least begins greater than any load
+	loadMin, leaders, weight := load{1, 0}, 0, 0 // loadMin begins greater than any load
 	for _, n := range s.nodes {
 		if n.usable() && !n.copying {
 			origins, leaders, weight = append(origins, n), leaders+n.leaders, weight+n.Weight
-			if takes := taking(n.leaders, n); takes.compare(least) < 0 {
-				least = takes
+			if takes := taking(n.leaders, n); takes.compare(loadMin) < 0 {
+				loadMin = takes
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func (s *state) balanceLeaders() {
 	waiting, first := map[*node]load{}, true
 	for _, from := range origins {
 		gives := giving(from.leaders, from)
-		if gives.compare(least) <= 0 || !first && from.leaders*weight <= leaders*from.Weight {
+		if gives.compare(loadMin) <= 0 || !first && from.leaders*weight <= leaders*from.Weight {
 			continue
 		}
 		path := from.pathToLessLoaded()

@@ -45,7 +45,7 @@ func (w *world) addRandomGroup() {
 	w.addGroup([]string{"", "", "", "", "", "", "", "eu", "five", "single"}[w.random.IntN(10)])
 }
 
-// disturb makes one random event happen. An operator's request is carried out if the checks allow it.
+// disturb makes one random event happen. An operator's request must pass its check.
 func (w *world) disturb(nodes int) {
 	n := &w.Nodes[w.random.IntN(len(w.Nodes))]
 	switch event := w.random.IntN(100); {
