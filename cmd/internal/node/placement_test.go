@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
@@ -118,9 +120,12 @@ func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T
 	}
 	advances()
 
-	client := dial(t, nodes[1])
+	closed := dial(t, nodes[1]).NotifyClose(make(chan *amqp.Error, 1))
 	eventually(t, "the drain begins", func() bool { return m.SetDraining(ctx, "", 2, true) == nil })
-	eventually(t, "node 2 is empty", func() bool { d, _ := m.Drain(ctx, 2); return d.Done && client.IsClosed() })
+	eventually(t, "node 2 is empty", func() bool { d, _ := m.Drain(ctx, 2); return d.Done })
+	if reason := <-closed; reason == nil || !strings.Contains(reason.Reason, "node is drained") {
+		t.Errorf("the client was closed with %v", reason)
+	}
 	eventually(t, "node 2 discards its replicas", func() bool { return len(nodes[1].groups.Locals()) == 1 })
 	if nodes[1].Ready() == nil {
 		t.Error("the drained node is ready")
