@@ -29,3 +29,9 @@ func SoloMembership(conf []byte, id uint64, address string) ([]byte, error) {
 	}
 	return solo.encode(), nil
 }
+
+// MemberAddresses returns the peer addresses of the members in conf (a Machine's Conf), by node.
+func MemberAddresses(conf []byte) (map[uint64]string, error) {
+	m, err := decodeMembership(conf)
+	return m.addresses, err
+}

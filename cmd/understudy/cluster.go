@@ -120,7 +120,7 @@ func removeMember() *cobra.Command {
 		}
 		return memberVerb(http.MethodDelete, action)(c, args)
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "remove it even if it may hold the only copy of stream messages, which are then lost")
+	cmd.Flags().BoolVar(&force, "force", false, "remove it even if it may hold the only copy of stream messages, or is down and a group has no quorum without it; messages may be lost")
 	return cmd
 }
 

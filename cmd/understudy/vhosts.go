@@ -22,12 +22,12 @@ func vhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name
 
 func listVhosts() *cobra.Command {
 	return verb("list", "List virtual hosts", cobra.NoArgs, func(c *client, _ []string) error {
-		return list(c, "/api/vhosts", []string{"NAME", "GROUP", "CLASS", "MESSAGES", "STATE", "DESCRIPTION", "TAGS"}, func(v api.Vhost) []any {
+		return list(c, "/api/vhosts", []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS"}, func(v api.Vhost) []any {
 			state := ""
 			for _, s := range v.ClusterState { // the responding node's
 				state = s
 			}
-			return []any{v.Name, v.Group, v.Class, v.Messages, state, v.Description, strings.Join(v.Tags, ",")}
+			return []any{v.Name, v.Group, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class}
 		})
 	})
 }

@@ -107,7 +107,7 @@ func (c *Cluster) RemoveMember(ctx context.Context, id uint64, force bool) error
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
 			" if it is permanently lost, --force (?force=true) removes it, and those messages are lost", id)}
 	}
-	return c.change(ctx, func(ctx context.Context) error { return c.o.Mover.RemoveMember(ctx, id) })
+	return c.change(ctx, func(ctx context.Context) error { return c.o.Mover.RemoveMember(ctx, id, force) })
 }
 
 // TransferLeader makes a node the leader of a group.

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -92,7 +94,8 @@ func (s *Service) cluster(v *view) placement.Cluster {
 	}
 	for _, status := range all {
 		g := placement.Group{
-			ID: status.Group, Rule: v.ruleName(status.Group), Leader: status.Leader, Traffic: s.traffic[status.Group].entries,
+			ID: status.Group, Rule: v.ruleName(status.Group), Leader: status.Leader,
+			Bytes: s.samples[status.Group].bytes, Traffic: s.samples[status.Group].entries,
 			Voters: status.Voters, Learners: slices.DeleteFunc(status.Learners, waits),
 		}
 		if unsettled[g.ID] || v.founds(g.ID) {
@@ -147,8 +150,8 @@ func shows(g replication.Status, m intent) bool {
 	return left && (m.To == 0 || slices.Contains(g.Voters, m.To))
 }
 
-// sample is a group's progress between the last two polls.
-type sample struct{ applied, entries uint64 }
+// sample is a group's size at the last poll, and its entries between the last two.
+type sample struct{ bytes, applied, entries uint64 }
 
 // report is what only a node itself knows.
 type report struct {
@@ -156,6 +159,7 @@ type report struct {
 	DiskSize uint64            `json:"disk_size"`
 	Clients  int               `json:"clients"`
 	Waiting  map[uint64]string `json:"waiting,omitempty"`
+	Bytes    map[uint64]uint64 `json:"bytes,omitempty"` // of the messages in each group that it leads
 }
 
 // Answer responds to another node's request for a report, and reports whether text was one.
@@ -168,7 +172,15 @@ func (s *Service) Answer(text []byte) (answer []byte, about bool) {
 }
 
 func (s *Service) ownReport() report {
-	r := report{Clients: s.o.Clients()}
+	r := report{Clients: s.o.Clients(), Bytes: map[uint64]uint64{}}
+	for _, replica := range s.set.Locals()[1:] {
+		if s.set.Leads(replica.ID) {
+			s.set.TryView(replica.ID, func(m *core.Machine) {
+				_, bytes := m.Live(0, math.MaxUint64)
+				r.Bytes[replica.ID] = uint64(max(bytes, 0))
+			})
+		}
+	}
 	r.DiskUsed, r.DiskSize = s.o.Disk()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -210,7 +222,11 @@ func (s *Service) poll(ctx context.Context) map[uint64]report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, g := range statuses {
-		s.traffic[g.Group] = sample{g.Applied, g.Applied - min(g.Applied, s.traffic[g.Group].applied)}
+		last := s.samples[g.Group]
+		if bytes, ok := reports[g.Leader].Bytes[g.Group]; ok {
+			last.bytes = bytes
+		}
+		s.samples[g.Group] = sample{last.bytes, g.Applied, g.Applied - min(g.Applied, last.applied)}
 	}
 	s.reports = reports
 	return reports

@@ -50,7 +50,7 @@ func (s *Service) CheckRules(value []byte) (err error) {
 }
 
 // GroupsFor returns the groups among which a new vhost chooses, and adds them if its rule has none
-// yet. It returns nil if no group was ever added.
+// yet. It returns nil if they are all groups.
 func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error) {
 	if s.read().level < entry.LevelGuards {
 		return nil, nil
@@ -60,27 +60,20 @@ func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error)
 		return nil, err
 	}
 	rule := v.rules.For(vhost)
-	if len(v.ofRule(rule.Name)) == 0 || len(v.Founding) > 0 {
-		if v, err = s.awaitFirstGroups(ctx, v, rule); err != nil {
+	if !slices.ContainsFunc(v.ofRule(rule.Name), func(id uint64) bool { return s.serves(v, id) }) {
+		if err := s.AddGroups(ctx, rule.Name, min(max(rule.Groups, 1), foundingAtOnce)); err != nil {
 			return nil, err
 		}
+		v = s.read()
 	}
-	ids := slices.DeleteFunc(v.ofRule(rule.Name), func(id uint64) bool { return !s.serves(v, id) })
+	ids := slices.DeleteFunc(v.ofRule(rule.Name), func(id uint64) bool { return !s.serves(v, id) || s.unavailable(s.set.Status(id)) })
 	switch {
-	case len(ids) == 0:
-		return nil, fmt.Errorf("no group of rule %s serves yet: try again", rule.Name)
-	case !slices.ContainsFunc(v.added, func(rule string) bool { return rule != "" }):
+	case len(ids) == len(s.set.Data()):
 		return nil, nil
+	case len(ids) == 0:
+		return nil, fmt.Errorf("no group of rule %s has a quorum: start the nodes that are down, or add a group", rule.Name)
 	}
 	return ids, nil
-}
-
-func (s *Service) awaitFirstGroups(ctx context.Context, v *view, rule placement.Rule) (*view, error) {
-	if slices.ContainsFunc(v.ofRule(rule.Name), func(id uint64) bool { return s.serves(v, id) }) {
-		return v, nil
-	}
-	err := s.AddGroups(ctx, rule.Name, min(max(rule.Groups, 1), foundingAtOnce))
-	return s.read(), err
 }
 
 // serves reports whether a group is open on this node, and no longer being founded.
@@ -243,7 +236,7 @@ func (s *Service) openGroups(ctx context.Context) {
 		}
 		var serving []uint64
 		for _, f := range v.Founding {
-			if f.Group > uint64(len(s.set.Data())) || !slices.Contains(f.Voters, s.set.Self()) {
+			if f.Group > uint64(len(s.set.Data())) {
 				continue
 			}
 			if ready, err := s.start(ctx, f, v.level); err != nil {
@@ -262,13 +255,14 @@ func (s *Service) openGroups(ctx context.Context) {
 	})
 }
 
-// start founds a group on this node, and reports whether this node leads it and it can take vhosts.
+// start founds a group on each of its first voters. It reports whether this node leads the group,
+// and the group can take vhosts.
 func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bool, err error) {
 	g, err := s.set.Raft(f.Group)
 	if err != nil {
 		return false, err
 	}
-	if g.Status().LastIndex == 0 {
+	if g.Status().LastIndex == 0 && slices.Contains(f.Voters, s.set.Self()) {
 		// A node that restarts passes through old states, with groups that have long moved on.
 		if v, err := s.current(ctx); err != nil || !v.founds(f.Group) {
 			return false, err

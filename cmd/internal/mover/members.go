@@ -121,13 +121,38 @@ func (s *Service) promoteInGroups(ctx context.Context, id uint64) (pending int, 
 }
 
 // RemoveMember takes a node out of the cluster, unless that costs a group its quorum or last copy.
-func (s *Service) RemoveMember(ctx context.Context, id uint64) error {
-	if slices.Contains(s.set.Members(), id) {
+// With force it also removes a node that is down from groups that are unavailable without it.
+func (s *Service) RemoveMember(ctx context.Context, id uint64, force bool) error {
+	member := slices.Contains(s.set.Members(), id)
+	abandon := force && (!member || s.o.Down(id) > 0)
+	if member && !abandon {
 		if err := placement.CheckRemove(s.Cluster(), id); err != nil {
 			return err
 		}
 	}
-	return s.set.Node().RemoveMember(ctx, id)
+	all := slices.DeleteFunc(s.set.Statuses(), func(g replication.Status) bool {
+		return g.Group != groups.System && s.unavailable(g) && (abandon || !isMember(g, id))
+	})
+	for _, g := range all {
+		if err := s.set.Node().Change(ctx, g.Group, replication.Remove, id, ""); err != nil {
+			return fmt.Errorf("group %d: %w", g.Group, err)
+		}
+	}
+	return nil
+}
+
+// unavailable reports whether a group lacks a majority of reachable voters, as far as they are known.
+func (s *Service) unavailable(g replication.Status) bool {
+	members, reachable := s.set.Members(), 0
+	for _, id := range g.Voters {
+		if slices.Contains(members, id) && s.o.Down(id) == 0 {
+			reachable++
+		}
+	}
+	if len(g.Voters) == 0 {
+		return g.Leader == 0
+	}
+	return reachable <= len(g.Voters)/2
 }
 
 // SetDraining begins to empty a node, or lets it take replicas and clients again.

@@ -77,9 +77,10 @@ func (s *Service) CancelMove(ctx context.Context, group uint64) error {
 	})
 }
 
-// drives reports whether this node carries out a move. Only a node itself can ask for a replica.
+// drives reports whether this node carries out a move. Only a node itself can ask for a replica, and
+// knows whether it has caught up.
 func (s *Service) drives(m intent) bool {
-	if m.To == 0 || m.Cancelled || m.Kind == placement.Leader || m.Group == groups.System {
+	if m.To == 0 || m.Cancelled {
 		return s.set.Leads(groups.System)
 	}
 	return m.To == s.set.Self()
@@ -132,7 +133,7 @@ func (s *Service) drive(ctx context.Context, m intent) {
 		}
 		if err == nil {
 			if first {
-				s.log.Info("moving", "move", m.move().String(), "cancelled", m.Cancelled)
+				s.log.Info("moving", "group", m.Group, "kind", m.Kind, "from", m.From, "to", m.To, "reason", m.Reason, "cancelled", m.Cancelled)
 			}
 			err = s.carryOut(once, m)
 		}
@@ -166,6 +167,9 @@ func (s *Service) carryOut(ctx context.Context, m intent) error {
 	case m.Cancelled:
 		return s.undo(ctx, m)
 	case m.Kind == placement.Leader:
+		if err := s.catchUp(ctx, m.Group); err != nil { // the group takes no commands during a transfer
+			return err
+		}
 		if err := node.TransferLeader(ctx, m.Group, m.To); err != nil { // the planner decides again
 			s.log.Info("the leader was not moved", "group", m.Group, "to", m.To, "error", err)
 		}
@@ -198,7 +202,7 @@ func (s *Service) carryOut(ctx context.Context, m intent) error {
 // undo retires the learner that a cancelled move has added. If the target has become a voter, the
 // origin keeps its replica: the target is lost, or the planner removes the learner later.
 func (s *Service) undo(ctx context.Context, m intent) error {
-	if m.Group == groups.System || m.To == 0 || slices.Contains(s.set.Status(m.Group).Voters, m.To) {
+	if m.Group == groups.System || m.Kind == placement.Leader || m.To == 0 || slices.Contains(s.set.Status(m.Group).Voters, m.To) {
 		return nil
 	}
 	return s.set.Node().RetireReplica(ctx, m.Group, m.To)

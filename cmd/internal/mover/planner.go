@@ -95,8 +95,9 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 	to, patience := node(m.To), min(cancelAfter, c.ReplaceAfter)
 	votes := slices.Contains(g.Voters, m.To)
 	switch {
-	case m.Cancelled, m.Kind == placement.Leader:
-		return m, true // the system group's leader ends these itself
+	case m.Cancelled: // the system group's leader ends it
+	case m.Kind == placement.Leader:
+		return m, to.Down == 0 && age < cancelAfter
 	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= patience || to.Draining)):
 		m.Cancelled = true
 	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > patience:

@@ -66,14 +66,14 @@ type Service struct {
 	seen    []intent          // the moves at the last look
 	ended   []endedMove
 	reports map[uint64]report
-	traffic map[uint64]sample
+	samples map[uint64]sample
 }
 
 // New returns a Service. Only Load and Class may be called before the Raft groups run.
 func New(o Options) *Service {
 	s := &Service{
 		o: o, set: o.Groups, log: o.Logger, woken: make(chan struct{}, 1),
-		waiting: map[uint64]string{}, traffic: map[uint64]sample{},
+		waiting: map[uint64]string{}, samples: map[uint64]sample{},
 	}
 	s.view.Store(&view{})
 	return s

@@ -140,15 +140,23 @@ func decode(stored string) (st state) {
 
 // current returns a view that has everything that was committed before the call.
 func (s *Service) current(ctx context.Context) (*view, error) {
-	g := s.set.System().Raft()
-	index, err := g.Committed(ctx)
-	if err == nil {
-		err = g.Await(ctx, func() bool { return g.Status().Applied >= index })
-	}
-	if err != nil {
-		return nil, errors.Join(s.set.NotServing(groups.System), ctx.Err())
+	if err := s.catchUp(ctx, groups.System); err != nil {
+		return nil, err
 	}
 	return s.read(), nil
+}
+
+// catchUp waits until this node has applied everything that a group has committed before the call.
+func (s *Service) catchUp(ctx context.Context, group uint64) error {
+	g, err := s.set.Raft(group)
+	if err != nil {
+		return err
+	}
+	index, err := g.Committed(ctx)
+	if err != nil || g.Await(ctx, func() bool { return g.Status().Applied >= index }) != nil {
+		return errors.Join(s.set.NotServing(group), ctx.Err())
+	}
+	return nil
 }
 
 var errLevel = errors.New("placement and proxies need feature level 3: upgrade every node, and then run \"understudy upgrade finish\" on the primary")

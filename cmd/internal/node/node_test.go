@@ -224,12 +224,12 @@ func TestASurvivorBecomesAClusterOfItsOwn(t *testing.T) {
 	ready(t, nodes...)
 	former := nodes[0].ClusterID()
 	send(t, dial(t, nodes[0]), "q", "kept")
-	_, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]))
+	_, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]), false)
 	wantError(t, err, "in use by another process")
 	stop(t, nodes[0])
 	stop(t, nodes[1])
 
-	r, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]))
+	r, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -250,7 +250,7 @@ func TestASurvivorBecomesAClusterOfItsOwn(t *testing.T) {
 }
 
 func TestRecoveryOfAnEmptyFolderIsRefused(t *testing.T) {
-	_, err := ForceNewCluster(context.Background(), options(t, settings(t, 1)))
+	_, err := ForceNewCluster(context.Background(), options(t, settings(t, 1)), false)
 	wantError(t, err, "not the data directory of a node")
 }
 

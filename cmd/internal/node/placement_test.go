@@ -135,3 +135,51 @@ func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T
 	eventually(t, "node 2 is ready again", func() bool { return nodes[1].Ready() == nil })
 	numbering(t, nodes[1])()
 }
+
+func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
+	t.Parallel()
+	first, ctx := start(t, settings(t, 1)), t.Context()
+	ready(t, first)
+	second := joinWithoutReplicas(t, first, 2)
+	kept := nodetest.VhostOf(t, first, "/").Group
+	send(t, dial(t, first), "q", "kept")
+	moves := func(m api.NewMove) {
+		eventually(t, "the move begins", func() bool { return first.management.StartMove(ctx, "", m) == nil })
+		eventually(t, "the move ends", func() bool { return len(first.mover.Moves()) == 0 })
+	}
+	moves(api.NewMove{Group: kept, To: 2})
+	stop(t, second)
+	eventually(t, "node 2 is down", func() bool { return first.management.Down(2) > 0 })
+	isRefused(t, first.management.RemoveMember(ctx, 2, false), "no quorum")
+	stop(t, first)
+
+	_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept)
+	isRefused(t, err, "no replica")
+	others, err := RecoverGroup(ctx, options(t, first.cfg), kept)
+	if err != nil || !slices.Equal(others, []uint64{2}) {
+		t.Fatalf("the other members are %v: %v", others, err)
+	}
+	again := start(t, first.cfg)
+	ready(t, again)
+	send(t, dial(t, again), "q", "later")
+	succeeds(t, again.management.RemoveMember(ctx, 2, false))
+	if again.ClusterID() != first.ClusterID() {
+		t.Error("the cluster has another id")
+	}
+
+	_, err = ForceNewCluster(ctx, options(t, second.cfg), false)
+	isRefused(t, err, "--discard-missing")
+	r, err := ForceNewCluster(ctx, options(t, second.cfg), true)
+	if err != nil || !slices.Equal(r.Discarded, []uint64{3 - kept}) {
+		t.Fatalf("the groups %v were discarded: %v", r.Discarded, err)
+	}
+	c := second.cfg
+	c.Join = ""
+	alone := start(t, c)
+	ready(t, alone)
+	_, err = alone.management.PutVhost(ctx, "", "new", api.NewVhost{})
+	succeeds(t, err)
+	if q, _ := alone.management.Queue("/", "q", api.Ranges{}); q.Messages != 1 || nodetest.VhostOf(t, alone, "new").Group == kept {
+		t.Errorf("the queue has %d messages, or the new vhost is not in the empty group", q.Messages)
+	}
+}

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -19,34 +22,77 @@ const recoverTimeout = 2 * time.Minute
 type Recovered struct {
 	Former, ClusterID string
 	Groups            []replication.Status
+	Discarded         []uint64 // groups that begin empty
 }
 
 // ForceNewCluster makes a stopped node the only voter of every group, under a new cluster id, after
 // a majority was lost permanently. Entries that only the other nodes had are lost, and uncommitted
 // entries in this node's log become committed. The new id keeps the other nodes from rejoining with
-// their old data. After an error it can be called again. o.Config needs Data, NodeID and Peer.
-func ForceNewCluster(ctx context.Context, o Options) (Recovered, error) {
+// their old data. After an error it can be called again. o.Config needs Data and Peer. Groups of
+// which the node has no replica are an error, unless discard lets them begin empty.
+func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered, err error) {
+	err = offline(ctx, o, func(n *Node) (err error) { r, err = n.recover(ctx, discard); return err })
+	return r, err
+}
+
+// RecoverGroup makes a stopped node the only voter of one data group that has lost its majority
+// permanently. The node stays in its cluster. It returns the group's other members, which must never
+// run with their data again.
+func RecoverGroup(ctx context.Context, o Options, group uint64) (others []uint64, err error) {
+	err = offline(ctx, o, func(n *Node) error {
+		r := n.groups.Replica(group)
+		switch {
+		case group == groups.System:
+			return errors.New("the system group cannot be recovered alone: use --force-new-cluster")
+		case r == nil || len(r.State.Conf()) == 0:
+			return fmt.Errorf("this node has no replica of group %d: run this on a node that \"understudy groups list\" names for it", group)
+		}
+		addresses, err := replication.MemberAddresses(r.State.Conf())
+		if err != nil {
+			return err
+		}
+		n.cfg.Peer = addresses[n.cfg.NodeID]
+		delete(addresses, n.cfg.NodeID)
+		others = slices.Sorted(maps.Keys(addresses))
+		return n.stayAlone(r.State)
+	})
+	return others, err
+}
+
+// offline opens the store of a stopped node for work.
+func offline(ctx context.Context, o Options, work func(*Node) error) error {
 	dir, err := datadir.OpenUsed(o.FS, o.Config.Data, o.program())
 	if err != nil {
-		return Recovered{}, err
+		return err
 	}
 	if err := dir.PrepareToWrite(); err != nil {
-		return Recovered{}, errors.Join(err, dir.Close())
+		return errors.Join(err, dir.Close())
 	}
 	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
 	n := newNode(o, dir)
-	r, err := n.recover(ctx)
-	return r, errors.Join(err, n.release())
+	if err = n.claim(ctx, nil); err == nil {
+		err = n.openStore()
+	}
+	if err == nil {
+		err = work(n)
+	}
+	return errors.Join(err, n.release())
 }
 
-func (n *Node) recover(ctx context.Context) (r Recovered, err error) {
+func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	if err := n.claim(ctx, nil); err != nil {
-		return r, err
+	for _, g := range n.groups.Replicas() {
+		if len(g.State.Conf()) == 0 {
+			r.Discarded = append(r.Discarded, g.ID)
+		}
 	}
-	if err := n.openStore(); err != nil {
-		return r, err
+	if slices.Contains(r.Discarded, groups.System) {
+		return r, errors.New("this node has never been a member of a cluster: choose another survivor")
+	}
+	if len(r.Discarded) > 0 && !discard {
+		return r, fmt.Errorf("this node has no replica of the groups %v, so their queues and messages would be lost: "+
+			"choose another survivor, restore a backup, or add --discard-missing", r.Discarded)
 	}
 	for _, g := range n.groups.Locals() {
 		if err := n.stayAlone(g.State); err != nil {
@@ -66,13 +112,16 @@ func (n *Node) recover(ctx context.Context) (r Recovered, err error) {
 	return r, n.dir.ReplaceClusterID(r.ClusterID)
 }
 
-// stayAlone rewrites a group's membership, on disk.
+// stayAlone rewrites a group's membership, on disk. Without a replica the group begins empty.
 func (n *Node) stayAlone(g replication.Machine) error {
+	index, term := g.Applied()
+	if len(g.Conf()) == 0 {
+		return g.ApplyConf(max(index, 1), max(term, 1), replication.FirstMembership(n.cfg.NodeID, n.cfg.Peer))
+	}
 	conf, err := replication.SoloMembership(g.Conf(), n.cfg.NodeID, n.cfg.Peer)
 	if err != nil {
 		return err
 	}
-	index, term := g.Applied()
 	return g.ApplyConf(index, term, conf)
 }
 

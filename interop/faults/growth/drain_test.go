@@ -24,6 +24,7 @@ func TestGrowthCase04ADrainUnderLoadEmptiesTheNodeAndLosesNothing(t *testing.T) 
 	if out := o.run("members drain 2 --json"); !strings.Contains(out, `"done":true`) {
 		t.Errorf("a repeated drain prints %s", out)
 	}
+	o.run("groups balance off") // leaders are evened at a slow pace
 	o.settle(harness.Patience, threeAmong(1, 3, 4))
 	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
 		groups, err := drained.Groups(ctx)

@@ -20,6 +20,16 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
+// paced returns the arguments for a number of groups. Without -long, lost nodes are replaced and
+// leaders move again after seconds.
+func paced(groups int) []string {
+	args := []string{"--groups", fmt.Sprint(groups)}
+	if !*long {
+		args = append(args, "--replace-after-seconds", "4")
+	}
+	return args
+}
+
 // shared checks that nodes 1 to n have their shares of the replicas and the leaders, within 1.
 func shared(n int) func([]harness.Group) error {
 	return func(groups []harness.Group) error {
@@ -84,7 +94,7 @@ func TestGrowthCase07DataOf096b463MovesOnlyWhenAskedAndNotWhileAMemberIsOld(t *t
 }
 
 func TestGrowthCase08TwoNodesJoinThreeUnderLoadAndGetTheirShares(t *testing.T) {
-	c := harness.Start(t, harness.Options{Nodes: 3, Spare: 2, Direct: true, Args: []string{"--groups", "10"}})
+	c := harness.Start(t, harness.Options{Nodes: 3, Spare: 2, Direct: true, Args: paced(10)})
 	loads := loadVhosts(t, 10, c.Members()...)
 	must(t, errors.Join(c.Join(t.Context(), 4), c.Join(t.Context(), 5)))
 	operator{t, c.Node(1)}.settle(3*harness.Patience, shared(5))
@@ -97,7 +107,7 @@ func TestGrowthCase09EachNodeAppliesAndLogsThreeNthsOfTheTotal(t *testing.T) {
 	const messages, size = 200, 8 << 10
 	for _, n := range []int{3, 5, 7} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			c := harness.Start(t, harness.Options{Nodes: n, Direct: true, Args: []string{"--groups", fmt.Sprint(n)}})
+			c := harness.Start(t, harness.Options{Nodes: n, Direct: true, Args: paced(n)})
 			operator{t, c.Node(1)}.settle(3*harness.Patience, shared(n))
 			var publishers []func(count int)
 			for i := range n {
@@ -169,11 +179,8 @@ func confirming(t *testing.T, node *harness.Node, i, size int) (publish func(cou
 
 // With -long the lost nodes are replaced after the default five minutes.
 func TestGrowthCase10ALostZoneIsReplacedAndItsLeadersReturn(t *testing.T) {
-	zones, args, replaced := []string{"a", "b", "c"}, []string{"--groups", "6"}, 6*time.Minute
-	if !*long {
-		args, replaced = append(args, "--replace-after-seconds", "5"), harness.Patience
-	}
-	c := harness.Start(t, harness.Options{Nodes: 6, Direct: true, Zones: zones, Args: args})
+	zones := []string{"a", "b", "c"}
+	c := harness.Start(t, harness.Options{Nodes: 6, Direct: true, Zones: zones, Args: paced(6)})
 	o, zoneA := operator{t, c.Node(2)}, []*harness.Node{c.Node(1), c.Node(4)}
 	must(t, o.node.Put(t.Context(), "/api/global-parameters/placement", `{"value":{"default":{"leaders":["a"]}}}`))
 	spread := func(groups []harness.Group) error {
@@ -205,7 +212,7 @@ func TestGrowthCase10ALostZoneIsReplacedAndItsLeadersReturn(t *testing.T) {
 	if t.Logf("every group served again after %v", time.Since(lost)); *long && time.Since(lost) > 3*time.Second {
 		t.Error("that is more than 3 s")
 	}
-	o.settle(replaced-time.Since(lost), threeAmong(2, 3, 5, 6))
+	o.settle(6*time.Minute-time.Since(lost), threeAmong(2, 3, 5, 6))
 	t.Logf("every group had three replicas again after %v", time.Since(lost))
 	loads.advance()
 
