@@ -66,11 +66,14 @@ func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error)
 		}
 		v = s.read()
 	}
-	ids := slices.DeleteFunc(v.ofRule(rule.Name), func(id uint64) bool { return !s.serves(v, id) || s.unavailable(s.set.Status(id)) })
-	switch {
-	case len(ids) == len(s.set.Data()):
+	ids := slices.DeleteFunc(v.ofRule(rule.Name), func(id uint64) bool {
+		g := s.set.Status(id)
+		return !s.serves(v, id) || g.Leader == 0 && s.unavailable(g)
+	})
+	switch len(ids) {
+	case len(s.set.Data()):
 		return nil, nil
-	case len(ids) == 0:
+	case 0:
 		return nil, fmt.Errorf("no group of rule %s has a quorum: start the nodes that are down, or add a group", rule.Name)
 	}
 	return ids, nil
