@@ -55,6 +55,9 @@ func (g *Group) publish() {
 		m, s.Commit, s.Applied, s.Fingerprint, s.Position = b.members, b.index, b.index, b.print, b.position
 	}
 	s.Voters, s.Learners, s.Removed, s.Addresses = m.raft.GetVoters(), m.raft.GetLearners(), m.removed, m.addresses
+	if next := m.raft.GetLearnersNext(); len(next) > 0 { // a voter that a joint change demotes stays a member
+		s.Learners = slices.Concat(s.Learners, next)
+	}
 	if g.changed != nil {
 		close(g.changed)
 		g.changed = nil

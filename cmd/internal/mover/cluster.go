@@ -73,7 +73,7 @@ func (s *Service) Cluster() placement.Cluster { return s.cluster(s.read()) }
 
 func (s *Service) cluster(v *view) placement.Cluster {
 	all := s.set.Statuses()
-	c := placement.Cluster{Rules: v.rules, ReplaceAfter: s.o.ReplaceAfter, Nodes: s.nodes(v, all[0])}
+	c := placement.Cluster{Rules: v.rules, ReplaceAfter: s.o.ReplaceAfter, Nodes: s.nodes(v, all)}
 	c.Manual = !s.automatic(v, c.Nodes)
 	for _, m := range v.Moves {
 		c.Moves = append(c.Moves, m.move())
@@ -109,14 +109,15 @@ func (s *Service) cluster(v *view) placement.Cluster {
 	return c
 }
 
-func (s *Service) nodes(v *view, system replication.Status) (nodes []placement.Node) {
+func (s *Service) nodes(v *view, all []replication.Status) (nodes []placement.Node) {
 	s.mu.Lock()
 	reports := s.reports
 	s.mu.Unlock()
-	for _, id := range slices.Concat(system.Voters, system.Learners) {
+	for _, id := range slices.Concat(all[0].Voters, all[0].Learners) {
 		m, r := v.Nodes[id], reports[id]
 		n := placement.Node{ID: id, Zone: m.Zone, Draining: m.Draining, Down: s.o.Down(id), DiskUsed: r.DiskUsed, DiskSize: r.DiskSize}
-		if !m.Proxy && (m.Active || slices.Contains(system.Voters, id)) {
+		votes := func(g replication.Status) bool { return slices.Contains(g.Voters, id) }
+		if !m.Proxy && (m.Active || slices.ContainsFunc(all, votes)) {
 			n.Weight = max(m.Weight, 1)
 		}
 		nodes = append(nodes, n)
