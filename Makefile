@@ -184,6 +184,7 @@ endif
 ifneq ($(filter $(or $(ONLY),growth),growth),)
 	$(GO) test ./cmd/internal/placement -count=1 -timeout 40m -args -long $(if $(SEED),-seed=$(SEED))
 	$(GO) test -tags interop ./interop/faults/growth -count=1 -parallel 1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
+	$(GO) test -tags interop ./interop/faults/failover -run TestGrowthRounds -count=1 -timeout 60m -v -args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 endif
 ifneq ($(filter $(or $(ONLY),encryption),encryption),)
 	$(GO) test ./interop/faults/encryption -count=1 -parallel 1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type Options struct {
 	Env    []string // further environment, KEY=VALUE
 	Wrap   func(n *Node) []string
 	Direct bool // no proxies between nodes: for measurements
+	// Fronts keeps cuts exact while replicas move: see front.go. Traffic to spares is never cut.
+	Fronts bool
 	// Binary is what all nodes run at first, "" for this version's; Node.SetBinary changes it for one.
 	Binary string
 	// Cuttable nodes can lose their power (CutPower): they run a binary with another file system.
@@ -161,6 +164,10 @@ func (c *Cluster) connect() {
 	if c.opts.Direct {
 		return
 	}
+	if c.opts.Fronts {
+		c.startFronts()
+		return
+	}
 	for way, out := range c.gates {
 		p, err := startProxy(c.Node(way.to).Peer, out, c.gates[pair{way.to, way.from}])
 		if err != nil {
@@ -195,7 +202,7 @@ func (c *Cluster) serve(n *Node) []string {
 
 // PeerAddress is where node from finds node to: its proxy to it.
 func (c *Cluster) PeerAddress(from, to int) string {
-	if p := c.proxies[pair{from, to}]; p != nil {
+	if p := cmp.Or(c.proxies[pair{from, to}], c.proxies[pair{0, to}]); p != nil {
 		return p.address()
 	}
 	return c.Node(to).Peer

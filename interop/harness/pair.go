@@ -25,6 +25,7 @@ type PairOptions struct {
 	Direct      bool     // no proxies anywhere: for measurements
 	LinkHost    string   // with Direct, the host at which the standby reaches the source; "" for loopback
 	Cuttable    bool     // as in Options
+	Fronts      bool     // as in Options, for the source
 	// SourceBinary and StandbyBinary are as Options.Binary, for one side each.
 	SourceBinary, StandbyBinary string
 	// StandbyNodes is the size of the standby, if it differs from Nodes.
@@ -54,7 +55,7 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 	}
 	p := &Pair{t: t, Token: token, asks: map[pair]*gate{}, answers: map[pair]*gate{}}
 	p.Source = New(t, Options{
-		Nodes: o.Nodes, Spare: o.SourceSpare, Zones: o.Zones, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.SourceBinary, LinkTokens: token,
+		Nodes: o.Nodes, Spare: o.SourceSpare, Fronts: o.Fronts, Zones: o.Zones, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.SourceBinary, LinkTokens: token,
 		Args: append(append([]string{}, o.Args...), o.SourceArgs...),
 	})
 	p.standbyNodes = cmp.Or(o.StandbyNodes, o.Nodes, 1)

@@ -52,17 +52,25 @@ func (g *gate) pass(came time.Time, end <-chan struct{}) bool {
 type proxy struct {
 	listener net.Listener
 	target   string
-	out, in  *gate // from the dialling node, and back to it
+	route    router
 	end      chan struct{}
 	wg       sync.WaitGroup
 }
 
+// router returns a new connection's gates: from the dialling node, and back to it. Without them the
+// connection is closed.
+type router func(near net.Conn) (_ net.Conn, out, in *gate)
+
 func startProxy(target string, out, in *gate) (*proxy, error) {
+	return startRouter(target, func(near net.Conn) (net.Conn, *gate, *gate) { return near, out, in })
+}
+
+func startRouter(target string, route router) (*proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("proxy to %s: %w", target, err)
 	}
-	p := &proxy{listener: l, target: target, out: out, in: in, end: make(chan struct{})}
+	p := &proxy{listener: l, target: target, route: route, end: make(chan struct{})}
 	p.wg.Go(p.accept)
 	return p, nil
 }
@@ -86,9 +94,10 @@ func (p *proxy) accept() {
 }
 
 // serve waits with the dial until the way is open: a cut network opens no connections.
-func (p *proxy) serve(near net.Conn) {
-	defer func() { _ = near.Close() }()
-	if !p.out.pass(time.Now(), p.end) {
+func (p *proxy) serve(accepted net.Conn) {
+	defer func() { _ = accepted.Close() }()
+	near, out, in := p.route(accepted)
+	if out == nil || !out.pass(time.Now(), p.end) {
 		return
 	}
 	far, err := net.DialTimeout("tcp", p.target, 2*time.Second)
@@ -99,8 +108,8 @@ func (p *proxy) serve(near net.Conn) {
 	done := make(chan struct{})
 	var once sync.Once
 	over := func() { once.Do(func() { close(done) }) }
-	p.wg.Go(func() { defer over(); p.pump(far, near, p.out, done) })
-	p.wg.Go(func() { defer over(); p.pump(near, far, p.in, done) })
+	p.wg.Go(func() { defer over(); p.pump(far, near, out, done) })
+	p.wg.Go(func() { defer over(); p.pump(near, far, in, done) })
 	select {
 	case <-done:
 	case <-p.end:

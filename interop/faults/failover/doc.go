@@ -5,6 +5,9 @@
 // connections, a lagging node, slower confirms) and at least 1,000 messages were confirmed during
 // or after it.
 //
+// With the build tag interop, the rounds also run on seven nodes and two proxies whose groups keep
+// moving, with a standby and automatic failover: see growth.go.
+//
 // Guarantees: in a passing round no confirmed message was lost, duplicated, reordered or changed,
 // each dead letter had a valid reason, transactions were atomic, every kind of outcome occurred,
 // and all nodes ended in the same state. A failing round prints a command that replays its random

@@ -22,6 +22,7 @@ type fault struct {
 	lasts time.Duration // where that is not its own choice
 	// released: it begins with nodes of a release, and leaves them of this version.
 	released bool
+	sites    bool // it makes the clients move to the standby
 }
 
 // faults in the order in which rounds take them.
@@ -72,9 +73,10 @@ func killAndRestart(ctx context.Context, r *round, id int, down time.Duration) e
 
 func killAll(ctx context.Context, r *round) (int, string, error) {
 	r.begin()
+	nodes := r.cluster.Running()
 	r.cluster.KillAll()
 	r.hold(ctx, r.upTo(2*time.Second))
-	for _, n := range r.cluster.Members() {
+	for _, n := range nodes {
 		if err := n.Start(); err != nil {
 			return 0, "", err
 		}

@@ -36,6 +36,7 @@ type result struct {
 	confirm, delivery time.Duration
 	// pause is the longest time in which those nodes confirmed nothing, where the fault asks for it
 	pause  time.Duration
+	moves  int // of replicas, in the grown topology
 	report *checker.Report
 	mixed  *checker.MixedReport
 	err    error
@@ -46,6 +47,7 @@ type result struct {
 type round struct {
 	t       testing.TB
 	cluster *harness.Cluster
+	sites   *harness.Pair // of the grown topology, else nil
 	rng     *rand.Rand
 	seed    uint64
 	fault   fault
@@ -67,7 +69,12 @@ type round struct {
 
 // runRound does one fault on a healthy cluster and leaves it healthy.
 func runRound(ctx context.Context, t testing.TB, c *harness.Cluster, number int, f fault, seed uint64) result {
-	r := &round{t: t, cluster: c, rng: rand.New(rand.NewPCG(seed, 1)), seed: seed, fault: f}
+	return runRoundAt(ctx, t, c, nil, number, f, seed)
+}
+
+// runRoundAt is runRound for a cluster that may be the primary of sites.
+func runRoundAt(ctx context.Context, t testing.TB, c *harness.Cluster, sites *harness.Pair, number int, f fault, seed uint64) result {
+	r := &round{t: t, cluster: c, sites: sites, rng: rand.New(rand.NewPCG(seed, 1)), seed: seed, fault: f}
 	res := result{number: number, fault: f.name, seed: seed}
 	start := time.Now()
 	res.err = r.run(ctx, &res)
@@ -81,6 +88,17 @@ func (r *round) run(ctx context.Context, res *result) error {
 	}
 	defer r.load.Stop()
 	defer r.mixed.Stop()
+	var moves *moving
+	if r.sites != nil {
+		moves = startMoving(r.cluster, r.group, r.seed)
+		defer moves.stop()
+		if err := r.progress(harness.Patience, steadyMin); err != nil { // so that the fault meets a move
+			return err
+		}
+		if err := r.findLeader(); err != nil {
+			return err
+		}
+	}
 	victim, what, err := r.fault.do(ctx, r)
 	res.what = what
 	if r.watch != nil {
@@ -93,6 +111,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 		return err
 	}
 	r.watch.stop()
+	res.moves = moves.stop()
 	settled := r.settle(ctx)
 	res.report = checker.Check(r.load.History, r.load.Single)
 	res.mixed = r.mixed.Mixed()
@@ -100,7 +119,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 	res.confirm, res.delivery = r.firstAfter(victim)
 	res.pause = r.longestPause(victim)
 	res.bite = r.bites(victim)
-	return errors.Join(settled, r.evaluate(res))
+	return errors.Join(settled, r.evaluate(res), r.evaluateSites(res))
 }
 
 // evaluate says what is wrong with a round that ran to its end.
@@ -161,8 +180,15 @@ func (r *round) prepare(ctx context.Context) error {
 	defer cancel()
 	var err error
 	both := !r.fault.released // which knows AMQP 0-9-1 alone
+	addresses, share := urls(r.cluster), 1
+	if r.sites != nil { // twelve processes share the host
+		share = 6
+	}
+	if r.fault.sites {
+		addresses = append(addresses, r.sites.Standby.URLs()...)
+	}
 	r.load, err = load.Start(ctx, load.Options{
-		URLs: r.cluster.URLs(), Rate: 400, Seed: r.seed, BothProtocols: both,
+		URLs: addresses, Rate: 400 / share, Seed: r.seed, BothProtocols: both,
 		Queues: []load.Queue{
 			{Name: fmt.Sprintf("ordered-%d", r.seed), Producers: 2, Consumers: 1},
 			{Name: fmt.Sprintf("shared-%d", r.seed), Producers: 2, Consumers: 2},
@@ -173,7 +199,7 @@ func (r *round) prepare(ctx context.Context) error {
 	}
 	queues, rules := load.Mixture(fmt.Sprint(r.seed))
 	r.mixed, err = load.Start(ctx, load.Options{
-		URLs: r.cluster.URLs(), Rate: mixedRate, Prefetch: 10, Seed: r.seed, BothProtocols: both, Queues: queues, Rules: rules,
+		URLs: addresses, Rate: mixedRate / share, Prefetch: 10, Seed: r.seed, BothProtocols: both, Queues: queues, Rules: rules,
 	})
 	if err != nil {
 		r.load.Stop()
@@ -189,15 +215,20 @@ func (r *round) prepare(ctx context.Context) error {
 
 // steady waits until the load runs steadily and looks who leads.
 func (r *round) steady(ctx context.Context) (err error) {
-	if r.residue, err = leaveResidue(r.cluster.URLs(), fmt.Sprintf("left-%d", r.seed)); err != nil {
+	if r.residue, err = leaveResidue(urls(r.cluster), fmt.Sprintf("left-%d", r.seed)); err != nil {
 		return err
 	}
 	if err = r.progress(harness.Patience, steadyMin); err != nil {
 		return err
 	}
 	if r.group, err = r.cluster.BusiestGroup(ctx); err == nil {
-		r.leader, r.term, err = r.cluster.WaitLeader(r.group, harness.Patience)
+		err = r.findLeader()
 	}
+	return err
+}
+
+func (r *round) findLeader() (err error) {
+	r.leader, r.term, err = r.cluster.WaitLeader(r.group, harness.Patience)
 	return err
 }
 
@@ -218,10 +249,12 @@ func (r *round) hold(ctx context.Context, d time.Duration) {
 
 func (r *round) upTo(d time.Duration) time.Duration { return time.Duration(r.rng.Int64N(int64(d))) }
 
+// follower picks a node with a replica of the group, other than its leader.
 func (r *round) follower() int {
+	groups, _ := r.cluster.Node(r.leader).Groups(context.Background()) // without an answer, any member will do
 	var others []int
 	for _, n := range r.cluster.Members() {
-		if n.ID != r.leader {
+		if voters := groups[r.group].Voters; n.ID != r.leader && (len(voters) < 2 || slices.Contains(voters, n.ID)) {
 			others = append(others, n.ID)
 		}
 	}
@@ -419,6 +452,10 @@ func (w *watch) look(c *harness.Cluster, group uint64, applied map[int]uint64) {
 			continue
 		}
 		g := groups[group]
+		if g.Role == "remote" {
+			delete(applied, n.ID)
+			continue
+		}
 		applied[n.ID] = g.Applied
 		highest = max(highest, g.Applied)
 		if g.Role == "leader" {

@@ -1,0 +1,158 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+)
+
+// The grown topology is a primary of seven nodes and two proxies whose groups keep moving, with a
+// standby of three nodes and automatic failover.
+
+const (
+	grownNodes, grownProxies, grownGroups = 7, 2, 4
+	// failoverAfter outlasts every fault but the loss of the site.
+	failoverAfter = 20 * time.Second
+)
+
+// grownFaults are the rounds of the grown topology. loseSite follows them.
+func grownFaults() []fault {
+	list := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
+		return f.power || f.released || f.name == "leader-transfer" // the moves transfer leaders
+	})
+	return slices.Insert(list, 1, killProxy, killStandby)
+}
+
+var (
+	killProxy = fault{name: "kill-proxy", do: func(ctx context.Context, r *round) (int, string, error) {
+		victim := grownNodes + 1 + r.rng.IntN(grownProxies)
+		r.noticed = "the proxy was down"
+		return victim, fmt.Sprintf("kill -9 of proxy %d", victim), killAndRestart(ctx, r, victim, 3*time.Second)
+	}}
+	killStandby = fault{name: "kill-standby", do: func(ctx context.Context, r *round) (int, string, error) {
+		leader, _, err := r.sites.Standby.WaitLeader(r.group, harness.Patience)
+		if err != nil {
+			return 0, "", err
+		}
+		victim := r.sites.Standby.Node(leader)
+		r.begin()
+		victim.Kill9()
+		r.hold(ctx, 4*time.Second)
+		if next, _ := r.sites.Standby.Leader(ctx, r.group); next != leader {
+			r.noticed = fmt.Sprintf("the standby's leader %d -> %d", leader, next)
+		}
+		return 0, fmt.Sprintf("kill -9 of the standby's node %d", leader), victim.Start()
+	}}
+	// loseSite leaves the primary's nodes dead, and the round continues at the standby.
+	loseSite = fault{name: "lose-site", sites: true, do: func(_ context.Context, r *round) (int, string, error) {
+		r.begin()
+		r.cluster.KillAll()
+		r.cluster = r.sites.Standby
+		return 0, "kill -9 of the primary", harness.Await(harness.Patience, func(ctx context.Context) error {
+			var p harness.Promotion
+			if err := r.cluster.Node(1).Get(ctx, "/api/link/promotion", &p); err != nil || p.Kind != "automatic" {
+				time.Sleep(time.Second / 4)
+				return errors.Join(err, fmt.Errorf("the standby has not taken over: %+v", p))
+			}
+			return nil
+		})
+	}}
+)
+
+// startGrown starts the grown topology, and waits until it is protected.
+func startGrown(t testing.TB) *harness.Pair {
+	p := harness.StartPair(t, harness.PairOptions{
+		Nodes: grownNodes, SourceSpare: grownProxies, StandbyNodes: 3, Fronts: true,
+		Args: append(harness.StartWitness(t), "--groups", fmt.Sprint(grownGroups)),
+	})
+	err := p.Source.StopBalancing(t.Context())
+	for id := grownNodes + 1; id <= grownNodes+grownProxies && err == nil; id++ {
+		err = p.Source.JoinProxy(t.Context(), id)
+	}
+	if err == nil {
+		err = p.Protect(failoverAfter)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// urls returns the addresses of the cluster's running nodes, in the order of their ids.
+func urls(c *harness.Cluster) (list []string) {
+	for _, n := range c.Running() {
+		list = append(list, n.URL())
+	}
+	return list
+}
+
+// moving moves replicas, one after the other, while a round lasts.
+type moving struct {
+	cancel func()
+	ended  sync.WaitGroup
+	moves  int // that were seen to finish
+}
+
+// startMoving moves the busy group, and every third time another.
+func startMoving(c *harness.Cluster, busy, seed uint64) *moving {
+	ctx, cancel := context.WithCancel(context.Background())
+	m, rng := &moving{cancel: cancel}, rand.New(rand.NewPCG(seed, 2))
+	m.ended.Go(func() {
+		for i := 1; ctx.Err() == nil; i++ {
+			group := busy
+			if i%3 == 0 {
+				group = 1 + rng.Uint64N(grownGroups)
+			}
+			if moveOnce(ctx, c, group, rng) == nil {
+				m.moves++
+			} else {
+				time.Sleep(time.Second / 2) // the fault may forbid the move
+			}
+		}
+	})
+	return m
+}
+
+func moveOnce(ctx context.Context, c *harness.Cluster, group uint64, rng *rand.Rand) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	to := 1 + rng.IntN(grownNodes)
+	groups, err := c.Node(to).Groups(ctx)
+	for g := groups[group]; err == nil && slices.Contains(g.Voters, to); {
+		to = to%grownNodes + 1
+	}
+	if voters := groups[group].Voters; len(voters) > 0 {
+		return c.Move(ctx, group, voters[rng.IntN(len(voters))], to)
+	}
+	return errors.Join(err, errors.New("the group's voters are not known"))
+}
+
+// stop returns the number of finished moves. m may be nil.
+func (m *moving) stop() int {
+	if m == nil {
+		return 0
+	}
+	m.cancel()
+	m.ended.Wait()
+	return m.moves
+}
+
+// evaluateSites checks that groups have moved, and that the standby is an equal, protected copy.
+func (r *round) evaluateSites(res *result) error {
+	switch {
+	case r.sites == nil:
+		return nil
+	case res.moves == 0:
+		return errors.New("no group has moved")
+	case r.fault.sites:
+		return nil
+	}
+	return errors.Join(r.sites.WaitEqual(harness.Patience), r.sites.WaitProtected(3*harness.Patience))
+}

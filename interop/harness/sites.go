@@ -1,0 +1,130 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/loopback"
+)
+
+// StartWitness runs etcd until the test ends, and returns the arguments that make it a node's witness.
+func StartWitness(t testing.TB) []string {
+	t.Helper()
+	addresses := loopback.Addresses(t, 2)
+	url, peer := "http://"+addresses[0], "http://"+addresses[1]
+	etcd := exec.Command("etcd", "--data-dir", t.TempDir(), "--listen-client-urls", url, "--advertise-client-urls", url,
+		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
+	etcd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := etcd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = etcd.Process.Kill(); _ = etcd.Wait() })
+	return []string{"--witness", "etcd+" + url + "/mq"}
+}
+
+// Command runs a subcommand against the node's admin port, and returns its output.
+func (n *Node) Command(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, n.binary, append(args, "--admin-url", "http://"+n.Admin)...).CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("understudy %s at node %d: %w: %s", strings.Join(args, " "), n.ID, err, out)
+	}
+	return string(out), err
+}
+
+// Protect enables automatic failover after the given time, and waits until the pair is protected.
+func (p *Pair) Protect(after time.Duration) error {
+	if err := Await(Patience, func(ctx context.Context) error {
+		_, err := p.Source.Node(1).Command(ctx, "link", "failover", "enable", "--after", after.String())
+		return err
+	}); err != nil {
+		return err
+	}
+	return p.WaitProtected(Patience)
+}
+
+// WaitProtected waits until every running node of both sites says that the standby would take over.
+func (p *Pair) WaitProtected(timeout time.Duration) error {
+	return Await(timeout, func(ctx context.Context) error {
+		for _, n := range slices.Concat(p.Source.Running(), p.Standby.Running()) {
+			var l struct {
+				Role     string
+				Failover struct {
+					Protected bool
+					Summary   string
+				}
+			}
+			if err := n.Get(ctx, "/api/link", &l); err != nil || !l.Failover.Protected {
+				time.Sleep(time.Second / 4)
+				return errors.Join(err, fmt.Errorf("node %d, %s: %s", n.ID, l.Role, l.Failover.Summary))
+			}
+		}
+		return nil
+	})
+}
+
+// WaitEqual waits until all running nodes of both sites have the same state in every group.
+func (p *Pair) WaitEqual(timeout time.Duration) error {
+	if err := errors.Join(p.Source.Fingerprints(timeout), p.Standby.Fingerprints(timeout)); err != nil {
+		return err
+	}
+	return Await(timeout, func(ctx context.Context) error {
+		source, err := p.Source.Running()[0].Groups(ctx)
+		standby, standbyErr := p.Standby.Running()[0].Groups(ctx)
+		if err := errors.Join(err, standbyErr); err != nil {
+			return err
+		}
+		for id, g := range source {
+			if string(g.Fingerprint) != string(standby[id].Fingerprint) {
+				return fmt.Errorf("group %d has the fingerprint %s at one site, and %s at the other", id, g.Fingerprint, standby[id].Fingerprint)
+			}
+		}
+		return nil
+	})
+}
+
+// Move has the cluster move a group's replica, and waits until the first node has discarded it.
+func (c *Cluster) Move(ctx context.Context, group uint64, from, to int) error {
+	body := fmt.Sprintf(`{"group":%d,"from":%d,"to":%d}`, group, from, to)
+	if _, err := c.Node(to).Do(ctx, http.MethodPost, "/api/cluster/moves", strings.NewReader(body)); err != nil {
+		return err
+	}
+	for {
+		groups, err := c.Node(from).Groups(ctx)
+		if g := groups[group]; g.Role == "remote" && slices.Contains(g.Voters, to) {
+			return nil
+		}
+		select {
+		case <-time.After(time.Second / 4):
+		case <-ctx.Done():
+			return errors.Join(fmt.Errorf("group %d has not moved from node %d to node %d: %w", group, from, to, ctx.Err()), err)
+		}
+	}
+}
+
+// StopBalancing waits until the planner has nothing left to do, and turns it off.
+func (c *Cluster) StopBalancing(ctx context.Context) error {
+	if err := Await(Patience, func(ctx context.Context) error {
+		var p struct {
+			Balance     bool
+			Moves, Plan []struct{ Kind string }
+		}
+		err := c.Node(1).Get(ctx, "/api/cluster/placement", &p)
+		replicas := func(m struct{ Kind string }) bool { return m.Kind != "leader" }
+		if err == nil && (!p.Balance || slices.ContainsFunc(slices.Concat(p.Moves, p.Plan), replicas)) {
+			time.Sleep(time.Second / 4)
+			err = fmt.Errorf("the planner is at work: %+v", p)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	return c.Node(1).Put(ctx, "/api/cluster/balance", `{"on":false}`)
+}
