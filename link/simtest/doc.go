@@ -2,7 +2,7 @@
 // The followers, conductors and servers are the real ones, over in-memory connections that a random
 // seed breaks or stalls. Raft is a model: each group is a list of committed entries, which each node
 // sees with a delay, or not at all while it is partitioned or paused. replication/simtest simulates
-// Raft itself.
+// Raft itself. Replicas move at both sites, and the primary adds groups.
 //
 // Guarantees: after each run, the standby's groups are a prefix of the primary's. A switchover has
 // lost nothing, and every group of the primary was fenced before the promotion. A forced promotion

@@ -37,7 +37,7 @@ func (w *World) Run() error {
 	}
 	w.heal()
 	return errors.Join(
-		w.await("the former primary is fenced", func() bool { return w.source[0].by.Number > 0 && w.source[groups-1].by.Number > 0 }),
+		w.await("the former primary is fenced", func() bool { return w.source[0].by.Number > 0 && w.source[len(w.source)-1].by.Number > 0 }),
 		w.prefix())
 }
 
@@ -51,8 +51,12 @@ func (w *World) narrow() error {
 	w.cutOff()
 	w.mu.Lock()
 	w.network.set(road{w.rng.IntN(nodes), w.rng.IntN(nodes)}, false)
+	for _, g := range w.standby { // only a replica reads
+		g.without = noNode
+		w.spread(g)
+	}
 	for i := range 50 {
-		w.publish(uint64(i % groups))
+		w.publish(uint64(i % len(w.source)))
 	}
 	w.mu.Unlock()
 	return w.caughtUp()
@@ -67,7 +71,7 @@ func (w *World) follows() error {
 func (w *World) caughtUp() error {
 	return w.await("the standby has everything", func() bool {
 		for i, g := range w.source {
-			if w.standby[i].now.Position != g.at(len(g.entries)) {
+			if i >= len(w.standby) || w.standby[i].now.Position != g.at(len(g.entries)) {
 				return false
 			}
 		}
@@ -115,6 +119,11 @@ func (w *World) planned() error {
 	w.Met["planned switches"]++
 	done := make(chan error, 1)
 	first := w.rng.IntN(nodes)
+	if w.seed%4 == 1 { // just before the fence
+		w.mu.Lock()
+		w.addGroup()
+		w.mu.Unlock()
+	}
 	go func() {
 		var err error
 		for try := range 3 {
@@ -204,7 +213,7 @@ func (w *World) lagging() {
 	w.mu.Unlock()
 	for end := time.Now().Add(time.Duration(w.rng.IntN(5000)) * time.Millisecond); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		w.mu.Lock()
-		w.publish(uint64(w.rng.IntN(groups)))
+		w.publish(uint64(w.rng.IntN(len(w.source))))
 		w.mu.Unlock()
 	}
 	w.mu.Lock()

@@ -35,7 +35,8 @@ func TestSimulatedPairLosesNothingThatItMayNotLose(t *testing.T) {
 	}
 	t.Log(met)
 	for _, what := range []string{"planned switches", "forced promotions", "cancelled switches", "cut roads", "new leaders", "single roads", "slow nodes",
-		"deposed leaders", "stopped leaders", "source nodes alone", "source nodes stopped", "bounds", "entries lost"} {
+		"deposed leaders", "stopped leaders", "source nodes alone", "source nodes stopped", "bounds", "entries lost",
+		"moves at the primary", "moves at the standby", "relayed reads", "added groups"} {
 		if *seedFlag == 0 && met[what] == 0 {
 			t.Errorf("the simulation did not meet with %s", what)
 		}

@@ -37,11 +37,12 @@ type sourceGroup struct {
 	moved   [nodes]chan struct{}
 	fence   string           // the switch for which it is fenced
 	cancel  string           // the one that was taken back last
+	without int              // the node that has no replica, or noNode
 	by      entry.Generation // who was promoted in its place
 }
 
 func newSourceGroup() *sourceGroup {
-	g := &sourceGroup{}
+	g := &sourceGroup{without: noNode}
 	for i := range g.moved {
 		g.applied[i], g.moved[i] = 1, make(chan struct{})
 	}
@@ -63,7 +64,11 @@ func (w *World) commit(group uint64, data string) {
 	e.Position = g.at(len(g.entries)).Next(1, e.data)
 	g.entries = append(g.entries, e)
 	for node := range g.applied {
-		w.after(w.lags[node], func() { w.reach(g, node, e.Index) })
+		lag := w.lags[node]
+		if node == g.without {
+			lag += bulletinDelay
+		}
+		w.after(lag, func() { w.reach(g, node, e.Index) })
 	}
 }
 
@@ -114,6 +119,13 @@ func (l sourceLog) ReadLink(index, term, hash uint64, bytesMax int) (replication
 	defer l.w.mu.Unlock()
 	g := l.w.source[l.group]
 	r := replication.LinkRead{Status: replication.ReadEntries, Applied: g.applied[l.node], First: 2}
+	if l.node == g.without {
+		if l.w.alone[l.node] {
+			return replication.LinkRead{}, errAlone
+		}
+		l.w.Met["relayed reads"]++
+		r.Applied = uint64(len(g.entries) + 1)
+	}
 	if index > r.Applied {
 		r.Status = replication.ReadAhead
 		return r, nil
@@ -135,7 +147,8 @@ func (l sourceLog) Status() replication.Status {
 	l.w.runs(l.node)
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
-	return replication.Status{Applied: l.w.source[l.group].applied[l.node], Leader: 1}
+	g := l.w.source[l.group]
+	return replication.Status{Applied: g.applied[l.node], Leader: 1, Remote: l.node == g.without}
 }
 
 // Committed is what a majority says is committed; a node that is cut off from the others does not hear it.
@@ -190,7 +203,7 @@ var errAlone = errors.New("no majority answers")
 
 // Drain fences every group for a switch, one after the other, or opens them again.
 func (s sourceNode) Drain(_ context.Context, d wire.Drain) (wire.DrainAnswer, error) {
-	for group := range uint64(groups) {
+	for group := uint64(0); group < uint64(len(s.w.logs(s.node))); group++ {
 		s.w.runs(s.node)
 		s.w.mu.Lock()
 		g := s.w.source[group]

@@ -18,12 +18,13 @@ type standbyGroup struct {
 	version  uint64 // of now
 	versions [nodes]uint64
 	leader   int
+	without  int      // the node that has no replica, or noNode
 	replayed [][]byte // of the source's entries, from index 2 on
 	cut      time.Time
 }
 
 func newStandbyGroup(leader int) *standbyGroup {
-	g := &standbyGroup{now: link.Standing{Role: link.Primary, Position: entry.Origin()}, leader: leader}
+	g := &standbyGroup{now: link.Standing{Role: link.Primary, Position: entry.Origin()}, leader: leader, without: noNode}
 	for i := range g.moved {
 		g.seen[i], g.moved[i] = g.now, make(chan struct{})
 	}
@@ -33,18 +34,24 @@ func newStandbyGroup(leader int) *standbyGroup {
 // spread has every node see the group as it is now, its leader at once. w.mu is held.
 func (w *World) spread(g *standbyGroup) {
 	g.version++
-	now, version := g.now, g.version
+	now, version, listed := g.now, g.version, len(w.standby)
 	for node := range g.seen {
 		see := func() {
 			if version > g.versions[node] { // words may overtake one another
 				g.seen[node], g.versions[node] = now, version
+				if g == w.standby[0] {
+					w.listed[node] = listed
+				}
 				close(g.moved[node])
 				g.moved[node] = make(chan struct{})
 			}
 		}
-		if node == g.leader {
+		switch node {
+		case g.leader:
 			see()
-		} else {
+		case g.without:
+			w.after(bulletinDelay, see)
+		default:
 			w.after(5*time.Millisecond, see)
 		}
 	}
@@ -63,6 +70,8 @@ func (w *World) takes(group uint64, e entry.Replay) {
 		g.now.Fence = data[len(fenceMark):]
 	case strings.HasPrefix(data, openMark):
 		g.now.Fence, g.now.Undone = "", data[len(openMark):]
+	case data == groupMark:
+		w.openGroup()
 	}
 	w.spread(g)
 }
@@ -121,14 +130,21 @@ var (
 
 func (m member) ID() string { return standbyID }
 
-func (m member) Groups() []uint64 { return m.w.groups() }
+func (m member) Groups() (ids []uint64) {
+	m.w.mu.Lock()
+	defer m.w.mu.Unlock()
+	for g := range uint64(max(m.w.listed[m.node], groups)) {
+		ids = append(ids, g)
+	}
+	return ids
+}
 
 func (m member) Standing(group uint64) link.Standing {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	g := m.w.standby[group]
 	s := g.seen[m.node]
-	s.Leads = g.leader == m.node
+	s.Leads, s.Remote = g.leader == m.node, g.without == m.node
 	return s
 }
 

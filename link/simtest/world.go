@@ -20,7 +20,7 @@ import (
 
 const (
 	nodes     = 3 // of each cluster
-	groups    = 2
+	groups    = 2 // at first
 	sourceID  = "the-source"
 	standbyID = "the-standby"
 
@@ -41,6 +41,7 @@ type World struct {
 	jitter     *rand.Rand // how long things take
 	source     []*sourceGroup
 	standby    []*standbyGroup
+	listed     [nodes]int           // the number of groups that each node of the standby has replayed
 	apart      map[[2]int]bool      // nodes of the standby that do not reach one another
 	lags       [nodes]time.Duration // of the source: how much later a node sees an entry, at most
 	alone      [nodes]bool          // of the source: cut off from the others, which go on
@@ -89,13 +90,10 @@ func (w *World) start(token string) error {
 			cancel()
 			return err
 		}
-		logs := map[uint64]source.Log{}
-		for _, g := range w.groups() {
-			logs[g] = sourceLog{w, g, node}
-		}
+		logs := func() map[uint64]source.Log { return w.logs(node) }
 		n := sourceNode{w, node}
 		s := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: source.New(source.Options{
-			Node: uint64(node + 1), Logs: logs, Identity: n.identity, Notes: n, Switch: n, Fence: tokens, Logger: quiet,
+			Node: uint64(node + 1), CurrentLogs: logs, Identity: n.identity, Notes: n, Switch: n, Fence: tokens, Logger: quiet,
 		})}
 		servers = append(servers, s)
 		running.Go(func() { _ = s.Serve(l) })
@@ -103,7 +101,7 @@ func (w *World) start(token string) error {
 	for node := range nodes {
 		m := member{w, node}
 		replicas := map[uint64]link.Replica{}
-		for _, g := range w.groups() {
+		for _, g := range m.Groups() {
 			replicas[g] = replica{m, g}
 		}
 		l := link.New(link.Options{
@@ -128,13 +126,6 @@ func (w *World) start(token string) error {
 		time.Sleep(time.Second) // a server does not wait for what its connections are at
 	}
 	return nil
-}
-
-func (w *World) groups() (ids []uint64) {
-	for g := range uint64(groups) {
-		ids = append(ids, g)
-	}
-	return ids
 }
 
 // fail keeps the first thing that went wrong. w.mu is held.
@@ -179,10 +170,13 @@ func (w *World) live(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Duration(w.rng.IntN(20)) * time.Millisecond) {
 		w.mu.Lock()
 		for range w.rng.IntN(4) {
-			w.publish(uint64(w.rng.IntN(groups)))
+			w.publish(uint64(w.rng.IntN(len(w.source))))
 		}
 		if w.rng.IntN(20) == 0 {
 			w.injectFault()
+		}
+		if w.seed%4 != 0 && w.rng.IntN(60) == 0 {
+			w.grow()
 		}
 		w.mu.Unlock()
 	}
@@ -202,7 +196,9 @@ func (w *World) injectFault() {
 		w.network.broken(r)
 	case 5:
 		w.Met["new leaders"]++
-		w.standby[w.rng.IntN(groups)].leader = w.rng.IntN(nodes)
+		if g, node := w.standby[w.rng.IntN(len(w.standby))], w.rng.IntN(nodes); node != g.without {
+			g.leader = node
+		}
 	case 6:
 		w.lags[1+w.rng.IntN(nodes-1)] = time.Duration(1+w.rng.IntN(lagMax)) * time.Millisecond
 		a, b := w.rng.IntN(nodes), w.rng.IntN(nodes)

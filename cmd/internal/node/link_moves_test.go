@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -8,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -144,4 +147,84 @@ func TestAReplicaStaysUntilTheStandbyHasPassedTheStartOfTheNewLog(t *testing.T) 
 	moved(t, group, old)
 	send(t, dial(t, next), "work", "only in the new log")
 	replicated(t, []*Node{old, next}, []*Node{standby})
+}
+
+// addVhost adds a group and a vhost that is placed in it, and returns the group.
+func addVhost(t *testing.T, n *Node, name string) uint64 {
+	t.Helper()
+	group := len(n.groups.Data()) + 1
+	succeed(t, n.mover.AddGroups(t.Context(), placement.DefaultRule, group))
+	for i := 0; ; i++ { // a vhost goes to a group that has the fewest
+		nodetest.Call(t, n, "PUT", nodetest.VhostPath(name), "{}", 201)
+		if nodetest.VhostOf(t, n, name).Group == uint64(group) {
+			nodetest.Call(t, n, "PUT", "/api/permissions/"+name+"/guest", `{"configure":".*","write":".*","read":".*"}`, 201)
+			return uint64(group)
+		}
+		nodetest.Call(t, n, "DELETE", nodetest.VhostPath(name), "", 204)
+		nodetest.Call(t, n, "PUT", nodetest.VhostPath(fmt.Sprint(name, i)), "{}", 201)
+	}
+}
+
+// The standby has the first added group, the second is added after the cut, and the promoted cluster
+// adds a second and a third of its own.
+func TestGroupsThatAreAddedAroundAFailoverAreReplicatedFencedAndRejoined(t *testing.T) {
+	t.Parallel()
+	a, b := both(t)
+	b.Standby, b.LinkSeed = false, 1
+	former := start(t, a)
+	ready(t, former)
+	next := start(t, b)
+	ready(t, next)
+	addVhost(t, former, "replicated")
+	send(t, nodetest.InVhost(t, former, "replicated"), "work", "kept")
+	replicated(t, []*Node{former}, []*Node{next})
+	stop(t, next)
+	unreplicated := addVhost(t, former, "unreplicated")
+	stop(t, former)
+
+	next = start(t, b)
+	_, err := next.site.Promote(t.Context())
+	succeed(t, err)
+	if got := nodetest.Take(t, nodetest.InVhost(t, next, "replicated"), "work"); got != "kept" {
+		t.Fatalf("got %q", got)
+	}
+	former = start(t, a)
+	eventually(t, "the group without a cut is fenced", func() bool { return former.groups.Link(unreplicated).Fence.By.Number > 0 })
+	addVhost(t, next, "second")
+	addVhost(t, next, "third")
+	stop(t, next)
+	next = start(t, b) // its new groups did not start from its initial snapshot
+	ready(t, next)
+	send(t, nodetest.InVhost(t, next, "third"), "work", "new")
+
+	succeed(t, next.rejoin.Request(t.Context(), "test"))
+	eventually(t, "the former primary accepts", func() bool { return accepts(former) })
+	stop(t, former)
+	former = start(t, a) // without an export
+	eventually(t, "the rejoin is done", func() bool { return next.rejoin.Status().State == api.RejoinDone })
+	if reason := next.rejoin.Status().Reason; !strings.Contains(reason, "[1 2 3 4] may have unreplicated messages") {
+		t.Errorf("nothing was examined, and the rejoin says %q", reason)
+	}
+	replicated(t, []*Node{next}, []*Node{former})
+}
+
+func TestNoClientEntersAGroupThatLacksTheGuardOfTheSystemGroup(t *testing.T) {
+	t.Parallel()
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	guard := func(group uint64) {
+		cmd := &entry.LinkGuard{Cluster: n.ClusterID(), Guard: entry.Guard{Number: 1, Standby: "other"}, Reader: "standby-other"}
+		succeed(t, n.groups.CommitLocal(t.Context(), group, cmd, func() bool { return n.groups.Link(group).Guard.Holds() }))
+	}
+	succeed(t, n.mover.AddGroups(t.Context(), placement.DefaultRule, 3))
+	n.stop() // ends the driver, which would repair the guards
+	n.background.Wait()
+	guard(groups.System)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if n.site.Enter(ended, 3) == nil {
+		t.Error("a client enters a group that would confirm without the standby")
+	}
+	guard(3)
+	succeed(t, n.site.Enter(ended, 3))
 }

@@ -1,0 +1,28 @@
+package driver
+
+import (
+	"testing"
+
+	"github.com/understudy-mq/understudy/replication"
+)
+
+func TestASiteIsCompleteWithProxiesButNotWhileAVoterIsDownOrANodeJoins(t *testing.T) {
+	const down = 9
+	group := func(voters []uint64, learners ...uint64) replication.Status {
+		return replication.Status{Voters: voters, Learners: learners}
+	}
+	three := []uint64{1, 2, 3}
+	for name, c := range map[string]struct {
+		groups []replication.Status
+		want   bool
+	}{
+		"a proxy, even if it is down":   {[]replication.Status{group(three, down), group(three), group(three)}, true},
+		"a move":                        {[]replication.Status{group(three, 4), group(three, 4), group(three)}, true},
+		"a learner of every group":      {[]replication.Status{group(three, 4), group(three, 4), group(three, 4)}, false},
+		"a voter of a data group, down": {[]replication.Status{group(three, down), group(three), group([]uint64{1, 2, down})}, false},
+	} {
+		if got := complete(c.groups, func(id uint64) bool { return id != down }); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
