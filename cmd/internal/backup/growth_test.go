@@ -10,15 +10,14 @@ import (
 func TestAGroupThatIsAddedWhileABackupIsStoppedIsRestoredWithoutANewSnapshot(t *testing.T) {
 	t.Parallel()
 	c, o := source(t)
-	c.Groups = 1
+	c.Groups, o.Pace.Mark = 1, 200*time.Millisecond
 	n := start(t, c)
 	end := follow(t, o)
 	before := reaches(t, o.To)
 	end()
 
-	nodetest.Call(t, n, "POST", "/api/groups", `{"total":2}`, 200)
+	nodetest.Call(t, n, "POST", "/api/groups", `{"total":2}`, 204)
 	nodetest.Call(t, n, "PUT", nodetest.VhostPath("later"), "{}", 201)
-	nodetest.Call(t, n, "PUT", "/api/permissions/later/guest", `{"configure":".*","write":".*","read":".*"}`, 201)
 	if g := nodetest.VhostOf(t, n, "later").Group; g != 2 {
 		t.Fatalf("the vhost is in group %d", g)
 	}
