@@ -67,7 +67,7 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, rec
 			return r, fmt.Errorf("%w: the snapshot may not match the backup's manifest", err)
 		}
 	}
-	x := replaying{set: set, level: level, peer: peer, own: own, seed: record.Seed.Seed}
+	x := replaying{set: set, level: level, peer: peer, own: own, seed: record.Seed.Seed, undated: map[uint64][]wire.Item{}}
 	if err := past.Entries(ctx, func(group uint64, item wire.Item) error { return x.take(ctx, group, item) }); err != nil {
 		return r, err
 	}
@@ -109,9 +109,27 @@ type replaying struct {
 	group     uint64
 	held      []entry.Replay
 	bytes     int
+	undated   map[uint64][]wire.Item
 }
 
+// take proposes an entry. Raft's own entries have no time, so they do not show that a new group
+// existed at the moment of the restore, and wait for an entry that does.
 func (x *replaying) take(ctx context.Context, group uint64, item wire.Item) error {
+	items := append(x.undated[group], item)
+	if group >= uint64(len(x.set.All())) && len(item.Data) == 0 {
+		x.undated[group] = items
+		return nil
+	}
+	delete(x.undated, group)
+	for _, item := range items {
+		if err := x.hold(ctx, group, item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (x *replaying) hold(ctx context.Context, group uint64, item wire.Item) error {
 	if group != x.group || x.bytes >= restoreBytes || len(x.held) >= restoreItems {
 		if err := x.flush(ctx); err != nil {
 			return err
