@@ -23,6 +23,7 @@ type Flow struct {
 type waits struct {
 	all    string            // why those of every vhost do; "" if they do not
 	vhosts map[string]string // why those of a vhost do
+	alarms map[string]string // likewise, for alarms on the nodes of its group
 }
 
 // Blocked says whether the publishers of a vhost have to wait, and why ("low on disk", in RabbitMQ's words).
@@ -34,7 +35,9 @@ func (f *Flow) Blocked(vhost string) (reason string, yes bool) {
 	case w.all != "":
 		return w.all, true
 	}
-	reason, yes = w.vhosts[vhost]
+	if reason, yes = w.vhosts[vhost]; !yes {
+		reason, yes = w.alarms[vhost]
+	}
 	return reason, yes
 }
 
@@ -61,6 +64,10 @@ func (f *Flow) SetAll(reason string) { f.change(func(w *waits) { w.all = reason 
 // then on.
 func (f *Flow) SetVhosts(reasons map[string]string) { f.change(func(w *waits) { w.vhosts = reasons }) }
 
+// SetAlarmed is SetVhosts for the vhosts whose replicas are on nodes with alarms. Vhosts does not
+// count them.
+func (f *Flow) SetAlarmed(reasons map[string]string) { f.change(func(w *waits) { w.alarms = reasons }) }
+
 // change puts other reasons in place, and tells whoever watches if they do differ.
 func (f *Flow) change(set func(*waits)) {
 	f.mu.Lock()
@@ -71,10 +78,10 @@ func (f *Flow) change(set func(*waits)) {
 	}
 	next := was
 	set(&next)
-	if next.all == was.all && maps.Equal(next.vhosts, was.vhosts) {
+	if next.all == was.all && maps.Equal(next.vhosts, was.vhosts) && maps.Equal(next.alarms, was.alarms) {
 		return
 	}
-	if next.all == "" && len(next.vhosts) == 0 {
+	if next.all == "" && len(next.vhosts)+len(next.alarms) == 0 {
 		f.waits.Store(nil)
 	} else {
 		f.waits.Store(&next)

@@ -104,6 +104,10 @@ type Options struct {
 
 	// Look tells clients of queues, exchanges and bindings.
 	Look Look
+	// LookFor replaces Look if it is set. Its lookups call failed if a vhost cannot be read.
+	LookFor func(failed func(error)) Look
+	// API answers the requests to /api/ of AMQP 1.0's /management; may be nil. It may block.
+	API func(context.Context, APIRequest) APIResponse
 
 	// Flow says when publishers have to wait; nil is never.
 	Flow *session.Flow

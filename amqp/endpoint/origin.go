@@ -41,8 +41,11 @@ func stampOrigins(events []session.Event, lineage core.Lineage) {
 
 // endpointFor returns the connection's side of its session, which for a bridge adds origins.
 func (c *Conn) endpointFor(a *session.Attach) session.Endpoint {
-	look, vhost := c.opts.Look.Lineage, a.Vhost
-	if look == nil || !session.IsBridge(a.Properties) {
+	if !session.IsBridge(a.Properties) {
+		return c
+	}
+	look, vhost := c.Look().Lineage, a.Vhost
+	if look == nil {
 		return c
 	}
 	c.readers.lineage = func(stream uint64) (core.Lineage, bool) { return look(vhost, stream) }

@@ -127,7 +127,7 @@ func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	}
 	f := r.readSource(l, &source)
 	answer.Source = wire.Append(nil, &source)
-	if q, _ := r.opts.Look.Queue(r.vhost, l.at.queue); q.Stream != nil {
+	if q, _ := r.look.Queue(r.vhost, l.at.queue); q.Stream != nil {
 		answer.OfferedCapabilities = expressionCapabilities
 	}
 	return f
@@ -260,7 +260,7 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 	case at.subscription && !at.looked:
 		r.subscribe(l, ref)
 	case at.queue != "":
-		_, there := r.opts.Look.Queue(r.vhost, at.queue)
+		_, there := r.look.Queue(r.vhost, at.queue)
 		if there && l.publisher { // be it another connection's own: replies go there
 			return
 		}

@@ -165,7 +165,7 @@ func (b *browsing) cannotRead(number uint64, err error) {
 
 // published returns how many messages have entered a browser's queue, plus one; 0 if it is gone.
 func (r *receiver) published(l *inLink) uint64 {
-	if q, ok := r.opts.Look.Queue(r.vhost, l.at.queue); ok {
+	if q, ok := r.look.Queue(r.vhost, l.at.queue); ok {
 		return q.Counters.Published + 1
 	}
 	return 0

@@ -40,6 +40,7 @@ func NewSASL(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Protocol {
 	sh := &shared{Status: c.Status(), readers: c.Readers()}
 	r := newReceiver(opts, c.Log(), c, c.Outbox(), sh, begins)
+	r.look, r.api.call = c.Look(), c.CallAPI
 	r.call = func(f func(*receiver)) { c.Call(func() { f(r) }) }
 	out := newSender(c.Log(), sh, c.Session, r.call, c)
 	out.traced = c.Traced()

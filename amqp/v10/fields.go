@@ -172,7 +172,7 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	case subscriber && source.Timeout > 0:
 		return refuse(notImplemented, "a subscription has no timeout: it ends with its link, or with the expiry-policy never when its link is closed")
 	}
-	q, _ := r.opts.Look.Queue(r.vhost, at.queue)
+	q, _ := r.look.Queue(r.vhost, at.queue)
 	f := r.distribute(l, source, q.Stream != nil)
 	if f == nil {
 		f = r.filter(l, source)

@@ -20,7 +20,7 @@ var streamFilters = map[amqp10.Symbol]string{
 
 // mayBeStream says whether a source is a stream, or a queue that this node may not have heard of yet.
 func (r *receiver) mayBeStream(at *place) bool {
-	q, there := r.opts.Look.Queue(r.vhost, at.queue)
+	q, there := r.look.Queue(r.vhost, at.queue)
 	return q.Stream != nil || !there && at.queue != "" && !at.declare && !at.own && !at.subscription
 }
 

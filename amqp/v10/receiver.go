@@ -33,6 +33,7 @@ type receiver struct {
 	opts   *endpoint.Options
 	log    *slog.Logger
 	world  world
+	look   endpoint.Look
 	out    *endpoint.Outbox
 	shared *shared
 
@@ -54,6 +55,7 @@ type receiver struct {
 	temporary    string                  // a temporary topic, likewise
 	sole         bool                    // no other connection has the container-id
 	watched      []*link                 // browsers that wait for new messages
+	api          apiRequests
 
 	record message.Record // scratch: a local one would escape
 	list   []byte         // scratch: a property list
@@ -64,7 +66,7 @@ type receiver struct {
 }
 
 func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoint.Outbox, sh *shared, begins phase) *receiver {
-	return &receiver{opts: opts, log: log, world: w, out: out, shared: sh, phase: begins, sessions: map[uint16]*inSession{}, transactions: map[string]*transaction{},
+	return &receiver{opts: opts, look: opts.Look, log: log, world: w, out: out, shared: sh, phase: begins, sessions: map[uint16]*inSession{}, transactions: map[string]*transaction{},
 		channels: channels{freed: sh.freed}}
 }
 
@@ -144,6 +146,7 @@ func (r *receiver) Leave() {
 		return
 	}
 	r.watched = nil
+	r.api.cancel()
 	for _, l := range r.attached.byChannel {
 		r.acknowledgeSent(l)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v10/management"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -48,16 +49,24 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 		return refuse(invalidField, "a request needs a message-id")
 	}
 	var badToken error
-	in := &management.Request{Vhost: r.vhost, Look: r.opts.Look, SetToken: func(token string) { badToken = r.refresh(token) }}
+	in := &management.Request{Vhost: r.vhost, Look: r.look, SetToken: func(token string) { badToken = r.refresh(token) }}
 	in.Path, _ = textOf(path)
 	in.Method, _ = textOf(method)
 	q := &request{link: l.link, to: to.link}
 	q.id, _ = amqp10.Parse(slices.Clone(id)) // octets are a view, and what came is soon another connection's memory
-	if value, _ := amqp10.Parse(body); value != nil {
-		x, _ := value.(amqp10.Described)
-		in.Body = x.Value
-	}
+	value, err := amqp10.Parse(body)
+	section, _ := value.(amqp10.Described)
+	in.Body = section.Value
 	l.unsettled.add(l.message.id, l.message.settled)
+	if in.IsAPI() {
+		if r.record.Form == message.FormData { // body is the content of the only data section
+			in.Body, err = amqp10.Binary(body), nil
+		} else if len(body) == 0 {
+			err = nil
+		}
+		r.requestAPI(q, in, err)
+		return nil
+	}
 	if response, step := management.Begin(in); badToken != nil {
 		r.refuse(refuse(unauthorized, "%v", badToken)) // the connection ends, not only the link
 	} else if step != nil {

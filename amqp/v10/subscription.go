@@ -42,10 +42,10 @@ func (r *receiver) subscriptionQueue(l *inLink) (name string, exists bool) {
 	own := digest(r.container, l.name)
 	plain := "subscription." + r.container + "." + l.name
 	hashed := hashedName(plain, own)
-	if q, ok := r.opts.Look.Queue(r.vhost, hashed); ok && queueArgument(q.Arguments, argumentSubscription) == own {
+	if q, ok := r.look.Queue(r.vhost, hashed); ok && queueArgument(q.Arguments, argumentSubscription) == own {
 		return hashed, true
 	}
-	if q, ok := r.opts.Look.Queue(r.vhost, plain); ok {
+	if q, ok := r.look.Queue(r.vhost, plain); ok {
 		if owner := queueArgument(q.Arguments, argumentSubscription); owner == "" || owner == own {
 			return plain, true
 		}
@@ -97,7 +97,11 @@ func (r *receiver) lookUp(l *inLink, answer *wire.Attach) *fault {
 // subscribe declares and binds the queue of a durable subscription.
 func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 	at := &l.at
-	if r.isOther(at) {
+	other := r.isOther(at)
+	if r.shared.Closing.Load() { // a lookup may have failed
+		return
+	}
+	if other {
 		r.session.Do(&entry.QueueDelete{Ref: ref, Name: at.queue, IfUnused: !r.sole, NoWait: true})
 		if !validName(at.queue) {
 			at.queue = hashedName(at.queue, digest(r.container, l.name))
@@ -140,10 +144,10 @@ func (r *receiver) queueArguments(l *inLink) []byte {
 // isOther says whether a subscription of that name is to another topic, or has another selector or noLocal. JMS has it that to subscribe anew then ends it, and
 // begins another one.
 func (r *receiver) isOther(at *place) bool {
-	if q, ok := r.opts.Look.Queue(r.vhost, at.queue); ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
+	if q, ok := r.look.Queue(r.vhost, at.queue); ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
 		return true
 	}
-	bindings := r.opts.Look.BindingsTo(r.vhost, at.queue)
+	bindings := r.look.BindingsTo(r.vhost, at.queue)
 	return len(bindings) > 0 && !slices.ContainsFunc(bindings, func(b core.BindingInfo) bool {
 		return b.Source == at.exchange && b.Key == at.key && bytes.Equal(b.Arguments, at.bindingArguments())
 	})

@@ -45,7 +45,7 @@ func toTopic(annotations []byte) bool {
 // checkTemporary refuses a message to a temporary topic that has ended.
 func (r *receiver) checkTemporary(name string) *fault {
 	if name != r.temporary {
-		if _, ok := r.opts.Look.Queue(r.vhost, name); !ok {
+		if _, ok := r.look.Queue(r.vhost, name); !ok {
 			return refuse(notFound, "no temporary topic '%.255s': it was deleted with the link that created it", name)
 		}
 	}

@@ -306,7 +306,7 @@ func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 		return at, refuse(preconditionFailed, "'to' of a message: %s", f.text)
 	case address == "":
 		return at, refuse(preconditionFailed, "a message on a link without a target needs a 'to' address")
-	case at.exchange != "" && at.exchange != r.exchange && !r.opts.Look.Exchange(r.vhost, at.exchange):
+	case at.exchange != "" && at.exchange != r.exchange && !r.look.Exchange(r.vhost, at.exchange):
 		return at, refuse(notFound, "no exchange '%s' in vhost '%s'", at.exchange, r.vhost)
 	}
 	r.exchange = at.exchange

@@ -2,7 +2,7 @@
 // to /management, to declare, inspect and delete queues, exchanges and bindings.
 //
 // A request becomes a Step: one command on a dedicated channel, and the interpretation of its
-// reply.
+// reply. A request for a path under /api/ is only translated, for the admin API.
 //
 // Guarantees: the command passes the same permission and limit checks as any other. A refusal ends
 // only the request, and states the cause.

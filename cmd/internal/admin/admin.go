@@ -93,11 +93,11 @@ type Options struct {
 	// Nobody says who callers are that show nothing, where they are let in.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
 
-	// Readable returns an error if this node cannot read a vhost. May be nil.
-	Readable func(vhost string) error
-	Metrics  http.Handler // by path, below /metrics too
-	Version  string
-	Logger   *slog.Logger
+	// Reader replaces the fields of the same types during a request. May be nil.
+	Reader  func(context.Context) Reader
+	Metrics http.Handler // by path, below /metrics too
+	Version string
+	Logger  *slog.Logger
 }
 
 // Handler answers the requests of an admin port.
@@ -116,7 +116,7 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	secured, open, debug := h.authenticated(h.replicated(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()))), h.openRoutes(), loopbackOnly(profiles())
+	secured, open, debug := h.authenticated(h.replicated(h.reading(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes())))), h.openRoutes(), loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case path == loginPath, path == signInPath, path == signedInPath:

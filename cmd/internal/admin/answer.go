@@ -18,16 +18,16 @@ const answerBytes = 64 << 10
 // answer writes a JSON body. No newline follows it, because some tools compare the bytes. An error
 // while writing means that the caller is gone.
 func answer(w http.ResponseWriter, status int, body any) {
-	begin(w, status)
+	beginJSON(w)
+	w.WriteHeader(status)
 	text, _ := json.Marshal(body) // the API's types
 	_, _ = w.Write(text)
 }
 
-// begin writes what is ahead of a JSON body.
-func begin(w http.ResponseWriter, status int) {
+// beginJSON sets the headers of a JSON body. They are sent with its first bytes.
+func beginJSON(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-cache")
-	w.WriteHeader(status)
 }
 
 func fail(w http.ResponseWriter, status int, name, reason string) {
@@ -113,4 +113,36 @@ func unreadable(w http.ResponseWriter, err error) {
 		return
 	}
 	fail(w, http.StatusBadRequest, "bad_request", "body: "+jsontext.Explain(err).Error())
+}
+
+// heldAnswer calls check before it sends a status, and sends the error of check instead.
+type heldAnswer struct {
+	http.ResponseWriter
+	check    func(status int) error
+	status   int // that was sent, or 0
+	replaced bool
+}
+
+func (a *heldAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+func (a *heldAnswer) WriteHeader(status int) {
+	if a.status != 0 {
+		return
+	}
+	if err := a.check(status); err != nil {
+		a.status, a.replaced = http.StatusServiceUnavailable, true
+		a.Header().Del("Content-Length")
+		a.Header().Del("Location")
+		unavailable(a.ResponseWriter, err)
+		return
+	}
+	a.status = status
+	a.ResponseWriter.WriteHeader(status)
+}
+
+func (a *heldAnswer) Write(b []byte) (int, error) {
+	if a.WriteHeader(http.StatusOK); a.replaced {
+		return len(b), nil
+	}
+	return a.ResponseWriter.Write(b)
 }

@@ -26,6 +26,12 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 			next.ServeHTTP(w, by(r, api.Whoami{Name: api.LocalCaller, Tags: api.Tags{api.TagAdministrator}}))
 			return
 		}
+		if caller, relayed := r.Context().Value(relayedKey{}).(api.Whoami); relayed {
+			if tagged(w, r, caller) {
+				next.ServeHTTP(w, by(r, caller))
+			}
+			return
+		}
 		if !fromPage(r) && (r.Header.Get("Authorization") != "" || h.secretOf(r) == "") {
 			if caller, ok := h.byHeader(w, r); ok {
 				next.ServeHTTP(w, by(r, caller))

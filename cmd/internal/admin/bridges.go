@@ -25,7 +25,7 @@ type Bridges interface {
 
 func (h *Handler) bridgeRoutes() router {
 	links := func(w http.ResponseWriter, r *http.Request) {
-		rows := func(vhost string) []api.FederationLink { return h.o.Bridges.FederationLinks(r.Context(), vhost) }
+		rows := func(vhost string) []api.FederationLink { return h.on(r).Bridges.FederationLinks(r.Context(), vhost) }
 		inList(h, w, r, visible(h, r, rows), func(l api.FederationLink) string { return l.ID })
 	}
 	return router{
@@ -42,14 +42,14 @@ func (h *Handler) bridgeRoutes() router {
 		})},
 		{"DELETE", "/api/shovels/vhost/{vhost}/{name}/restart", h.policymakers(func(w http.ResponseWriter, r *http.Request) {
 			if vhost, ok := h.inVhost(w, r); ok {
-				made(w, true, h.o.Bridges.RestartBridge(r.Context(), bridge.ComponentShovel, vhost, r.PathValue("name")))
+				made(w, true, h.on(r).Bridges.RestartBridge(r.Context(), bridge.ComponentShovel, vhost, r.PathValue("name")))
 			}
 		})},
 	}
 }
 
 func (h *Handler) shovelsOf(r *http.Request) func(vhost string) []api.Shovel {
-	return func(vhost string) []api.Shovel { return h.o.Bridges.Shovels(r.Context(), vhost) }
+	return func(vhost string) []api.Shovel { return h.on(r).Bridges.Shovels(r.Context(), vhost) }
 }
 
 func (h *Handler) shovels(w http.ResponseWriter, r *http.Request) {
@@ -81,7 +81,7 @@ func (h *Handler) setParameter(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	there := h.hasParameter(r, vhost)
-	made(w, there, h.o.Bridges.SetParameter(r.Context(), caller(r).Name, component, vhost, r.PathValue("name"), p.Value))
+	made(w, there, h.on(r).Bridges.SetParameter(r.Context(), caller(r).Name, component, vhost, r.PathValue("name"), p.Value))
 }
 
 func (h *Handler) hasParameter(r *http.Request, vhost string) bool {
@@ -102,5 +102,5 @@ func (h *Handler) clearParameter(w http.ResponseWriter, r *http.Request) {
 		notFound(w, r)
 		return
 	}
-	made(w, true, h.o.Bridges.SetParameter(r.Context(), caller(r).Name, component, vhost, r.PathValue("name"), nil))
+	made(w, true, h.on(r).Bridges.SetParameter(r.Context(), caller(r).Name, component, vhost, r.PathValue("name"), nil))
 }

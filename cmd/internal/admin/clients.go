@@ -85,11 +85,13 @@ func (h *Handler) connection(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) connectionChannels(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	if !slices.ContainsFunc(h.clients(r), func(c api.Connection) bool { return c.Name == name }) {
+	clients := h.clients(r)
+	at := slices.IndexFunc(clients, func(c api.Connection) bool { return c.Name == name })
+	if at < 0 {
 		notFound(w, r)
 		return
 	}
-	rows := slices.DeleteFunc(h.openChannels(r, ""), func(c api.Channel) bool { return c.ConnectionDetails.Name != name })
+	rows := slices.DeleteFunc(h.openChannels(r, clients[at].Vhost), func(c api.Channel) bool { return c.ConnectionDetails.Name != name })
 	list(w, r, rows, func(c api.Channel) string { return c.Name })
 }
 
@@ -152,6 +154,7 @@ func (h *Handler) channel(w http.ResponseWriter, r *http.Request) {
 		notFound(w, r)
 		return
 	}
+	unread(r) // other vhosts do not matter
 	row := api.ChannelDetails{Channel: all[i], ConsumerDetails: []api.Consumer{}}
 	for _, c := range h.state(r).Consumers(row.Vhost) {
 		if c.ChannelDetails.Name == row.Name {

@@ -37,6 +37,7 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	o.ObjectTotals = state.ObjectTotals(vhosts)
 	o.ObjectTotals.Connections = h.countClients(r)
 	o.ObjectTotals.Channels = len(h.openChannels(r, ""))
+	o.UnavailableVhosts = unread(r)
 	for _, l := range listeners {
 		if l.Protocol == "http" || l.Protocol == "https" {
 			o.Contexts = append(o.Contexts, api.Context{

@@ -48,9 +48,9 @@ func (h *Handler) definitionRoutes() router {
 
 func (h *Handler) exportDefinitions(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		begin(w, http.StatusOK)
+		beginJSON(w)
 		// HTML escapes could push a parameter's value over its limit at an import.
-		_, _ = w.Write(jsontext.Marshal(h.o.Definitions.Definitions(vhost)))
+		_, _ = w.Write(jsontext.Marshal(h.on(r).Definitions.Definitions(vhost)))
 	}
 }
 
@@ -68,9 +68,9 @@ func (h *Handler) importDefinitions(w http.ResponseWriter, r *http.Request) {
 	var leftOut definitions.Faults
 	dry, skip := asked(r, "dry-run"), asked(r, "skip-refused")
 	if dry {
-		preview, err = h.o.Definitions.PreviewDefinitions(vhost, skip, sources...)
+		preview, err = h.on(r).Definitions.PreviewDefinitions(vhost, skip, sources...)
 	} else {
-		leftOut, err = h.o.Definitions.ImportDefinitions(r.Context(), caller(r).Name, vhost, skip, sources...)
+		leftOut, err = h.on(r).Definitions.ImportDefinitions(r.Context(), caller(r).Name, vhost, skip, sources...)
 	}
 	var faults definitions.Faults
 	if errors.As(err, &faults) {
@@ -129,7 +129,7 @@ func (h *Handler) parameter(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) parametersOf(r *http.Request) func(vhost string) []api.Parameter {
 	return func(vhost string) []api.Parameter {
 		rows := []api.Parameter{}
-		for _, p := range h.o.Definitions.Parameters(vhost) {
+		for _, p := range h.on(r).Definitions.Parameters(vhost) {
 			if component := r.PathValue("component"); component == "" || component == p.Component {
 				if !has(caller(r), api.TagAdministrator) {
 					p.Value = bridge.Redacted(p.Value)

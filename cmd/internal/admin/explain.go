@@ -22,5 +22,5 @@ func (h *Handler) explain(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad_request", `"password" must be a password or a token`)
 		return
 	}
-	answer(w, http.StatusOK, h.o.Explain(r.Context(), caller(r).Name, peerOf(r), x, h.o.State.VhostNames()))
+	answer(w, http.StatusOK, h.o.Explain(r.Context(), caller(r).Name, peerOf(r), x, h.on(r).State.VhostNames()))
 }

@@ -63,41 +63,18 @@ func (h *Handler) replicated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		local := slices.ContainsFunc(siteOnly, func(prefix string) bool { return strings.HasPrefix(r.URL.EscapedPath(), prefix) })
 		if h.o.Failover != nil && !local && r.Method != http.MethodGet && r.Method != http.MethodHead {
-			w = &heldAnswer{ResponseWriter: w, await: func() error {
+			w = &heldAnswer{ResponseWriter: w, check: func(status int) error {
+				if status/100 != 2 {
+					return nil
+				}
 				ctx, cancel := context.WithTimeout(r.Context(), standbyTimeout)
 				defer cancel()
-				return h.o.Failover.AwaitStandby(ctx)
+				if h.o.Failover.AwaitStandby(ctx) != nil {
+					return api.Unavailable{Err: errUnreplicated}
+				}
+				return nil
 			}}
 		}
 		next.ServeHTTP(w, r)
 	})
-}
-
-// heldAnswer calls await before it sends a success, and sends an error instead if that fails.
-type heldAnswer struct {
-	http.ResponseWriter
-	await           func() error
-	begun, replaced bool
-}
-
-func (a *heldAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
-
-func (a *heldAnswer) WriteHeader(status int) {
-	if a.begun {
-		return
-	}
-	if a.begun, a.replaced = true, status/100 == 2 && a.await() != nil; a.replaced {
-		a.Header().Del("Content-Length")
-		a.Header().Del("Location")
-		done(a.ResponseWriter, api.Unavailable{Err: errUnreplicated})
-		return
-	}
-	a.ResponseWriter.WriteHeader(status)
-}
-
-func (a *heldAnswer) Write(b []byte) (int, error) {
-	if a.WriteHeader(http.StatusOK); a.replaced {
-		return len(b), nil
-	}
-	return a.ResponseWriter.Write(b)
 }

@@ -34,13 +34,13 @@ func (h *Handler) healthRoutes() router {
 	return router{
 		{"GET", checks + "alarms", h.checkAlarms},
 		{"GET", checks + "local-alarms", h.checkLocalAlarms},
-		{"GET", checks + "virtual-hosts", h.active},
+		{"GET", checks + "virtual-hosts", h.whileRunning(h.active)},
 		{"GET", checks + "metadata-store/initialized", h.ready},
 		{"GET", checks + "metadata-store/initialized/with-data", h.ready},
-		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.ready},
-		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", h.ready},
-		{"GET", checks + "quorum-queues-without-elected-leaders/vhost/{vhost}", h.checkLeaders},
-		{"GET", checks + "quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}", h.checkLeaders},
+		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts", h.whileRunning(h.ready)},
+		{"GET", checks + "quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", h.whileRunning(h.ready)},
+		{"GET", checks + "quorum-queues-without-elected-leaders/vhost/{vhost}", h.whileRunning(h.ready)},
+		{"GET", checks + "quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}", h.whileRunning(h.ready)},
 		{"GET", checks + "ready-to-serve-clients", h.active},
 		{"GET", checks + "is-in-service", h.active},
 		{"GET", checks + "node-is-quorum-critical", h.mayStop},
@@ -50,7 +50,7 @@ func (h *Handler) healthRoutes() router {
 		{"GET", checks + "certificate-expiration/{within}/{unit}", h.checkCertificates},
 		{"GET", "/api/healthchecks/node", h.whileActive(h.checkAlarms)},
 		{"GET", "/api/healthchecks/node/{name}", h.whileActive(h.checkAlarms)},
-		{"GET", "/api/aliveness-test/{vhost}", h.aliveness},
+		{"GET", "/api/aliveness-test/{vhost}", h.whileRunning(h.active)}, // unlike RabbitMQ's, it publishes nothing
 	}
 }
 
@@ -156,11 +156,23 @@ func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
 	passed(w, api.Health{Protocol: strings.Join(found, ","), Protocols: found})
 }
 
-// checkLeaders is ready for an existing vhost: a node is ready only while every Raft group has a
-// leader.
-func (h *Handler) checkLeaders(w http.ResponseWriter, r *http.Request) {
-	if _, ok := h.inVhost(w, r); ok {
-		h.ready(w, r)
+// whileRunning fails if the path's vhost, or else any, is stopped. A ready node may have one: its
+// group has no leader, and its replicas are on other nodes. A node that is not ready lets next say why.
+func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		vhost, ok := h.inVhost(w, r)
+		if !ok {
+			return
+		}
+		if h.o.Health.Service().Ready {
+			for _, v := range h.state(r).Vhosts() {
+				if (vhost == "" || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
+					failed(w, api.Health{Reason: fmt.Sprintf("vhost '%s' is stopped: its Raft group %d has no leader, or does not answer", v.Name, v.Group)})
+					return
+				}
+			}
+		}
+		next(w, r)
 	}
 }
 
@@ -197,12 +209,4 @@ func (h *Handler) checkCertificates(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	healthy(w)
-}
-
-// aliveness passes if the vhost exists and this node serves clients. Unlike RabbitMQ's check it
-// publishes nothing.
-func (h *Handler) aliveness(w http.ResponseWriter, r *http.Request) {
-	if _, ok := h.inVhost(w, r); ok {
-		h.active(w, r)
-	}
 }

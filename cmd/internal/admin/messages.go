@@ -59,7 +59,7 @@ func (h *Handler) peekMessages(w http.ResponseWriter, r *http.Request) {
 	if q.refused(w) {
 		return
 	}
-	seen, err := h.o.Messages.PeekMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), p)
+	seen, err := h.on(r).Messages.PeekMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), p)
 	if err != nil {
 		made(w, true, err)
 		return
@@ -69,13 +69,13 @@ func (h *Handler) peekMessages(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) unacked(w http.ResponseWriter, r *http.Request) {
 	if vhost, name, ok := h.queueThere(w, r); ok {
-		h.deliveries(w, r, func(limit int) []api.Delivery { return h.o.Messages.Unacked(vhost, name, limit) })
+		h.deliveries(w, r, func(limit int) []api.Delivery { return h.on(r).Messages.Unacked(vhost, name, limit) })
 	}
 }
 
 func (h *Handler) sessionDeliveries(w http.ResponseWriter, r *http.Request) {
 	if s, ok := h.namedSession(w, r); ok {
-		h.deliveries(w, r, func(limit int) []api.Delivery { return h.o.Messages.SessionDeliveries(s, limit) })
+		h.deliveries(w, r, func(limit int) []api.Delivery { return h.on(r).Messages.SessionDeliveries(s, limit) })
 	}
 }
 
@@ -130,7 +130,7 @@ func (h *Handler) getMessages(w http.ResponseWriter, r *http.Request) {
 	if q.Requeue != nil && !bool(*q.Requeue) {
 		q.AckMode = api.AckRemove
 	}
-	rows, err := h.o.Messages.GetMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), q)
+	rows, err := h.on(r).Messages.GetMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), q)
 	if err != nil {
 		made(w, true, err)
 		return
@@ -144,7 +144,7 @@ func (h *Handler) moveMessages(w http.ResponseWriter, r *http.Request) {
 	if !ok || !decodeStrictly(w, r, &x) {
 		return
 	}
-	moved, err := h.o.Messages.MoveMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x, asked(r, "dry-run"))
+	moved, err := h.on(r).Messages.MoveMessages(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x, asked(r, "dry-run"))
 	if err != nil {
 		made(w, true, err)
 		return
@@ -158,7 +158,7 @@ func (h *Handler) publishMessage(w http.ResponseWriter, r *http.Request) {
 	if !ok || !decode(w, r, &p) {
 		return
 	}
-	routed, err := h.o.Messages.PublishMessage(r.Context(), caller(r).Name, vhost, exchangeName(r.PathValue("name")), p)
+	routed, err := h.on(r).Messages.PublishMessage(r.Context(), caller(r).Name, vhost, exchangeName(r.PathValue("name")), p)
 	if err != nil {
 		made(w, true, err)
 		return
@@ -172,7 +172,7 @@ func (h *Handler) routeMessage(w http.ResponseWriter, r *http.Request) {
 	if !ok || !decode(w, r, &p) {
 		return
 	}
-	way, err := h.o.Messages.RouteMessage(r.Context(), caller(r).Name, vhost, exchangeName(r.PathValue("name")), p)
+	way, err := h.on(r).Messages.RouteMessage(r.Context(), caller(r).Name, vhost, exchangeName(r.PathValue("name")), p)
 	if err != nil {
 		made(w, true, err)
 		return

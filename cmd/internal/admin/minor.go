@@ -138,7 +138,7 @@ var deprecatedFeatures = []api.DeprecatedFeature{
 	deprecated("classic_queue_mirroring", false, "Mirroring keys in policies are ignored: every queue is replicated"),
 	deprecated("global_qos", true, "A prefetch limit for a whole channel"),
 	deprecated("management_metrics_collection", true, "Rates and samples in the HTTP API"),
-	deprecated("queue_master_locator", true, "The argument and the policy key are ignored: a queue is on every node"),
+	deprecated("queue_master_locator", true, "The argument and the policy key are ignored: a queue is where its vhost is"),
 	deprecated("ram_node_type", false, "Every node stores its state on disk"),
 	deprecated("transient_nonexcl_queues", true, "Queues that are neither durable nor exclusive"),
 }

@@ -56,27 +56,27 @@ func (h *Handler) declareQueue(w http.ResponseWriter, r *http.Request) {
 	if !ok || !decode(w, r, &q) {
 		return
 	}
-	created, err := h.o.Objects.DeclareQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), q)
+	created, err := h.on(r).Objects.DeclareQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), q)
 	made(w, !created, err)
 }
 
 func (h *Handler) deleteQueue(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
 		ifUnused, ifEmpty := asked(r, "if-unused"), asked(r, "if-empty")
-		made(w, true, h.o.Objects.DeleteQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), ifUnused, ifEmpty))
+		made(w, true, h.on(r).Objects.DeleteQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), ifUnused, ifEmpty))
 	}
 }
 
 func (h *Handler) purgeQueue(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		made(w, true, h.o.Objects.PurgeQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name")))
+		made(w, true, h.on(r).Objects.PurgeQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name")))
 	}
 }
 
 func (h *Handler) pauseQueue(paused bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if vhost, ok := h.inVhost(w, r); ok {
-			made(w, true, h.o.Objects.PauseQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), paused))
+			made(w, true, h.on(r).Objects.PauseQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), paused))
 		}
 	}
 }
@@ -87,13 +87,13 @@ func (h *Handler) declareExchange(w http.ResponseWriter, r *http.Request) {
 	if !ok || !decode(w, r, &x) {
 		return
 	}
-	created, err := h.o.Objects.DeclareExchange(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x)
+	created, err := h.on(r).Objects.DeclareExchange(r.Context(), caller(r).Name, vhost, r.PathValue("name"), x)
 	made(w, !created, err)
 }
 
 func (h *Handler) deleteExchange(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		made(w, true, h.o.Objects.DeleteExchange(r.Context(), caller(r).Name, vhost, r.PathValue("name"), asked(r, "if-unused")))
+		made(w, true, h.on(r).Objects.DeleteExchange(r.Context(), caller(r).Name, vhost, r.PathValue("name"), asked(r, "if-unused")))
 	}
 }
 
@@ -134,7 +134,7 @@ func (h *Handler) bind(w http.ResponseWriter, r *http.Request, toQueue bool) {
 	if !ok || !decode(w, r, &b) {
 		return
 	}
-	key, err := h.o.Objects.Bind(r.Context(), caller(r).Name, at, b)
+	key, err := h.on(r).Objects.Bind(r.Context(), caller(r).Name, at, b)
 	if err == nil {
 		w.Header().Set("Location", url.PathEscape(at.Destination)+"/"+url.PathEscape(key)) // from the call's own path
 	}
@@ -143,6 +143,6 @@ func (h *Handler) bind(w http.ResponseWriter, r *http.Request, toQueue bool) {
 
 func (h *Handler) unbind(w http.ResponseWriter, r *http.Request, toQueue bool) {
 	if at, ok := h.bindingRef(w, r, toQueue); ok {
-		made(w, true, h.o.Objects.Unbind(r.Context(), caller(r).Name, at, api.ListedPropertiesKey(r.PathValue("properties"))))
+		made(w, true, h.on(r).Objects.Unbind(r.Context(), caller(r).Name, at, api.ListedPropertiesKey(r.PathValue("properties"))))
 	}
 }

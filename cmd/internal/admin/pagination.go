@@ -109,7 +109,7 @@ func answerRow[T any](w http.ResponseWriter, r *http.Request, row T) {
 
 // answerRows answers the list of rows, encoding one at a time. One that JSON cannot say ends the answer, and spoils it.
 func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], selected columns) {
-	begin(w, http.StatusOK)
+	beginJSON(w)
 	out := bufio.NewWriterSize(w, answerBytes)
 	var one bytes.Buffer
 	encoder := json.NewEncoder(&one)

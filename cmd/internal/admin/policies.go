@@ -34,15 +34,17 @@ func (h *Handler) policyRoutes(operator bool) router {
 	if operator {
 		change = h.administrators
 	}
-	rows := func(vhost string) []api.Policy { return h.o.Policies.Policies(vhost, operator) }
+	rows := func(r *http.Request) func(string) []api.Policy {
+		return visible(h, r, func(vhost string) []api.Policy { return h.on(r).Policies.Policies(vhost, operator) })
+	}
 	listing := func(w http.ResponseWriter, r *http.Request) {
-		inList(h, w, r, visible(h, r, rows), func(p api.Policy) string { return p.Name })
+		inList(h, w, r, rows(r), func(p api.Policy) string { return p.Name })
 	}
 	return router{
 		{"GET", path, listing},
 		{"GET", path + "/{vhost}", listing},
 		{"GET", path + "/{vhost}/{name}", func(w http.ResponseWriter, r *http.Request) {
-			one(h, w, r, visible(h, r, rows), func(p api.Policy) bool { return p.Name == r.PathValue("name") })
+			one(h, w, r, rows(r), func(p api.Policy) bool { return p.Name == r.PathValue("name") })
 		}},
 		{"PUT", path + "/{vhost}/{name}", change(func(w http.ResponseWriter, r *http.Request) { h.setPolicy(w, r, operator) })},
 		{"DELETE", path + "/{vhost}/{name}", change(func(w http.ResponseWriter, r *http.Request) { h.deletePolicy(w, r, operator) })},
@@ -65,8 +67,8 @@ func (h *Handler) setPolicy(w http.ResponseWriter, r *http.Request, operator boo
 	if p.ApplyTo == "" {
 		p.ApplyTo = "all"
 	}
-	there := h.hasPolicy(operator, vhost, r.PathValue("name"))
-	made(w, there, h.o.Policies.SetPolicy(r.Context(), caller(r).Name, operator, vhost, r.PathValue("name"), p))
+	there := h.hasPolicy(r, operator, vhost, r.PathValue("name"))
+	made(w, there, h.on(r).Policies.SetPolicy(r.Context(), caller(r).Name, operator, vhost, r.PathValue("name"), p))
 }
 
 func (h *Handler) deletePolicy(w http.ResponseWriter, r *http.Request, operator bool) {
@@ -74,15 +76,15 @@ func (h *Handler) deletePolicy(w http.ResponseWriter, r *http.Request, operator 
 	if !ok {
 		return
 	}
-	if !h.hasPolicy(operator, vhost, r.PathValue("name")) {
+	if !h.hasPolicy(r, operator, vhost, r.PathValue("name")) {
 		notFound(w, r)
 		return
 	}
-	made(w, true, h.o.Policies.DeletePolicy(r.Context(), caller(r).Name, operator, vhost, r.PathValue("name")))
+	made(w, true, h.on(r).Policies.DeletePolicy(r.Context(), caller(r).Name, operator, vhost, r.PathValue("name")))
 }
 
-func (h *Handler) hasPolicy(operator bool, vhost, name string) bool {
-	return slices.ContainsFunc(h.o.Policies.Policies(vhost, operator), func(p api.Policy) bool { return p.Name == name })
+func (h *Handler) hasPolicy(r *http.Request, operator bool, vhost, name string) bool {
+	return slices.ContainsFunc(h.on(r).Policies.Policies(vhost, operator), func(p api.Policy) bool { return p.Name == name })
 }
 
 // made answers a PUT or DELETE: 204 for a thing that was there before, 201 for a new one, or what the error stands for.
@@ -109,7 +111,7 @@ func (h *Handler) limitRoutes() router {
 }
 
 func (h *Handler) vhostLimits(w http.ResponseWriter, r *http.Request) {
-	inList(h, w, r, visible(h, r, h.o.Policies.VhostLimits), func(l api.VhostLimits) string { return l.Vhost })
+	inList(h, w, r, visible(h, r, h.on(r).Policies.VhostLimits), func(l api.VhostLimits) string { return l.Vhost })
 }
 
 func (h *Handler) setVhostLimit(w http.ResponseWriter, r *http.Request) {
@@ -125,7 +127,7 @@ func (h *Handler) setVhostLimit(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad_request", `a limit needs an integer "value"`)
 		return
 	}
-	made(w, true, h.o.Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), *l.Value))
+	made(w, true, h.on(r).Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), *l.Value))
 }
 
 // setVhostLimits sets all limits of a vhost: those that values does not name are none. One that nobody knows changes nothing.
@@ -145,7 +147,7 @@ func (h *Handler) setVhostLimits(w http.ResponseWriter, r *http.Request, values 
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if err := h.o.Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, name, all[name]); err != nil {
+		if err := h.on(r).Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, name, all[name]); err != nil {
 			made(w, true, err)
 			return
 		}
@@ -155,6 +157,6 @@ func (h *Handler) setVhostLimits(w http.ResponseWriter, r *http.Request, values 
 
 func (h *Handler) deleteVhostLimit(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		made(w, true, h.o.Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), -1))
+		made(w, true, h.on(r).Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), -1))
 	}
 }

@@ -71,13 +71,13 @@ func (h *Handler) forbidden(w http.ResponseWriter, r *http.Request, reason strin
 // state is what the caller may see of the vhosts.
 func (h *Handler) state(r *http.Request) State {
 	if seesAll(r) {
-		return h.o.State
+		return h.on(r).State
 	}
 	if who := caller(r).External; who != nil {
-		return scoped{h.o.State, func(vhost string) bool { return who.Grants.In(vhost) != nil }}
+		return scoped{h.on(r).State, func(vhost string) bool { return who.Grants.In(vhost) != nil }}
 	}
 	name := caller(r).Name
-	return scoped{h.o.State, func(vhost string) bool { return h.o.Accounts.MayEnter(name, vhost) }}
+	return scoped{h.on(r).State, func(vhost string) bool { return h.o.Accounts.MayEnter(name, vhost) }}
 }
 
 // scoped is a State of some of the vhosts.

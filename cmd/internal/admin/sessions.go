@@ -28,7 +28,7 @@ func (h *Handler) sessionRoutes() router {
 // seenSessions are those that the caller may see: its own, and with the tag all. An id is as good as a password, but for the
 // same user only.
 func (h *Handler) seenSessions(r *http.Request, vhost string) []api.Session {
-	all := h.o.Sessions.Sessions(vhost)
+	all := h.on(r).Sessions.Sessions(vhost)
 	if seesAll(r) {
 		return all
 	}
@@ -84,5 +84,5 @@ func (h *Handler) closeSession(w http.ResponseWriter, r *http.Request) {
 		h.forbidden(w, r, "Not administrator user")
 		return
 	}
-	made(w, true, h.o.Sessions.CloseSession(r.Context(), caller(r).Name, s))
+	made(w, true, h.on(r).Sessions.CloseSession(r.Context(), caller(r).Name, s))
 }

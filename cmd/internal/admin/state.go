@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered 404 or 503.
+// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered 404.
 func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool) {
 	name := r.PathValue("vhost")
 	if name == "" {
@@ -22,12 +22,6 @@ func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool)
 	if !h.state(r).HasVhost(name) {
 		notFound(w, r)
 		return "", false
-	}
-	if h.o.Readable != nil {
-		if err := h.o.Readable(name); err != nil {
-			unavailable(w, err)
-			return "", false
-		}
 	}
 	return name, true
 }

@@ -201,7 +201,7 @@ func (h *Handler) permissions(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
 	rows := slices.DeleteFunc(h.o.Accounts.Permissions(), func(p api.Permission) bool { return !caller(r).Is(p.User, "") })
 	if who := caller(r).External; who != nil {
-		rows = outline(who, h.o.State.VhostNames())
+		rows = outline(who, h.on(r).State.VhostNames())
 	}
 	list(w, r, rows, func(p api.Permission) string { return p.Vhost })
 }

@@ -47,14 +47,14 @@ func (h *Handler) putVhost(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	v.SetTracing(v.Tracing)
-	created, err := h.o.Vhosts.PutVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), v.NewVhost)
+	created, err := h.on(r).Vhosts.PutVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), v.NewVhost)
 	made(w, !created, err)
 }
 
 func (h *Handler) protectVhost(w http.ResponseWriter, r *http.Request) {
-	made(w, true, h.o.Vhosts.ProtectVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), r.Method == http.MethodPost))
+	made(w, true, h.on(r).Vhosts.ProtectVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), r.Method == http.MethodPost))
 }
 
 func (h *Handler) deleteVhost(w http.ResponseWriter, r *http.Request) {
-	made(w, true, h.o.Vhosts.DeleteVhost(r.Context(), caller(r).Name, r.PathValue("vhost")))
+	made(w, true, h.on(r).Vhosts.DeleteVhost(r.Context(), caller(r).Name, r.PathValue("vhost")))
 }

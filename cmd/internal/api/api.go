@@ -50,6 +50,8 @@ type Overview struct {
 	ClusterTags       map[string]any `json:"cluster_tags"`
 	DisableStats      bool           `json:"disable_stats"`
 	EnableQueueTotals bool           `json:"enable_queue_totals"`
+	// UnavailableVhosts are missing from the totals, because no replica of their groups answers.
+	UnavailableVhosts []string       `json:"unavailable_vhosts,omitempty"`
 	DefaultQueueType  string         `json:"default_queue_type"`            // in vhosts that name none
 	OperatorPolicies  bool           `json:"is_op_policy_updating_enabled"` // always true
 	Node              string         `json:"node"`

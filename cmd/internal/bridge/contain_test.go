@@ -71,7 +71,10 @@ func (f *fault) supervise(t *testing.T, n *node.Node, log *slog.Logger, name, va
 		},
 		Cluster: n.ClusterID,
 		Positions: bridge.Positions{
-			Load: func(bridge.Bridge) string { f.at("worker", true); return position.Load().(string) },
+			Load: func(context.Context, bridge.Bridge) (string, error) {
+				f.at("worker", true)
+				return position.Load().(string), nil
+			},
 			Store: func(_ context.Context, _ bridge.Bridge, value string) error {
 				f.at("position", position.Load() != "")
 				position.Store(value)

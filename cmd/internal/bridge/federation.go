@@ -293,8 +293,8 @@ type Demand struct {
 // Look shows what there is in this cluster.
 type Look struct {
 	Queue    func(vhost, name string) Demand
-	Exchange func(vhost, name string) Exchange
-	Bindings func(vhost, exchange string) []Binding
+	Exchange func(vhost, name string) (Exchange, error)
+	Bindings func(vhost, exchange string) ([]Binding, error)
 }
 
 // binder keeps an upstream's exchange bound as the one here is.
@@ -315,7 +315,10 @@ func (b *binder) declare(c *client, arguments amqp.Table) error {
 		return err
 	}
 	if ch.ExchangeDeclarePassive(b.there, "direct", false, false, false, false, nil) != nil {
-		x := b.look.Exchange(b.vhost, b.here)
+		x, err := b.look.Exchange(b.vhost, b.here)
+		if err != nil {
+			return err
+		}
 		if err := c.ExchangeDeclare(b.there, x.Kind, x.Durable, x.AutoDelete, false, false, x.Arguments); err != nil {
 			return err
 		}
@@ -349,8 +352,12 @@ func (b *binder) declare(c *client, arguments amqp.Table) error {
 
 // adjust binds and unbinds what has changed here.
 func (b *binder) adjust(ch *amqp.Channel) error {
+	bindings, err := b.look.Bindings(b.vhost, b.here)
+	if err != nil {
+		return err
+	}
 	wanted := map[string]Binding{}
-	for _, x := range b.look.Bindings(b.vhost, b.here) {
+	for _, x := range bindings {
 		if x, goes := b.passed(x); goes {
 			wanted[x.id()] = x
 		}

@@ -91,7 +91,11 @@ func (s *shovel) keepBuffer(ctx context.Context, w *worker, at place) {
 
 // open starts to consume, and returns how many messages are to be taken.
 func (s *shovel) open(ctx context.Context, w *worker, at place) (src source, left int, err error) {
-	from, stored := s.source, w.s.o.Positions.Load(w.bridge)
+	stored, err := w.s.o.Positions.Load(ctx, w.bridge)
+	if err != nil {
+		return nil, 0, err
+	}
+	from := s.source
 	from.predeclared = from.predeclared || from.queueArgs["x-queue-type"] != "stream" && s.readsStream(stored)
 	backlog := 0
 	subscribe := func(ctx context.Context, role string, offset any) (source, error) {

@@ -48,7 +48,7 @@ type Options struct {
 
 // Positions keeps shovels' positions in streams in the replicated state.
 type Positions struct {
-	Load  func(Bridge) string // "" for none
+	Load  func(context.Context, Bridge) (string, error) // "" for none
 	Store func(ctx context.Context, b Bridge, value string) error
 }
 

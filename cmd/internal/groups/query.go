@@ -92,6 +92,11 @@ func (q *Query[A, R]) run(r *Replica, args A, wait bool) (result R, err error) {
 	if !ok {
 		return result, errStarting
 	}
+	if !wait {
+		if err := r.view(false, func(*core.Machine) {}); err != nil {
+			return result, err
+		}
+	}
 	if result, err = answer.(func(*Replica, A) (R, error))(r, args); !r.Local() {
 		err = ErrNoReplica // it was discarded meanwhile
 	}
@@ -125,10 +130,8 @@ func (q *Query[A, R]) AskEach(ctx context.Context, s *Set, ids []uint64, args A)
 
 // Listing is a Query whose rows are read in portions, so that the group keeps applying.
 type Listing[A, T any] struct {
-	query *Query[portionRequest[A], portion[T]]
-	// PerReplica says that a core.Place is valid only at the replica that made it. The listing
-	// then starts again if another replica takes over, so rows may repeat.
-	PerReplica bool
+	query      *Query[portionRequest[A], portion[T]]
+	perReplica bool
 }
 
 type portionRequest[A any] struct {
@@ -150,6 +153,26 @@ func NewListing[A, T any](name string, read func(m *core.Machine, args A, at *co
 	})}
 }
 
+// NewServedListing is NewListing for a listing that needs more than the state machine.
+func NewServedListing[A, T any](name string) Listing[A, T] {
+	return Listing[A, T]{query: NewServedQuery[portionRequest[A], portion[T]](name)}
+}
+
+// Serve is Query.Serve for a NewServedListing.
+func (l Listing[A, T]) Serve(s *Set, read func(r *Replica, args A, at *core.Place, limit int) ([]T, error)) {
+	l.query.Serve(s, func(r *Replica, x portionRequest[A]) (portion[T], error) {
+		rows, err := read(r, x.Args, &x.At, x.Limit)
+		return portion[T]{rows, x.At}, err
+	})
+}
+
+// PerReplica is for a listing whose core.Place is valid only at the replica that made it. The listing
+// starts again if another replica takes over, so rows may repeat.
+func (l Listing[A, T]) PerReplica() Listing[A, T] {
+	l.perReplica = true
+	return l
+}
+
 // Each calls visit with each portion of up to limit rows. Its error wraps ErrUnavailable.
 func (l Listing[A, T]) Each(ctx context.Context, s *Set, group uint64, args A, limit int, visit func([]T)) error {
 	var source uint64
@@ -158,7 +181,7 @@ func (l Listing[A, T]) Each(ctx context.Context, s *Set, group uint64, args A, l
 		if err != nil {
 			return err
 		}
-		if l.PerReplica && source != 0 && node != source {
+		if l.perReplica && source != 0 && node != source {
 			at, source = core.Place{}, 0
 			continue
 		}

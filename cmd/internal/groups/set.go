@@ -6,8 +6,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -25,7 +27,8 @@ type Set struct {
 	node  *replication.Node // set by Attach
 	log   *slog.Logger
 
-	served sync.Map // the functions of Query.Serve, by name
+	served   sync.Map                  // the functions of Query.Serve, by name
+	joinedAt atomic.Pointer[time.Time] // of the last registration in the system group
 
 	handlers sync.Map      // Handler by kind
 	fetching chan struct{} // has an element for each TryFetch
@@ -112,13 +115,6 @@ func (s *Set) Attach(node *replication.Node) {
 	}
 }
 
-// Hide makes Local report no replica of a data group from now on. The replica keeps running.
-func (s *Set) Hide(id uint64) {
-	if id != System {
-		s.Replicas()[id].opened.Store(false)
-	}
-}
-
 // SyncLog is replication.Node.SyncLog. Before Attach, every entry is synced before it is applied.
 func (s *Set) SyncLog() error {
 	if r := s.System(); r == nil || r.Raft() == nil {
@@ -185,12 +181,30 @@ func (s *Set) SetRegistered(id uint64, registered bool) {
 	if r := s.Replica(id); r != nil {
 		r.registered.Store(registered)
 	}
+	if id == System && registered {
+		s.joinedAt.Store(new(time.Now()))
+	}
 }
 
-// Unregistered returns the first group in which this node is not registered, if there is one. Groups
-// whose replicas are known to be on other nodes do not count: see Enter.
+// leaderTimeout is the time in which a node that has reached the system group hears from the leaders
+// of the other groups.
+const leaderTimeout = 3 * time.Second
+
+// Awaited reports whether this node must register in a group before it is ready. That excludes a
+// group whose replicas are on other nodes: see Enter. It also excludes a group without a quorum that
+// only some nodes have, because no other node could serve its vhosts either.
+func (s *Set) Awaited(id uint64) bool {
+	if s.Registered(id) || s.Elsewhere(id) {
+		return false
+	}
+	status, since := s.Status(id), s.joinedAt.Load()
+	placed := len(status.Voters)+len(status.Learners) < len(s.Members()) && s.Level(System) >= entry.LevelGuards
+	return status.Leader != 0 || !placed || since == nil || time.Since(*since) < leaderTimeout
+}
+
+// Unregistered returns the first group that is Awaited, if there is one.
 func (s *Set) Unregistered() (id uint64, found bool) {
-	i := slices.IndexFunc(s.All(), func(id uint64) bool { return !s.Registered(id) && !s.Elsewhere(id) })
+	i := slices.IndexFunc(s.All(), s.Awaited)
 	return uint64(max(i, 0)), i >= 0
 }
 

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -76,7 +77,7 @@ func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSessio
 }
 
 func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) (*adminSession, error) {
-	if err := c.o.ReadOnly(); err != nil {
+	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
 		return nil, err
 	}
 	s, err := c.broker.Attach(ctx, a, t)
@@ -146,7 +147,7 @@ func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (e
 	}
 	defer t.End()
 	cmd, err := command()
-	if err != nil {
+	if err := cmp.Or(c.Err(), err); err != nil {
 		return err
 	}
 	_, err = t.do(ctx, cmd)

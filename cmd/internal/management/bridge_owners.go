@@ -31,11 +31,15 @@ func findParameter(m *core.Machine, vhost, component, name string) (bridge.Bridg
 	return BridgeOf(m, list[at]), true
 }
 
+func (c *Cluster) parameter(vhost, component, name string) (bridge.Bridge, bool) {
+	x := ask(c, vhost, parameterOf, parameterName{vhost, component, name})
+	return x.Value, x.OK
+}
+
 // storedParameter returns the parameter that cmd names, and reports whether it has the given value,
 // either as stored or as listed.
-func (c *Cluster) storedParameter(group uint64, cmd *entry.VhostParameter, value string) (stored bridge.Bridge, same bool) {
-	var there bool
-	c.groups.View(group, func(m *core.Machine) { stored, there = findParameter(m, cmd.Vhost, cmd.Component, cmd.Name) })
+func (c *Cluster) storedParameter(cmd *entry.VhostParameter, value string) (stored bridge.Bridge, same bool) {
+	stored, there := c.parameter(cmd.Vhost, cmd.Component, cmd.Name)
 	return stored, there && (value == stored.Value || value == stored.CurrentValue())
 }
 
@@ -73,8 +77,8 @@ func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
 }
 
 // policyAuthor returns the commands that keep the author's record in step with cmd.
-func (c *Cluster) policyAuthor(m *core.Machine, by string, cmd *entry.PolicySet) []entry.Command {
-	if cmd.Operator || m.Level() < entry.LevelGuards {
+func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command {
+	if cmd.Operator || ask(c, cmd.Vhost, levelOf, struct{}{}) < entry.LevelGuards {
 		return nil
 	}
 	p := core.PolicyInfo{Pattern: cmd.Pattern, ApplyTo: cmd.ApplyTo, Priority: cmd.Priority, Definition: cmd.Definition}
@@ -82,7 +86,7 @@ func (c *Cluster) policyAuthor(m *core.Machine, by string, cmd *entry.PolicySet)
 	if len(FederationKeys(p)) > 0 {
 		record.Value = federationDigest(p)
 	}
-	stored, there := findParameter(m, record.Vhost, record.Component, record.Name)
+	stored, there := c.parameter(record.Vhost, record.Component, record.Name)
 	if !there && record.Value == "" {
 		return nil
 	}
@@ -93,22 +97,12 @@ func (c *Cluster) policyAuthor(m *core.Machine, by string, cmd *entry.PolicySet)
 }
 
 // authorRecorded reports whether the commands of policyAuthor have been applied.
-func authorRecorded(m *core.Machine, commands []entry.Command) bool {
+func (c *Cluster) authorRecorded(commands []entry.Command) bool {
 	for _, cmd := range commands {
 		record := cmd.(*entry.VhostParameter)
-		if stored, _ := findParameter(m, record.Vhost, record.Component, record.Name); stored.Value != record.Value {
+		if stored, _ := c.parameter(record.Vhost, record.Component, record.Name); stored.Value != record.Value {
 			return false
 		}
 	}
 	return true
-}
-
-// forgetPolicyAuthor returns the commands that remove the author's record of a deleted policy.
-func (c *Cluster) forgetPolicyAuthor(cmd *entry.PolicyDelete) (commands []entry.Command) {
-	if home, ok := c.o.VhostHome(cmd.Vhost); ok {
-		c.groups.View(home.Group, func(m *core.Machine) {
-			commands = c.policyAuthor(m, "", &entry.PolicySet{Vhost: cmd.Vhost, Name: cmd.Name, Operator: cmd.Operator})
-		})
-	}
-	return commands
 }

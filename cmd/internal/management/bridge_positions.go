@@ -5,17 +5,14 @@ import (
 	"errors"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // BridgePosition returns a shovel's stored position in its stream, or "".
-func (c *Cluster) BridgePosition(b bridge.Bridge) string {
-	var stored bridge.Bridge
-	if home, ok := c.o.VhostHome(b.Vhost); ok {
-		c.groups.View(home.Group, func(m *core.Machine) { stored, _ = findParameter(m, b.Vhost, bridge.ComponentPosition, b.Name) })
-	}
-	return stored.Value
+func (c *Cluster) BridgePosition(ctx context.Context, b bridge.Bridge) (string, error) {
+	c = c.For(ctx)
+	stored, _ := c.parameter(b.Vhost, bridge.ComponentPosition, b.Name)
+	return stored.Value, c.Err()
 }
 
 // StoreBridgePosition replicates a shovel's position. It removes the position again if the shovel
@@ -24,9 +21,9 @@ func (c *Cluster) StoreBridgePosition(ctx context.Context, b bridge.Bridge, valu
 	exists := true
 	set := func(value string) error {
 		cmd := &entry.VhostParameter{Vhost: b.Vhost, Component: bridge.ComponentPosition, Name: b.Name, Value: value, User: b.User}
-		return c.control(ctx, b.Vhost, cmd, func(m *core.Machine) bool {
-			stored, _ := findParameter(m, b.Vhost, cmd.Component, b.Name)
-			_, exists = findParameter(m, b.Vhost, b.Component, b.Name)
+		return c.control(ctx, b.Vhost, cmd, func(c *Cluster) bool {
+			stored, _ := c.parameter(b.Vhost, cmd.Component, b.Name)
+			_, exists = c.parameter(b.Vhost, b.Component, b.Name)
 			return stored.Value == value
 		})
 	}

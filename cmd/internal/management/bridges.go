@@ -18,22 +18,15 @@ import (
 
 // vhostParameters lists the parameters that users have set, each with its current value.
 func (c *Cluster) vhostParameters(p *pace, vhost string) (list []core.VhostParameterInfo) {
-	if home, ok := c.accounts.Vhost(vhost); ok {
-		c.look(p, home.Group, func(m *core.Machine) {
-			list = slices.DeleteFunc(m.VhostParameters(vhost), func(x core.VhostParameterInfo) bool { return !bridge.Known(x.Component) })
-			for i := range list {
-				b := BridgeOf(m, list[i])
-				list[i].Value = b.CurrentValue()
-			}
-		})
+	for _, b := range look(c, p, vhost, parametersOf, vhost) {
+		list = append(list, core.VhostParameterInfo{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Value: b.CurrentValue(), User: b.User})
 	}
 	return list
 }
 
 // SetParameter implements admin.Bridges.
 func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name string, value json.RawMessage) error {
-	home, ok := c.o.VhostHome(vhost)
-	if !ok {
+	if _, ok := c.o.VhostHome(vhost); !ok {
 		return noVhost(vhost)
 	}
 	what := audit.Event{Event: "parameter_cleared", By: by, Vhost: vhost, Text: component + " " + name}
@@ -44,7 +37,7 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		}
 		var text bytes.Buffer
 		_ = json.Compact(&text, value) // Check reports invalid JSON
-		stored, same := c.storedParameter(home.Group, cmd, text.String())
+		stored, same := c.storedParameter(cmd, text.String())
 		if same && c.ownerExists(stored.User) {
 			return nil // nothing changes, so the bridge keeps its owner and its meaning
 		}
@@ -55,9 +48,7 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		if err := checkBridgeOwner(cmd.User, component, name, value); err != nil {
 			return err
 		}
-		var err error
-		c.groups.View(home.Group, func(m *core.Machine) { err = readable(parameterLevel, m) })
-		if err != nil {
+		if err := c.readableIn(parameterLevel, vhost); err != nil {
 			return err
 		}
 		if text.Len() > parameterBytesMax {
@@ -69,18 +60,18 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 		}
 	}
 	defer c.o.Bridges.Look()
-	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
-		list := m.VhostParameters(vhost)
-		at := slices.IndexFunc(list, func(p core.VhostParameterInfo) bool { return p.Component == component && p.Name == name })
-		return at < 0 && cmd.Value == "" || at >= 0 && list[at].Value == cmd.Value && list[at].User == cmd.User
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		now, there := c.parameter(vhost, component, name)
+		return !there && cmd.Value == "" || there && now.Value == cmd.Value && now.User == cmd.User
 	}, forgetPosition(cmd)...)
 }
 
 // FinishBridge removes the parameter of a bridge that has done its work, unless it has changed meanwhile.
 func (c *Cluster) FinishBridge(ctx context.Context, b bridge.Bridge) error {
 	cmd := &entry.VhostParameter{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Was: b.Value}
-	return c.control(ctx, b.Vhost, cmd, func(m *core.Machine) bool {
-		return !slices.Contains(m.VhostParameters(b.Vhost), core.VhostParameterInfo{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Value: b.Value, User: b.User})
+	return c.control(ctx, b.Vhost, cmd, func(c *Cluster) bool {
+		now, there := c.parameter(b.Vhost, b.Component, b.Name)
+		return !there || now.Value != b.Value || now.User != b.User
 	}, forgetPosition(cmd)...)
 }
 

@@ -1,9 +1,11 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -14,10 +16,10 @@ import (
 // controlTimeout is for a command to be seen applied.
 const controlTimeout = 10 * time.Second
 
-// control has the group of a vhost carry out an idempotent command, and answers once this node's own state of it shows what
-// the command asks for. It works from any node. Of two that contradict each other at the same moment the later one counts;
+// control has the group of a vhost carry out an idempotent command, and answers once a replica shows what
+// the command asks for. shows reads through its argument. It works from any node. Of two that contradict each other at the same moment the later one counts;
 // one that had to be sent again, because its effect did not show, may be that later one. The commands in with are applied in the same step.
-func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
+func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
 	home, ok := c.o.VhostHome(vhost)
 	if !ok {
 		return noVhost(vhost)
@@ -26,8 +28,8 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 }
 
 // controlGroup is control for a group.
-func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
-	if err := c.o.ReadOnly(); err != nil {
+func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
+	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
 		return err
 	}
 	if full, why := c.raft.ReadOnly(); full {
@@ -35,15 +37,14 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
-	g, err := c.groups.Raft(group)
-	if err != nil {
-		return api.Unavailable{Err: err}
-	}
 	batch := entry.Append(nil, cmd)
 	for _, other := range with {
 		batch = entry.Append(batch, other)
 	}
-	err = g.Insist(ctx, g.Control, batch, func() bool { return c.shown(group, shows) })
+	err := c.groups.Commit(ctx, group, batch, func() bool {
+		now := c.For(ctx)
+		return shows(now) && now.Err() == nil
+	})
 	switch {
 	case err == nil:
 		return nil
@@ -51,11 +52,6 @@ func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Comm
 		return c.notApplied(group)
 	}
 	return api.Unavailable{Err: err}
-}
-
-func (c *Cluster) shown(group uint64, shows func(m *core.Machine) bool) (yes bool) {
-	c.groups.View(group, func(m *core.Machine) { yes = shows(m) })
-	return yes
 }
 
 // notApplied says why a command has not been seen applied in time.
@@ -68,8 +64,27 @@ func (c *Cluster) notApplied(group uint64) error {
 }
 
 // readable refuses what needs a feature level that a group has not reached: nodes of an older version could not read it.
-func readable(needs uint64, m *core.Machine) error {
-	if needs <= m.Level() {
+func readable(needs uint64, m *core.Machine) error { return levelAllows(needs, m.Level()) }
+
+// readableIn is readable for the group of a vhost.
+func (c *Cluster) readableIn(needs uint64, vhost string) error {
+	level := ask(c, vhost, levelOf, struct{}{})
+	return cmp.Or(c.Err(), levelAllows(needs, level))
+}
+
+// lowestLevel returns the lowest feature level among the groups that this node has heard of.
+func (c *Cluster) lowestLevel() uint64 {
+	level := uint64(math.MaxUint64)
+	for _, g := range c.groups.All() {
+		if c.groups.Known(g) {
+			level = min(level, c.groups.Level(g))
+		}
+	}
+	return level
+}
+
+func levelAllows(needs, level uint64) error {
+	if needs <= level {
 		return nil
 	}
 	return api.Conflict{Err: errors.New("older versions cannot read this: finalize the upgrade first (see understudy upgrade status)")}

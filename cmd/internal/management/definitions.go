@@ -121,16 +121,17 @@ func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip 
 	if err != nil {
 		return nil, err
 	}
+	c = c.scoped(ctx)
 	c.importing.Lock()
 	defer c.importing.Unlock()
 	plan, err := definitions.Check(d, c.definitionState(), skip)
-	if err != nil {
+	if err := cmp.Or(c.Err(), err); err != nil {
 		return nil, err
 	}
 	for i := range plan.Within {
 		(&preview{Cluster: c}).dropUnchanged(&plan.Within[i])
 	}
-	if err := checkBridgeOwners(ctx, by, &plan); err != nil {
+	if err := cmp.Or(c.Err(), checkBridgeOwners(ctx, by, &plan)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
@@ -154,9 +155,7 @@ func (c *Cluster) definitionState() definitions.State {
 	for _, u := range c.accounts.Users() {
 		state.Users = append(state.Users, u.Name)
 	}
-	for _, g := range c.groups.All() {
-		c.groups.View(g, func(m *core.Machine) { state.Level = min(state.Level, m.Level()) })
-	}
+	state.Level = min(state.Level, c.lowestLevel())
 	return state
 }
 
@@ -177,7 +176,7 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	}
 	p := newPace()
 	home, _ := c.accounts.Vhost(name)
-	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, (*core.Machine).Queues), Limits: *limits, QueueType: home.QueueType}, true
+	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, listQueues), Limits: *limits, QueueType: home.QueueType}, true
 }
 
 // carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is defined may be more than they let

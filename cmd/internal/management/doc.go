@@ -4,7 +4,8 @@
 //
 // Guarantees: a successful change has been applied, shows in this node's listings, and is in the
 // audit log. Changes follow the same rules as those of an AMQP client, on every node. Data that
-// only another node has is requested from that node, with a timeout of two seconds.
+// only another node has is requested from that node, with a timeout of two seconds. A group without
+// a replica here is read from one of its replicas; For and Err report when none answers.
 //
 // Not guaranteed: that a change which returned Unavailable is not applied later. A listing is not a
 // snapshot: an object that exists throughout appears once, but one that is created or deleted

@@ -123,6 +123,11 @@ func must[T any](value T, err error) func(*testing.T) T {
 
 func over10(t *testing.T, n *running, user, password, vhost string) entrance {
 	t.Helper()
+	return dial10(t, n, user, password, vhost).do
+}
+
+func dial10(t *testing.T, n *running, user, password, vhost string) *client10 {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	t.Cleanup(cancel)
 	options := &amqp10.ConnOptions{HostName: "vhost:" + vhost, SASLType: amqp10.SASLTypePlain(user, password)}
@@ -130,7 +135,7 @@ func over10(t *testing.T, n *running, user, password, vhost string) entrance {
 	t.Cleanup(func() { _ = conn.Close() })
 	c := &client10{t: t, ctx: ctx, conn: conn}
 	c.begin()
-	return c.do
+	return c
 }
 
 // begin opens a session with a pair of management links.
@@ -209,6 +214,35 @@ func (c *client10) ask(method, path string, o operation) string {
 
 // overHTTP with inspect uses the routes route and messages in place of publish and get.
 func overHTTP(t *testing.T, n *running, who, vhost string, inspect bool) entrance {
+	return overAPI(t, vhost, inspect, func(method, path, body string) (int, string) { return request(t, n, who, method, path, body) })
+}
+
+// api sends a request to a path under /api/ of /management.
+func (c *client10) api(method, path string, m *amqp10.Message) (status int, body string) {
+	c.t.Helper()
+	m.Properties = &amqp10.MessageProperties{MessageID: "id", To: &path, Subject: &method}
+	if err := c.requests.Send(c.ctx, m, nil); err != nil {
+		c.t.Fatal(err)
+	}
+	return c.response()
+}
+
+func (c *client10) response() (status int, body string) {
+	c.t.Helper()
+	response := must(c.responses.Receive(c.ctx, nil))(c.t)
+	body, _ = response.Value.(string)
+	return must(strconv.Atoi(*response.Properties.Subject))(c.t), body
+}
+
+// overAPI10 uses the admin API through /management.
+func overAPI10(t *testing.T, n *running, user, password, vhost string) entrance {
+	c := dial10(t, n, user, password, vhost)
+	return overAPI(t, vhost, false, func(method, path, body string) (int, string) {
+		return c.api(method, path, &amqp10.Message{Value: body})
+	})
+}
+
+func overAPI(t *testing.T, vhost string, inspect bool, send func(method, path, body string) (int, string)) entrance {
 	return func(o operation) string {
 		queue, exchange := "/api/queues/"+vhost+"/"+url.PathEscape(o.name), "/api/exchanges/"+vhost+"/"+url.PathEscape(o.name)
 		properties := map[string]any{"headers": o.arguments}
@@ -227,7 +261,7 @@ func overHTTP(t *testing.T, n *running, who, vhost string, inspect bool) entranc
 		if inspect {
 			routes["get"], routes["publish"] = [2]string{"GET", queue + "/messages"}, [2]string{"POST", exchange + "/route"}
 		}
-		status, _ := request(t, n, who, routes[o.verb][0], routes[o.verb][1], toJSON(t, body))
+		status, _ := send(routes[o.verb][0], routes[o.verb][1], toJSON(t, body))
 		return verdictOfStatus(status)
 	}
 }

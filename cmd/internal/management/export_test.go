@@ -18,7 +18,7 @@ func LongUnacked(is time.Duration) { longUnacked = is }
 const RowsAtOnce = rowsAtOnce
 
 // Control is control.
-func (c *Cluster) Control(ctx context.Context, vhost string, cmd entry.Command, shows func(m *core.Machine) bool) error {
+func (c *Cluster) Control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool) error {
 	return c.control(ctx, vhost, cmd, shows)
 }
 
@@ -29,12 +29,8 @@ func (c *Cluster) RunsAdminSessions(vhost string) bool {
 
 // Watched is the same cluster over again, which calls before each look into a group's state.
 func (c *Cluster) Watched(before func()) *Cluster {
-	w := New(c.o)
-	w.Begin(c.raft)
-	w.lookInto = func(group uint64, read func(*core.Machine)) bool {
-		before()
-		return c.lookInto(group, read)
-	}
+	w := c.For(context.Background())
+	w.beforeLook = before
 	return w
 }
 

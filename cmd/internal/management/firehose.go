@@ -11,14 +11,12 @@ import (
 )
 
 // checkTracing refuses to turn a firehose on while a group's feature level is too low for it.
-func (c *Cluster) checkTracing(on bool) (err error) {
+func (c *Cluster) checkTracing(on bool) error {
 	if !on {
 		return nil
 	}
-	for _, g := range c.groups.All() {
-		if c.groups.View(g, func(m *core.Machine) { err = readable(entry.LevelGuards, m) }); err != nil {
-			return fmt.Errorf("tracing: %w", err)
-		}
+	if err := levelAllows(entry.LevelGuards, c.lowestLevel()); err != nil {
+		return fmt.Errorf("tracing: %w", err)
 	}
 	return nil
 }

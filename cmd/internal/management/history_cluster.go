@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -12,13 +13,14 @@ import (
 const wholeCluster = "cluster"
 
 // clusterHistory is the history of the whole cluster's totals. A sum of the nodes' own histories
-// would lose a node's share with the node. Every node applies every entry, so each computes these
-// totals from its own replicas, and imports from the others the samples that it missed.
+// would lose a node's share with the node. So each node computes these totals from one
+// replica of every group, and imports from the others the samples that it missed.
 //
 // Only keepHistory's goroutine uses the fields below history.
 type clusterHistory struct {
 	history
 	byVhost map[string]clusterCounters // by vhost id, at the last reading
+	sources map[uint64]counterSource   // by group, likewise
 	sum     clusterCounters            // of all increases; deleting a vhost does not lower it
 	gap     bool                       // the last step has no sample
 }
@@ -32,7 +34,7 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 	if c.o.Ready() != nil {
 		return
 	}
-	gauges, ok := c.readCluster()
+	gauges, ok := c.readCluster(ctx)
 	if !ok {
 		return
 	}
@@ -54,34 +56,65 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 
 // readCluster returns the gauges of api.HistoryTotalFields and updates the counters. It reports
 // false if a group cannot be read.
-func (c *Cluster) readCluster() (gauges []float64, ok bool) {
-	gauges, byVhost := make([]float64, 2), map[string]clusterCounters{}
-	for _, group := range c.groups.Data() {
-		if !c.groups.TryView(group, func(m *core.Machine) {
-			for _, v := range m.Vhosts() {
-				gauges[0], gauges[1] = gauges[0]+float64(v.Ready), gauges[1]+float64(v.Unacknowledged)
-				list, _ := m.Counters(v.Name)
-				byVhost[v.ID] = sumCounters(list)
-			}
-		}) {
-			return nil, false
-		}
+func (c *Cluster) readCluster(ctx context.Context) (gauges []float64, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, historyStep/2)
+	defer cancel()
+	answers, failed := groupHistory.AskEach(ctx, c.groups, c.groups.Data(), struct{}{})
+	if len(failed) > 0 {
+		return nil, false
 	}
-	h := &c.clusterHistory
-	for id, counters := range byVhost {
-		for i, value := range counters {
-			h.sum[i] += max(0, value-h.byVhost[id][i])
-		}
-	}
-	h.byVhost = byVhost
-	return gauges, true
+	return c.clusterHistory.add(answers), true
 }
 
-func sumCounters(byNode []core.Counters) clusterCounters {
-	var x core.Counters
-	for i := range byNode {
-		x.Add(&byNode[i])
+// add counts the increases since the last reading, and returns the gauges. Each replica counts from
+// its own start, so the first reading of another replica is only the base of the next.
+func (h *clusterHistory) add(readings map[uint64]groupReading) (gauges []float64) {
+	gauges = make([]float64, 2)
+	byVhost, sources := map[string]clusterCounters{}, map[uint64]counterSource{}
+	for group, x := range readings {
+		gauges[0], gauges[1] = gauges[0]+float64(x.Ready), gauges[1]+float64(x.Unacknowledged)
+		sources[group] = x.Source
+		for id, counters := range x.ByVhost {
+			byVhost[id] = counters
+			for i, value := range counters {
+				if h.sources[group] == x.Source {
+					h.sum[i] += max(0, value-h.byVhost[id][i])
+				}
+			}
+		}
 	}
+	h.byVhost, h.sources = byVhost, sources
+	return gauges
+}
+
+var groupHistory = groups.NewServedQuery[struct{}, groupReading]("group-history")
+
+type groupReading struct {
+	Source                counterSource
+	Ready, Unacknowledged uint64
+	ByVhost               map[string]clusterCounters // by id
+}
+
+// counterSource identifies a node's process.
+type counterSource struct {
+	Node    uint64
+	Started int64
+}
+
+func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (groupReading, error) {
+	x := groupReading{Source: counterSource{c.cfg.NodeID, c.started.UnixNano()}, ByVhost: map[string]clusterCounters{}}
+	if !c.groups.TryView(r.ID, func(m *core.Machine) {
+		for _, v := range m.Vhosts() {
+			x.Ready, x.Unacknowledged = x.Ready+v.Ready, x.Unacknowledged+v.Unacknowledged
+			x.ByVhost[v.ID] = sumCounters(countersOf(m, v.Name))
+		}
+	}) {
+		return x, errStalled
+	}
+	return x, nil
+}
+
+func sumCounters(x core.Counters) clusterCounters {
 	return clusterCounters{
 		float64(x.Published), float64(x.Delivered + x.DeliveredNoAck + x.Got + x.GotNoAck), float64(x.Redelivered), float64(x.Returned + x.Dropped),
 	}

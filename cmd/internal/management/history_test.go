@@ -64,3 +64,16 @@ func TestImportedSamplesFillOnlyTheGaps(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestAnotherReplicasCountersAreNoTraffic(t *testing.T) {
+	var h clusterHistory
+	for _, c := range []struct {
+		node            uint64
+		published, want float64
+	}{{1, 100, 0}, {1, 110, 10}, {2, 5000, 10}, {2, 5005, 15}, {1, 120, 15}} {
+		h.add(map[uint64]groupReading{1: {Source: counterSource{Node: c.node}, ByVhost: map[string]clusterCounters{"id": {c.published}}}})
+		if h.sum[0] != c.want {
+			t.Errorf("after %v at node %d the sum is %v, want %v", c.published, c.node, h.sum[0], c.want)
+		}
+	}
+}

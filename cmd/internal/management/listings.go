@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 func (c *Cluster) vhostsToList(vhost string) []string {
@@ -23,33 +25,25 @@ func (c *Cluster) vhostsToList(vhost string) []string {
 func (c *Cluster) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {
 	return func(yield func(int, api.Queue) bool) {
 		row, p := c.queueRows(spans), newPace()
-		queues := make([]core.QueueInfo, min(rowsAtOnce, len(refs)))
+		x, limit := detailsRequest{Spans: spans, HeadBytes: headBytesMax}, rowsAtOnce
+		if spans != (api.Ranges{}) {
+			limit = sampledAtOnce
+		}
 		for from, to := 0, 0; from < len(refs); from = to {
-			for to < len(refs) && to-from < len(queues) && refs[to].Vhost == refs[from].Vhost {
-				to++
+			x.Vhost, x.Names = refs[from].Vhost, nil
+			for ; to < len(refs) && to-from < limit && refs[to].Vhost == x.Vhost; to++ {
+				x.Names = append(x.Names, refs[to].Name)
 			}
-			group := c.readQueues(p, refs[from:to], queues)
-			for i := range to - from {
-				if queues[i].Name != "" && !yield(from+i, row(group, &queues[i])) {
+			home, _ := c.accounts.Vhost(x.Vhost)
+			queues := look(c, p, x.Vhost, queueDetails, x)
+			for i := range queues {
+				x.HeadBytes -= queues[i].HeadBytes
+				if queues[i].Name != "" && !yield(from+i, row(home.Group, &queues[i])) {
 					return
 				}
 			}
 		}
 	}
-}
-
-// readQueues reads queues of one vhost, and leaves one that is gone without a name.
-func (c *Cluster) readQueues(p *pace, refs []api.QueueRef, into []core.QueueInfo) (group uint64) {
-	clear(into)
-	home, ok := c.o.VhostHome(refs[0].Vhost)
-	if ok {
-		c.look(p, home.Group, func(m *core.Machine) {
-			for i, ref := range refs {
-				into[i], _ = m.Queue(ref.Vhost, ref.Name)
-			}
-		})
-	}
-	return home.Group
 }
 
 // Queue is one queue's row.
@@ -61,13 +55,15 @@ func (c *Cluster) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) 
 }
 
 // queueRows answers what makes rows of queues; the rows of one listing are of the same moment.
-func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *core.QueueInfo) api.Queue {
-	now := time.Now()
-	members, online := c.memberNames()
-	effective, headTimestamp := c.effectivePolicies(), c.headTimestamps()
-	return func(group uint64, q *core.QueueInfo) api.Queue {
+func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *detailedQueue) api.Queue {
+	now, effective, replicas := time.Now(), c.effectivePolicies(), c.replicaNames()
+	return func(group uint64, q *detailedQueue) api.Queue {
 		row := c.queueRow(now, spans, group, q)
-		row.EffectivePolicyDefinition, row.HeadMessageTimestamp = effective(q), headTimestamp(group, q)
+		row.EffectivePolicyDefinition = effective(&q.QueueInfo)
+		if q.Head.OK {
+			row.HeadMessageTimestamp = new(q.Head.Value)
+		}
+		members, online := replicas(group)
 		if row.Type == "quorum" {
 			row.Leader, row.Members, row.Online = row.Node, members, online
 			if row.DeliveryLimit = q.DeliveryLimit; q.DeliveryLimit < 0 {
@@ -89,15 +85,13 @@ func streamOf(s *core.StreamInfo) *api.Stream {
 	return x
 }
 
-func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *core.QueueInfo) api.Queue {
+func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *detailedQueue) api.Queue {
 	arguments := jsontable.Listed(q.Arguments)
 	kind, _ := arguments["x-queue-type"].(string)
 	if kind == "" {
 		kind = "classic"
 	}
-	counts := totalCounts(uint64(q.Ready), uint64(q.Unacknowledged))
-	whose := []subject{{"queue", q.Vhost, q.Name}}
-	depths := c.rates.stats(now, spans.Lengths, whose, 0, counts)
+	depths := statsOf(now, spans.Lengths, totalCounts(0, 0), q.Depths)
 	passed := queueCounts(&q.Counters)
 	row := api.Queue{
 		QueueBasics: api.QueueBasics{
@@ -114,27 +108,44 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *cor
 			MessageBytes: q.ReadyBytes + q.UnacknowledgedBytes, MessageBytesReady: q.ReadyBytes,
 			MessageBytesUnacknowledged: q.UnacknowledgedBytes, MessageBytesPersistent: q.ReadyBytes + q.UnacknowledgedBytes,
 		},
-		SingleActiveConsumerTag: orNull(q.Active), MessageStats: c.rates.stats(now, spans.Rates, whose, afterTotals, passed[:]),
+		SingleActiveConsumerTag: orNull(q.Active), MessageStats: statsOf(now, spans.Rates, passed[:], q.Passed),
 	}
 	row.MessagesPersistent = row.Messages
-	row.ConsumerCapacity, row.ConsumerUtilisation = consumerCapacity(q), consumerCapacity(q)
-	row.IdleSince = c.rates.idleSince(now, whose[0], append(counts, passed[:]...))
+	row.ConsumerCapacity, row.ConsumerUtilisation = consumerCapacity(&q.QueueInfo), consumerCapacity(&q.QueueInfo)
+	row.IdleSince = q.IdleSince
 	if row.Node == "" {
 		row.State = "down"
 	}
 	return row
 }
 
-// memberNames are the nodes that keep what is in a queue: all.
-func (c *Cluster) memberNames() (members, online []string) {
-	for _, m := range c.Cluster().Members {
-		name := api.NodeName(m.ID)
-		members = append(members, name)
-		if m.Running || m.ID == c.cfg.NodeID {
-			online = append(online, name)
+// replicaNames returns a function for one listing, which returns the nodes that have a replica of a
+// group, and those of them that run.
+func (c *Cluster) replicaNames() func(group uint64) (members, online []string) {
+	nodes, known := c.Cluster().Members, map[uint64][2][]string{}
+	return func(group uint64) (members, online []string) {
+		if x, ok := known[group]; ok {
+			return x[0], x[1]
 		}
+		status := c.groups.Status(group)
+		for _, m := range nodes {
+			if !hasReplica(&status, m.ID) {
+				continue
+			}
+			name := api.NodeName(m.ID)
+			members = append(members, name)
+			if m.Running || m.ID == c.cfg.NodeID {
+				online = append(online, name)
+			}
+		}
+		known[group] = [2][]string{members, online}
+		return members, online
 	}
-	return members, online
+}
+
+// hasReplica reports whether a node is a voter or a learner of a group.
+func hasReplica(s *replication.Status, node uint64) bool {
+	return slices.Contains(s.Voters, node) || slices.Contains(s.Learners, node)
 }
 
 // leaderName is the node that leads a group, "" for none.
@@ -148,13 +159,31 @@ func (c *Cluster) leaderName(group uint64) string {
 // Exchanges lists exchanges.
 func (c *Cluster) Exchanges(vhost string) []api.Exchange {
 	now := time.Now()
-	return gather(c, vhost, c.exchanges, func(x core.ExchangeInfo) api.Exchange {
+	rated := func(p *pace, vhost string) []ratedExchange { return all(c, p, vhost, listExchangeRates) }
+	return gather(c, vhost, rated, func(x ratedExchange) api.Exchange {
 		return api.Exchange{
 			Name: x.Name, Vhost: x.Vhost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
 			Arguments: jsontable.Listed(x.Arguments), Policy: orNull(x.Policy), OperatorPolicy: orNull(x.OperatorPolicy),
-			MessageStats: c.rates.stats(now, api.Range{}, []subject{{"exchange", x.Vhost, x.Name}}, 0, exchangeCounts(&x.Counters)),
+			MessageStats: statsOf(now, api.Range{}, exchangeCounts(&x.Counters), x.Passed),
 		}
 	})
+}
+
+var listExchangeRates = groups.NewServedListing[string, ratedExchange]("exchange-rates")
+
+type ratedExchange struct {
+	core.ExchangeInfo
+	Passed []trend // of exchangeCounts
+}
+
+func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Place, limit int) ([]ratedExchange, error) {
+	var part []core.ExchangeInfo
+	err := c.view(r, func(m *core.Machine) { part = m.Exchanges(vhost, at, limit) })
+	rows, now := make([]ratedExchange, len(part)), time.Now()
+	for i, x := range part {
+		rows[i] = ratedExchange{x, c.rates.trends(now, api.Range{}, []subject{{"exchange", vhost, x.Name}}, 0, exchangeCounts(&x.Counters))}
+	}
+	return rows, err
 }
 
 // orNull makes no name JSON's null.

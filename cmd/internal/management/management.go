@@ -15,7 +15,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
-	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
@@ -79,13 +78,19 @@ type Cluster struct {
 	audit    *audit.Log
 	accounts *Accounts
 	groups   *groups.Set
-	lookInto func(group uint64, read func(*core.Machine)) bool // groups.View; tests count the calls
 	broker   *session.Broker
 	clients  *amqp.Server
 	raft     *replication.Node
 	begun    chan struct{} // closed once raft is set
+	started  time.Time
 
-	started    time.Time
+	reading    *reading // nil except in the copies that For makes
+	beforeLook func()   // set by tests
+	*shared
+}
+
+// shared is the state that a Cluster and its copies have in common.
+type shared struct {
 	rates      meter
 	tally      tally
 	logins     logins
@@ -102,14 +107,18 @@ type Cluster struct {
 func New(o Options) *Cluster {
 	return &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: o.Audit, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
-		groups: o.Groups, lookInto: o.Groups.View, started: time.Now(), begun: make(chan struct{}), rates: meter{series: map[subject]*series{}},
-		logins: logins{log: o.Logger, asking: make(chan struct{}, 1)}, reports: reports{of: map[uint64]*contact{}},
+		groups: o.Groups, started: time.Now(), begun: make(chan struct{}),
+		shared: &shared{
+			rates:  meter{series: map[subject]*series{}},
+			logins: logins{log: o.Logger, asking: make(chan struct{}, 1)}, reports: reports{of: map[uint64]*contact{}},
+		},
 	}
 }
 
 // Begin hands it the groups. They ask it for answers to other nodes already while they start: those wait until now.
 func (c *Cluster) Begin(raft *replication.Node) {
 	c.raft = raft
+	c.serveQueries()
 	close(c.begun)
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -199,10 +200,6 @@ func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string
 	if err != nil {
 		return api.Route{}, err
 	}
-	home, ok := c.o.VhostHome(vhost)
-	if !ok {
-		return api.Route{}, noVhost(vhost)
-	}
 	access, err := c.enter(ctx, user, vhost)
 	if err != nil {
 		return api.Route{}, err
@@ -214,14 +211,18 @@ func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string
 		return api.Route{}, api.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", exchange, vhost)}
 	}
 	rec.BodySize = 0
-	var way core.WayInfo
-	c.groups.View(home.Group, func(m *core.Machine) { way, err = m.Explain(vhost, message.AppendRecord(nil, &rec)) })
-	out := api.Route{Queues: orEmpty(way.Queues), Exchanges: orEmpty(way.Exchanges), Bindings: []api.Binding{}, Alternates: way.Alternates,
+	found := ask(c, vhost, routeOf, unrouted{vhost, message.AppendRecord(nil, &rec)})
+	if found.Error != "" {
+		return api.Route{}, errors.New(found.Error)
+	}
+	way := found.Way
+	out := api.Route{Queues: orEmpty(way.Queues), Exchanges: orEmpty(way.Exchanges), Bindings: []api.Binding{}, Alternates: map[string]string{},
 		Delayed: orEmpty(way.Delayed), ByChance: way.ByChance}
+	maps.Copy(out.Alternates, way.Alternates)
 	for _, b := range way.Bindings {
 		out.Bindings = append(out.Bindings, bindingRow(b))
 	}
-	return out, err
+	return out, nil
 }
 
 // recordOf makes a record of a message; its body comes apart.

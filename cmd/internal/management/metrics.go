@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // Sources are what /metrics shows.
@@ -16,16 +17,28 @@ func (c *Cluster) Sources() telemetry.Sources {
 	}
 }
 
+// reportsOn returns a function that reports whether this node's metrics cover a node's clients in a
+// group. A replica covers its own node, and the leader also the nodes without a replica and the work
+// of no client (node 0). So sums over all nodes count everything once.
+func (c *Cluster) reportsOn(s *replication.Status) func(node uint64) bool {
+	return func(node uint64) bool {
+		return !s.Remote && (node == c.cfg.NodeID || s.Leader == c.cfg.NodeID && !hasReplica(s, node))
+	}
+}
+
 // messages add up what the vhosts have counted here, as tally does.
 func (c *Cluster) messages() telemetry.Messages {
 	c.tally.Lock()
 	defer c.tally.Unlock()
 	seen := map[source]counted{}
 	for _, s := range c.groups.Statuses()[1:] {
+		if s.Remote {
+			continue
+		}
 		read := c.groups.TryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
 				counters, deadLettered := m.Counters(v.Name)
-				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.cfg.NodeID, counters, deadLettered)
+				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.reportsOn(&s), counters, deadLettered)
 			}
 		})
 		for at, last := range c.tally.seen {
@@ -79,14 +92,20 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 	return t
 }
 
-// ownClients count what this node's clients have.
+// ownClients counts the publishers and consumers that this node reports: see reportsOn.
 func (c *Cluster) ownClients() (sum core.Clients) {
 	p := newPace()
-	for _, id := range c.groups.Data() {
-		for at := (core.Place{}); !at.Ended(); {
-			p.breathe()
-			if !c.groups.TryView(id, func(m *core.Machine) { m.CountClients(c.cfg.NodeID, &sum, &at, rowsAtOnce) }) {
-				break
+	for _, r := range c.groups.Locals()[1:] {
+		var nodes []core.NodeInfo
+		c.groups.TryView(r.ID, func(m *core.Machine) { nodes = m.Nodes() })
+		status := c.groups.Status(r.ID)
+		reports := c.reportsOn(&status)
+		for _, x := range nodes {
+			for at := (core.Place{}); reports(x.Node) && !at.Ended(); {
+				p.breathe()
+				if !c.groups.TryView(r.ID, func(m *core.Machine) { m.CountClients(x.Node, &sum, &at, rowsAtOnce) }) {
+					break
+				}
 			}
 		}
 	}
@@ -94,7 +113,7 @@ func (c *Cluster) ownClients() (sum core.Clients) {
 }
 
 func (c *Cluster) groupMetrics() []telemetry.Group {
-	all := c.groups.Statuses()
+	all := slices.DeleteFunc(c.groups.Statuses(), func(s replication.Status) bool { return s.Remote })
 	rows := make([]telemetry.Group, len(all))
 	for i, s := range all {
 		rows[i] = telemetry.Group{
@@ -126,8 +145,14 @@ func (o objects) Exchanges(vhost string) []core.ExchangeInfo { return led(o.c, v
 func (o objects) Bindings(vhost string) []core.BindingInfo { return led(o.c, vhost, o.c.bindings) }
 
 func (o objects) Channels(vhost string) []core.ChannelInfo {
+	home, ok := o.c.accounts.Vhost(vhost)
+	status := o.c.groups.Status(home.Group)
+	if !ok || status.Remote {
+		return nil
+	}
+	reports := o.c.reportsOn(&status)
 	return slices.DeleteFunc(o.c.channels(newPace(), vhost), func(h core.ChannelInfo) bool {
-		return h.Session.Node != o.c.cfg.NodeID || h.Session.Connection == adminSessionName
+		return !reports(h.Session.Node) || h.Session.Connection == adminSessionName
 	})
 }
 
@@ -148,8 +173,9 @@ func led[T any](c *Cluster, vhost string, list func(*pace, string) []T) []T {
 	return list(newPace(), vhost)
 }
 
-// stuck reports whether the group of a vhost is stuck in an entry, or has no replica here.
+// stuck reports whether the group of a vhost has a replica here that is stuck in an entry.
 func (c *Cluster) stuck(vhost string) bool {
 	home, ok := c.accounts.Vhost(vhost)
-	return ok && !c.groups.TryView(home.Group, func(*core.Machine) {})
+	_, local := c.groups.Local(home.Group)
+	return ok && local && !c.groups.TryView(home.Group, func(*core.Machine) {})
 }

@@ -84,20 +84,17 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 }
 
 // begin looks whether the queues are there, and which message is the last that moves.
-func (v *moves) begin() (err error) {
-	v.groups.View(v.group, func(m *core.Machine) {
-		if err = readable(moveLevel, m); err != nil {
-			return
-		}
-		if q, there := m.Queue(v.vhost, v.queue); !there {
-			err = api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", v.queue, v.vhost)}
-		} else if q.Stream != nil {
-			err = fmt.Errorf("queue '%s' is a stream, which keeps its messages", v.queue)
-		}
-		v.out.Until = cmp.Or(v.Until, m.LastMessage(v.vhost))
-	})
-	if err != nil || v.To == "" {
+func (v *moves) begin() error {
+	if err := v.readableIn(moveLevel, v.vhost); err != nil {
 		return err
+	}
+	if q, there := v.Cluster.queue(v.vhost, v.queue); !there {
+		return api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", v.queue, v.vhost)}
+	} else if q.Stream != nil {
+		return fmt.Errorf("queue '%s' is a stream, which keeps its messages", v.queue)
+	}
+	if v.out.Until = cmp.Or(v.Until, ask(v.Cluster, v.vhost, lastMessage, v.vhost)); v.To == "" {
+		return nil
 	}
 	if err := v.needQueue(v.vhost, v.To); err != nil {
 		return err
@@ -124,8 +121,10 @@ func (v *moves) run(ctx context.Context) error {
 				v.out.More = true
 				return nil
 			}
-			var list []core.MessageInfo
-			v.look(v.pace, v.group, func(m *core.Machine) { list, _, _ = m.Messages(v.vhost, v.queue, place, moveAtOnce) })
+			list := look(v.Cluster, v.pace, v.vhost, readyMessages, messageRange{v.vhost, v.queue, place, moveAtOnce})
+			if err := v.Err(); err != nil {
+				return err
+			}
 			if len(list) == 0 {
 				break
 			}
@@ -257,9 +256,7 @@ func (v *moves) refusal(to string) string {
 	if known {
 		return text
 	}
-	var q core.QueueInfo
-	var there bool
-	v.groups.View(v.group, func(m *core.Machine) { q, there = m.Queue(v.vhost, to) })
+	q, there := v.Cluster.queue(v.vhost, to)
 	switch {
 	case to == "":
 		text = "they are not dead letters"
@@ -281,13 +278,7 @@ func (v *moves) refusal(to string) string {
 // PauseQueue has a queue hand out nothing, or go on.
 func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error {
 	err := c.run(ctx, user, vhost, func() (entry.Addressed, error) {
-		home, ok := c.o.VhostHome(vhost)
-		if !ok {
-			return nil, noVhost(vhost)
-		}
-		var old error
-		c.groups.View(home.Group, func(m *core.Machine) { old = readable(moveLevel, m) })
-		return &entry.QueuePause{Ref: withAdminSession(), Name: name, Paused: paused}, old
+		return &entry.QueuePause{Ref: withAdminSession(), Name: name, Paused: paused}, c.readableIn(moveLevel, vhost)
 	})
 	if err == nil {
 		what := map[bool]string{true: "queue_paused", false: "queue_resumed"}[paused]

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -50,14 +51,24 @@ func (c *Cluster) needQueue(vhost, name string) error {
 	return api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", name, vhost)}
 }
 
+func (c *Cluster) queue(vhost, name string) (core.QueueInfo, bool) {
+	x := ask(c, vhost, groups.Queue, groups.Object{Vhost: vhost, Name: name})
+	return x.Value, x.OK
+}
+
 func (c *Cluster) hasQueue(vhost, name string) bool {
-	home, ok := c.o.VhostHome(vhost)
-	return ok && c.shown(home.Group, func(m *core.Machine) bool { _, ok := m.Queue(vhost, name); return ok })
+	_, ok := c.queue(vhost, name)
+	return ok
+}
+
+func (c *Cluster) exchangeType(vhost, name string) (string, bool) {
+	x := ask(c, vhost, groups.ExchangeType, groups.Object{Vhost: vhost, Name: name})
+	return x.Value, x.OK
 }
 
 func (c *Cluster) hasExchange(vhost, name string) bool {
-	home, ok := c.o.VhostHome(vhost)
-	return ok && (name == "" || c.shown(home.Group, func(m *core.Machine) bool { _, ok := m.ExchangeType(vhost, name); return ok }))
+	_, ok := c.exchangeType(vhost, name)
+	return ok || name == "" && c.HasVhost(vhost)
 }
 
 // DeclareExchange declares an exchange; created says that it was not there before.
@@ -126,8 +137,9 @@ func bindingAt(at api.BindingRef, key string, arguments []byte) entry.Binding {
 }
 
 func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, bool) {
-	list := all(c, newPace(), at.Vhost, func(m *core.Machine, vhost string, place *core.Place, limit int) []core.BindingInfo {
-		return m.BindingsTo(vhost, at.Destination, at.ToQueue, place, limit)
+	var list []core.BindingInfo
+	each(c, newPace(), at.Vhost, listBindingsTo, destination{at.Vhost, at.Destination, at.ToQueue}, rowsAtOnce, func(part []core.BindingInfo) {
+		list = append(list, part...)
 	})
 	i := slices.IndexFunc(list, func(b core.BindingInfo) bool {
 		return b.Source == at.Source && propertiesKeyOf(b.Key, b.Arguments) == propertiesKey

@@ -20,16 +20,13 @@ const peekBytesMax = 1 << 20
 // enter returns a user's permissions for a call that opens no session. Such a call counts toward no
 // limit, but a limit of zero connections keeps the user out. Errors: NotFound, Forbidden.
 func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, error) {
-	home, _ := c.o.VhostHome(vhost)
 	limits, ok := c.limitsOf(vhost)
 	if !ok {
 		return nil, noVhost(vhost)
 	}
 	access, enters := c.accounts.enter(ctx, user, vhost, func(exchange string) bool {
-		return c.shown(home.Group, func(m *core.Machine) bool {
-			kind, known := m.ExchangeType(vhost, exchange)
-			return !known || kind == "topic"
-		})
+		kind, known := c.exchangeType(vhost, exchange)
+		return !known || kind == "topic"
 	})
 	switch {
 	case !enters:
@@ -49,11 +46,10 @@ func (c *Cluster) reader(ctx context.Context, user, vhost, queue string) (*auth.
 	if refusal := access.May(auth.Read, auth.Queue, queue); refusal != "" {
 		return nil, api.Forbidden{Err: errors.New(refusal)}
 	}
-	home, _ := c.o.VhostHome(vhost)
-	if c.shown(home.Group, func(m *core.Machine) bool { q, _ := m.Queue(vhost, queue); return q.Exclusive }) {
+	if q, _ := c.queue(vhost, queue); q.Exclusive {
 		return nil, fmt.Errorf("cannot obtain exclusive access to locked queue '%s' in vhost '%s'", queue, vhost)
 	}
-	return access, nil
+	return access, c.Err()
 }
 
 // PeekMessages shows ready messages of a queue and leaves them as they are. One that a consumer takes meanwhile is left out.
@@ -62,9 +58,15 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 		return api.Peeked{}, err
 	}
 	home, _ := c.o.VhostHome(vhost)
-	out, err := c.peekQueue(home.Group, vhost, queue, p)
-	if err != nil || len(out.Messages) == 0 || c.o.AwaitStandby == nil {
-		return out, err
+	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p})
+	out := found.Messages.value
+	switch {
+	case !found.OK:
+		return out, api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
+	case found.Error != "":
+		return out, errors.New(found.Error)
+	case len(out.Messages) == 0 || c.o.AwaitStandby == nil:
+		return out, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
 	defer cancel()
@@ -75,27 +77,43 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 	return out, nil
 }
 
+var peekAt = groups.NewServedQuery[peekRequest, peeked]("peek")
+
+type peekRequest struct {
+	Vhost, Queue string
+	api.Peek
+}
+
+type peeked struct {
+	Messages asJSON[api.Peeked]
+	OK       bool   // the queue exists
+	Error    string // why a stream cannot be read
+}
+
 // peekQueue reads the messages for PeekMessages.
-func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.Peeked, error) {
-	local, ok := c.groups.Local(group)
-	if !ok {
-		return api.Peeked{}, api.Unavailable{Err: groups.ErrNoReplica}
-	}
+func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err error) {
 	var list []core.MessageInfo
-	out := api.Peeked{Messages: []api.PeekedMessage{}}
 	var about core.QueueInfo
 	var stream, offset uint64
-	c.groups.View(group, func(m *core.Machine) {
-		about, _ = m.Queue(vhost, queue)
-		stream, offset = m.StreamPlace(vhost, queue, p.From)
-		list, out.Total, ok = m.Messages(vhost, queue, p.From, p.Count)
+	var total int
+	err = c.view(r, func(m *core.Machine) {
+		about, _ = m.Queue(x.Vhost, x.Queue)
+		stream, offset = m.StreamPlace(x.Vhost, x.Queue, x.From)
+		list, total, found.OK = m.Messages(x.Vhost, x.Queue, x.From, x.Count)
 	})
-	switch {
-	case !ok:
-		return api.Peeked{}, api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
-	case about.Stream != nil:
-		return peekStream(local.State.Read(stream, offset, 0), p, about.Ready)
+	if err != nil || about.Stream == nil {
+		found.Messages.value = c.peekReady(r.ID, list, x.Peek, total)
+		return found, err
 	}
+	if found.Messages.value, err = peekStream(r.State.Read(stream, offset, 0), x.Peek, about.Ready); err != nil {
+		found.Error = err.Error()
+	}
+	return found, nil
+}
+
+// peekReady is PeekMessages for a queue with so many ready messages.
+func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p api.Peek, total int) api.Peeked {
+	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]
 		row, read, err := c.peek(group, x, min(p.Truncate, peekBytesMax-bytes))
@@ -106,7 +124,7 @@ func (c *Cluster) peekQueue(group uint64, vhost, queue string, p api.Peek) (api.
 		row.Redelivered, row.MessageCount = x.Redelivered, uint32(out.Total-x.Place-1)
 		out.Messages = append(out.Messages, api.PeekedMessage{Place: x.Place, Number: x.Number, Message: row})
 	}
-	return out, nil
+	return out
 }
 
 // peekStream is PeekMessages for a stream with so many messages, whose numbers are their offsets.
@@ -155,17 +173,11 @@ func (c *Cluster) Unacked(vhost, queue string, limit int) []api.Delivery {
 
 // SessionDeliveries lists what a session's client has not settled, as Unacked does.
 func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
-	of := core.Held{}
-	if home, ok := c.o.VhostHome(s.Vhost); ok {
-		c.groups.View(home.Group, func(m *core.Machine) {
-			x, _ := m.OwnedSession(s.Vhost, s.User, s.Owner, s.ID)
-			of.Session = x.ID
-		})
-	}
-	if of.Session == 0 {
+	x, there := c.session(s)
+	if !there {
 		return []api.Delivery{}
 	}
-	return c.held(s.Vhost, of, limit)
+	return c.held(s.Vhost, core.Held{Session: x.ID}, limit)
 }
 
 func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {

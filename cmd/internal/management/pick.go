@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -18,8 +19,7 @@ type numbered struct {
 	core.QueueInfo
 	rates *meter
 	now   int64
-	base  int64           // the pass that rates go back to
-	late  map[string]bool // queues with deliveries that wait for long
+	base  int64 // the pass that rates go back to
 }
 
 // rate is that of what a queue's sample has at a place.
@@ -52,7 +52,7 @@ var queueOrders = map[string]func(*numbered) float64{
 var queueFilters = map[string]func(*numbered) bool{
 	api.OnlyUnconsumed:  func(q *numbered) bool { return q.Ready > 0 && q.Consumers == 0 && q.Stream == nil },
 	api.OnlyDeadLetters: func(q *numbered) bool { return q.LetterNext },
-	api.OnlyUnackedLong: func(q *numbered) bool { return q.late[q.Name] },
+	api.OnlyUnackedLong: func(*numbered) bool { return true }, // see Cluster.numbers
 	api.OnlyGrowing: func(q *numbered) bool {
 		return q.Stream == nil && q.rates.grows(q.now, subject{"queue", q.Vhost, q.Name}, uint64(q.Ready+q.Unacknowledged))
 	},
@@ -68,34 +68,22 @@ type pickedQueue struct {
 // names alone where these will do; rows are another matter.
 func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int) {
 	first := best[pickedQueue]{limit: p.Max, compare: queueOrder(p)}
-	take := func(vhost, name string, q *numbered) {
+	take := func(vhost string, q numberedQueue) {
 		all++
-		if !p.Match(name) {
-			return
+		if q.Kept && p.Match(q.Name) {
+			kept++
+			first.add(pickedQueue{api.QueueRef{Name: q.Name, Vhost: vhost}, q.Number})
 		}
-		x := pickedQueue{QueueRef: api.QueueRef{Name: name, Vhost: vhost}}
-		if q != nil {
-			for _, only := range p.Only {
-				if !queueFilters[only](q) {
-					return
-				}
-			}
-			if number := queueOrders[p.By]; number != nil {
-				x.number = number(q)
-			}
-		}
-		kept++
-		first.add(x)
 	}
 	pace := newPace()
 	for _, vhost := range p.Vhosts {
 		if len(p.Only) == 0 && queueOrders[p.By] == nil {
 			for _, name := range c.queueNames(pace, vhost) {
-				take(vhost, name, nil)
+				take(vhost, numberedQueue{Name: name, Kept: true})
 			}
 			continue
 		}
-		c.numbers(pace, vhost, p, func(q *numbered) { take(vhost, q.Name, q) })
+		c.numbers(pace, vhost, p, func(q numberedQueue) { take(vhost, q) })
 	}
 	seen := map[api.QueueRef]bool{} // a queue may have gone and come back meanwhile
 	for _, x := range first.sorted() {
@@ -108,27 +96,48 @@ func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all in
 }
 
 // numbers visits a vhost's queues, the oldest first.
-func (c *Cluster) numbers(pace *pace, vhost string, p api.QueuePick, visit func(*numbered)) {
-	home, ok := c.accounts.Vhost(vhost)
-	if !ok {
-		return
-	}
-	now := time.Now()
-	q := numbered{rates: &c.rates, now: now.UnixMilli(), base: c.rates.baseAt(now.UnixMilli())}
+func (c *Cluster) numbers(pace *pace, vhost string, p api.QueuePick, visit func(numberedQueue)) {
+	var late map[string]bool // queues with deliveries that wait for long
 	if slices.Contains(p.Only, api.OnlyUnackedLong) {
-		q.late = map[string]bool{}
-		c.deliveries(pace, vhost, core.Held{Before: now.Add(-longUnacked).UnixMilli()}, func(x core.DeliveryInfo) { q.late[x.Queue] = true })
+		late = map[string]bool{}
+		c.deliveries(pace, vhost, core.Held{Before: time.Now().Add(-longUnacked).UnixMilli()}, func(x core.DeliveryInfo) { late[x.Queue] = true })
 	}
-	for at := (core.Place{}); !at.Ended(); {
-		var part []core.QueueInfo
-		if !c.look(pace, home.Group, func(m *core.Machine) { part = m.Queues(vhost, &at, rowsAtOnce) }) {
-			break
+	each(c, pace, vhost, listQueueNumbers, numbersRequest{vhost, p.By, p.Only}, rowsAtOnce, func(part []numberedQueue) {
+		for _, q := range part {
+			q.Kept = q.Kept && (late == nil || late[q.Name])
+			visit(q)
 		}
-		for i := range part {
-			q.QueueInfo = part[i]
-			visit(&q)
+	})
+}
+
+var listQueueNumbers = groups.NewServedListing[numbersRequest, numberedQueue]("queue-numbers")
+
+// numbersRequest has the fields of api.QueuePick that a replica evaluates.
+type numbersRequest struct {
+	Vhost, By string
+	Only      []string
+}
+
+type numberedQueue struct {
+	Name   string
+	Kept   bool    // by the filters
+	Number float64 // that it is sorted by
+}
+
+func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core.Place, limit int) ([]numberedQueue, error) {
+	var part []core.QueueInfo
+	err := c.view(r, func(m *core.Machine) { part = m.Queues(x.Vhost, at, limit) })
+	rows, now := make([]numberedQueue, len(part)), time.Now().UnixMilli()
+	q := numbered{rates: &c.rates, now: now, base: c.rates.baseAt(now)}
+	dropped := func(only string) bool { return queueFilters[only] != nil && !queueFilters[only](&q) }
+	for i := range part {
+		q.QueueInfo = part[i]
+		rows[i] = numberedQueue{Name: q.Name, Kept: !slices.ContainsFunc(x.Only, dropped)}
+		if number := queueOrders[x.By]; number != nil && rows[i].Kept {
+			rows[i].Number = number(&q)
 		}
 	}
+	return rows, err
 }
 
 // queueOrder is the order that p asks for; equal ones come by vhost and name.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
@@ -28,27 +27,25 @@ func (c *Cluster) Policies(vhost string, operator bool) []api.Policy {
 	})
 }
 
-// effectivePolicies answers what tells a queue's policies as one definition. The policies are read when the first queue with
-// one asks.
+// effectivePolicies answers what tells a queue's policies as one definition. A vhost's policies are read for its first queue
+// that has one.
 func (c *Cluster) effectivePolicies() func(*core.QueueInfo) map[string]any {
 	type key struct {
 		vhost, name string
 		operator    bool
 	}
-	read := sync.OnceValue(func() map[key]message.Table {
-		tables := map[key]message.Table{}
-		gather(c, "", c.policies, func(p core.PolicyInfo) struct{} {
-			t, _ := message.ParseTable(p.Definition) // it parsed when the policy was set
-			tables[key{p.Vhost, p.Name, p.Operator}] = t
-			return struct{}{}
-		})
-		return tables
-	})
+	tables, read := map[key]message.Table{}, map[string]bool{}
 	return func(q *core.QueueInfo) map[string]any {
 		if q.Policy == "" && q.OperatorPolicy == "" {
 			return map[string]any{}
 		}
-		own, operator := read()[key{q.Vhost, q.Policy, false}], read()[key{q.Vhost, q.OperatorPolicy, true}]
+		if !read[q.Vhost] {
+			read[q.Vhost] = true
+			for _, p := range ask(c, q.Vhost, policiesOf, q.Vhost) {
+				tables[key{p.Vhost, p.Name, p.Operator}], _ = message.ParseTable(p.Definition) // it parsed when the policy was set
+			}
+		}
+		own, operator := tables[key{q.Vhost, q.Policy, false}], tables[key{q.Vhost, q.OperatorPolicy, true}]
 		return jsontable.Decode(message.AppendTable(nil, core.MergeDefinitions(own, operator)))
 	}
 }
@@ -65,23 +62,19 @@ func (c *Cluster) SetPolicy(ctx context.Context, by string, operator bool, vhost
 	return c.setPolicy(ctx, by, cmd)
 }
 
-func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet) (err error) {
-	home, ok := c.o.VhostHome(cmd.Vhost)
-	if !ok {
+func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet) error {
+	if _, ok := c.o.VhostHome(cmd.Vhost); !ok {
 		return noVhost(cmd.Vhost)
 	}
-	var author []entry.Command
-	c.groups.View(home.Group, func(m *core.Machine) {
-		err, author = readable(core.PolicyLevel(cmd), m), c.policyAuthor(m, actingUser(ctx, by), cmd)
-	})
-	if err := cmp.Or(err, checkPolicyAuthor(author)); err != nil {
+	author := c.policyAuthor(actingUser(ctx, by), cmd)
+	if err := cmp.Or(c.readableIn(core.PolicyLevel(cmd), cmd.Vhost), checkPolicyAuthor(author)); err != nil {
 		return err
 	}
 	what := audit.Event{Event: policyEvent("policy_set", cmd.Operator), By: by, Vhost: cmd.Vhost, Text: cmd.Name}
-	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
-		p, ok := policyOf(m, cmd.Operator, cmd.Vhost, cmd.Name)
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		p, ok := c.policy(cmd.Operator, cmd.Vhost, cmd.Name)
 		return ok && p.Pattern == cmd.Pattern && p.ApplyTo == cmd.ApplyTo && p.Priority == cmd.Priority &&
-			bytes.Equal(p.Definition, cmd.Definition) && authorRecorded(m, author)
+			bytes.Equal(p.Definition, cmd.Definition) && c.authorRecorded(author)
 	}, author...)
 }
 
@@ -89,10 +82,10 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 func (c *Cluster) DeletePolicy(ctx context.Context, by string, operator bool, vhost, name string) error {
 	cmd := &entry.PolicyDelete{Vhost: vhost, Name: name, Operator: operator}
 	what := audit.Event{Event: policyEvent("policy_deleted", operator), By: by, Vhost: vhost, Text: name}
-	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
-		_, there := policyOf(m, operator, vhost, name)
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		_, there := c.policy(operator, vhost, name)
 		return !there
-	}, c.forgetPolicyAuthor(cmd)...)
+	}, c.policyAuthor("", &entry.PolicySet{Vhost: vhost, Name: name, Operator: operator})...)
 }
 
 func policyEvent(event string, operator bool) string {
@@ -103,7 +96,7 @@ func policyEvent(event string, operator bool) string {
 }
 
 // recorded is control with a line in the audit record once the change has come.
-func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Command, shows func(m *core.Machine) bool, with ...entry.Command) error {
+func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
 	if err := c.control(ctx, what.Vhost, cmd, shows, with...); err != nil {
 		return err
 	}
@@ -112,8 +105,8 @@ func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Comm
 	return nil
 }
 
-func policyOf(m *core.Machine, operator bool, vhost, name string) (core.PolicyInfo, bool) {
-	list := m.Policies(vhost)
+func (c *Cluster) policy(operator bool, vhost, name string) (core.PolicyInfo, bool) {
+	list := ask(c, vhost, policiesOf, vhost)
 	i := slices.IndexFunc(list, func(p core.PolicyInfo) bool { return p.Name == name && p.Operator == operator })
 	if i < 0 {
 		return core.PolicyInfo{}, false
@@ -130,12 +123,8 @@ const (
 // VhostLimits lists the limits of vhosts that have any.
 func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
 	limited := func(p *pace, vhost string) (list []core.VhostInfo) {
-		if home, ok := c.accounts.Vhost(vhost); ok {
-			c.look(p, home.Group, func(m *core.Machine) {
-				if v, ok := m.Vhost(vhost); ok && (v.MaxQueues >= 0 || v.MaxConnections >= 0) {
-					list = append(list, v)
-				}
-			})
+		if v := look(c, p, vhost, vhostByName, vhost); v.OK && (v.Value.MaxQueues >= 0 || v.Value.MaxConnections >= 0) {
+			list = append(list, v.Value)
 		}
 		return list
 	}
@@ -175,23 +164,17 @@ func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, va
 		value = -1
 	}
 	what := audit.Event{Event: "vhost_limit", By: by, Vhost: vhost, Text: fmt.Sprintf("%s: %d", limit, value)}
-	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
-		now, ok := vhostLimit(m, vhost)
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		now, ok := c.limitsOf(vhost)
 		return ok && *now == *cmd
 	})
 }
 
 // limitsOf are a vhost's limits as the command that would set them.
 func (c *Cluster) limitsOf(vhost string) (cmd *entry.VhostLimit, ok bool) {
-	home, ok := c.o.VhostHome(vhost)
-	if !ok {
+	if _, ok := c.o.VhostHome(vhost); !ok {
 		return nil, false
 	}
-	c.groups.View(home.Group, func(m *core.Machine) { cmd, ok = vhostLimit(m, vhost) })
-	return cmd, ok
-}
-
-func vhostLimit(m *core.Machine, vhost string) (*entry.VhostLimit, bool) {
-	v, ok := m.Vhost(vhost)
-	return &entry.VhostLimit{Vhost: vhost, MaxQueues: v.MaxQueues, Connections: v.MaxConnections}, ok
+	v := ask(c, vhost, vhostByName, vhost)
+	return &entry.VhostLimit{Vhost: vhost, MaxQueues: v.Value.MaxQueues, Connections: v.Value.MaxConnections}, v.OK
 }

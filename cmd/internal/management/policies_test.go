@@ -10,7 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
-	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -149,11 +149,11 @@ func TestAChangeThatIsNotAppliedSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	cmd := &entry.PolicyDelete{Vhost: "/", Name: "p"}
-	if err := n.Management().Control(ctx, "/", cmd, func(*core.Machine) bool { return false }); !errors.As(err, new(api.Unavailable)) {
+	if err := n.Management().Control(ctx, "/", cmd, func(*management.Cluster) bool { return false }); !errors.As(err, new(api.Unavailable)) {
 		t.Errorf("answered %v, want unavailable", err)
 	}
 	cmd.Vhost = "nowhere"
-	if err := n.Management().Control(ctx, "nowhere", cmd, func(*core.Machine) bool { return true }); !errors.As(err, new(api.NotFound)) {
+	if err := n.Management().Control(ctx, "nowhere", cmd, func(*management.Cluster) bool { return true }); !errors.As(err, new(api.NotFound)) {
 		t.Errorf("answered %v for a vhost that is not there, want not found", err)
 	}
 }

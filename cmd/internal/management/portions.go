@@ -2,9 +2,11 @@ package management
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 
@@ -17,18 +19,21 @@ const (
 	pause            = 500 * time.Microsecond // it has no hurry, and would keep a processor busy for seconds
 )
 
-// portion is a listing of the machine's that is read in portions.
-type portion[T any] = func(m *core.Machine, vhost string, at *core.Place, limit int) []T
-
 // pace has a listing pause now and then.
 type pace struct{ since time.Time }
 
 func newPace() *pace { return &pace{time.Now()} }
 
-// look reads a group's state, and reports whether this node has a replica of it.
-func (c *Cluster) look(p *pace, group uint64, read func(m *core.Machine)) bool {
-	p.breathe()
-	return c.lookInto(group, read)
+// look is ask for a part of a listing.
+func look[A, R any](c *Cluster, p *pace, vhost string, q *groups.Query[A, R], args A) R {
+	c.beforePortion(p)
+	return ask(c, vhost, q, args)
+}
+
+func (c *Cluster) beforePortion(p *pace) {
+	if p.breathe(); c.beforeLook != nil {
+		c.beforeLook()
+	}
 }
 
 // breathe pauses if the listing has worked for a stretch.
@@ -39,31 +44,33 @@ func (p *pace) breathe() {
 	}
 }
 
+// each visits the portions of a listing in the group of a vhost.
+func each[A, T any](c *Cluster, p *pace, vhost string, list groups.Listing[A, T], args A, limit int, visit func([]T)) {
+	if home, ok := c.accounts.Vhost(vhost); ok {
+		c.read(vhost, home.Group, func(ctx context.Context) error {
+			return list.Each(ctx, c.groups, home.Group, args, limit, func(part []T) {
+				visit(part)
+				c.beforePortion(p)
+			})
+		})
+	}
+}
+
 // all lists something of one vhost.
-func all[T any](c *Cluster, p *pace, vhost string, list portion[T]) []T {
+func all[T any](c *Cluster, p *pace, vhost string, list groups.Listing[string, T]) []T {
 	return slices.Concat(portions(c, p, vhost, list)...)
 }
 
 // portions is all without joining the portions.
-func portions[T any](c *Cluster, p *pace, vhost string, list portion[T]) (parts [][]T) {
-	home, ok := c.accounts.Vhost(vhost)
-	if !ok {
-		return nil
-	}
-	for at := (core.Place{}); !at.Ended(); {
-		var part []T
-		if !c.look(p, home.Group, func(m *core.Machine) { part = list(m, vhost, &at, rowsAtOnce) }) {
-			break
-		}
-		parts = append(parts, part)
-	}
+func portions[T any](c *Cluster, p *pace, vhost string, list groups.Listing[string, T]) (parts [][]T) {
+	each(c, p, vhost, list, vhost, rowsAtOnce, func(part []T) { parts = append(parts, part) })
 	return parts
 }
 
 // What a vhost has, in the order of listings; nothing for a vhost that is not there.
 
 func (c *Cluster) queueNames(p *pace, vhost string) []string {
-	names := all(c, p, vhost, (*core.Machine).QueueNames)
+	names := all(c, p, vhost, listQueueNames)
 	slices.Sort(names)
 	return slices.Compact(names) // a queue may have gone and come back meanwhile
 }
@@ -71,7 +78,7 @@ func (c *Cluster) queueNames(p *pace, vhost string) []string {
 // queues returns pointers into the portions. One allocation for 100,000 queues would overshoot the
 // garbage collector's goal, and every goroutine that allocates then waits for the collection.
 func (c *Cluster) queues(p *pace, vhost string) (list []*core.QueueInfo) {
-	for _, part := range portions(c, p, vhost, (*core.Machine).Queues) {
+	for _, part := range portions(c, p, vhost, listQueues) {
 		for i := range part {
 			list = append(list, &part[i])
 		}
@@ -81,11 +88,11 @@ func (c *Cluster) queues(p *pace, vhost string) (list []*core.QueueInfo) {
 }
 
 func (c *Cluster) exchanges(p *pace, vhost string) []core.ExchangeInfo {
-	return all(c, p, vhost, (*core.Machine).Exchanges)
+	return all(c, p, vhost, listExchanges)
 }
 
 func (c *Cluster) bindings(p *pace, vhost string) []core.BindingInfo {
-	return inOrder(all(c, p, vhost, (*core.Machine).Bindings))
+	return inOrder(all(c, p, vhost, listBindings))
 }
 
 // inOrder sorts bindings, and leaves out those that were read twice.
@@ -95,7 +102,7 @@ func inOrder(list []core.BindingInfo) []core.BindingInfo {
 }
 
 func (c *Cluster) consumers(p *pace, vhost string) []core.ConsumerInfo {
-	list := all(c, p, vhost, (*core.Machine).Consumers)
+	list := all(c, p, vhost, listConsumers)
 	slices.SortStableFunc(list, func(a, b core.ConsumerInfo) int { return cmp.Compare(a.Queue, b.Queue) })
 	return list
 }
@@ -104,33 +111,25 @@ func (c *Cluster) channels(p *pace, vhost string) []core.ChannelInfo {
 	if c.stuck(vhost) { // the overview and the metrics count channels, and must answer
 		return nil
 	}
-	return all(c, p, vhost, (*core.Machine).Channels)
+	return all(c, p, vhost, listChannels)
 }
 
 func (c *Cluster) sessions(p *pace, vhost string) []core.SessionInfo {
-	return all(c, p, vhost, (*core.Machine).Sessions)
+	return all(c, p, vhost, listSessions)
 }
 
 // deliveries visits a vhost's deliveries that await their settlement.
 func (c *Cluster) deliveries(p *pace, vhost string, of core.Held, visit func(core.DeliveryInfo)) {
-	home, ok := c.accounts.Vhost(vhost)
-	for at := (core.Place{}); ok && !at.Ended(); {
-		var part []core.DeliveryInfo
-		if !c.look(p, home.Group, func(m *core.Machine) { part = m.Deliveries(vhost, of, &at, deliveriesAtOnce) }) {
-			break
-		}
+	each(c, p, vhost, listDeliveries, heldIn{vhost, of}, deliveriesAtOnce, func(part []core.DeliveryInfo) {
 		for _, x := range part {
 			visit(x)
 		}
-	}
+	})
 }
 
 // policies are few: they are read at once.
-func (c *Cluster) policies(p *pace, vhost string) (list []core.PolicyInfo) {
-	if home, ok := c.accounts.Vhost(vhost); ok {
-		c.look(p, home.Group, func(m *core.Machine) { list = m.Policies(vhost) })
-	}
-	return list
+func (c *Cluster) policies(p *pace, vhost string) []core.PolicyInfo {
+	return look(c, p, vhost, policiesOf, vhost)
 }
 
 // gather makes rows of what one vhost has, or with "" all. The groups wait only while items reads.

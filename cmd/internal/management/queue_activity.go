@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -42,37 +44,69 @@ const (
 	headBytesMin = 4 << 10
 )
 
-// headTimestamps returns a function for one listing, which returns the timestamp property of a
-// queue's first ready message. That is nil if there is none, if the group is busy, and once the
-// listing has read its share.
-func (c *Cluster) headTimestamps() func(group uint64, q *core.QueueInfo) *int64 {
-	left := headBytesMax
-	return func(group uint64, q *core.QueueInfo) *int64 {
-		if q.Ready == 0 || q.Stream != nil || left <= 0 {
-			return nil
+// sampledAtOnce is rowsAtOnce for queues with their samples.
+const sampledAtOnce = 16
+
+var queueDetails = groups.NewServedQuery[detailsRequest, []detailedQueue]("queue-details")
+
+type detailsRequest struct {
+	Vhost     string
+	Names     []string
+	Spans     api.Ranges
+	HeadBytes int // that the listing may still read
+}
+
+// detailedQueue is a queue with its samples and its first message's timestamp property. A queue
+// that is gone has no name.
+type detailedQueue struct {
+	core.QueueInfo
+	Depths, Passed []trend // of totalCounts and queueCounts
+	IdleSince      string
+	Head           groups.Found[int64]
+	HeadBytes      int // that were read for Head
+}
+
+func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detailedQueue, error) {
+	rows := make([]detailedQueue, len(x.Names))
+	if err := c.view(r, func(m *core.Machine) {
+		for i, name := range x.Names {
+			rows[i].QueueInfo, _ = m.Queue(x.Vhost, name)
 		}
-		var head []core.MessageInfo
-		c.groups.TryView(group, func(m *core.Machine) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })
-		if len(head) == 0 {
-			return nil
+	}); err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	for i := range rows {
+		q := &rows[i]
+		whose, depths, passed := []subject{{"queue", x.Vhost, q.Name}}, totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), queueCounts(&q.Counters)
+		q.Depths, q.Passed = c.rates.trends(now, x.Spans.Lengths, whose, 0, depths), c.rates.trends(now, x.Spans.Rates, whose, afterTotals, passed[:])
+		q.IdleSince = c.rates.idleSince(now, whose[0], append(depths, passed[:]...))
+		if q.Ready > 0 && q.Stream == nil && x.HeadBytes > 0 {
+			c.readHead(r.ID, q)
+			x.HeadBytes -= q.HeadBytes
 		}
-		left -= max(int(head[0].Size), headBytesMin)
-		record, err := c.groups.Content(group, head[0].Loc, head[0].Size)
-		if err != nil {
-			return nil // it was consumed meanwhile
-		}
-		return timestampOf(record)
+	}
+	return rows, nil
+}
+
+// readHead finds no timestamp if the group is busy, or the message is consumed meanwhile.
+func (c *Cluster) readHead(group uint64, q *detailedQueue) {
+	var head []core.MessageInfo
+	c.groups.TryView(group, func(m *core.Machine) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })
+	if len(head) == 0 {
+		return
+	}
+	q.HeadBytes = max(int(head[0].Size), headBytesMin)
+	if record, err := c.groups.Content(group, head[0].Loc, head[0].Size); err == nil {
+		q.Head = groups.Find(timestampOf(record))
 	}
 }
 
-func timestampOf(record []byte) *int64 {
+func timestampOf(record []byte) (seconds int64, ok bool) {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
-		return nil
+		return 0, false
 	}
 	p, err := message.ParseProperties(r.Properties)
-	if err != nil || !p.Has(message.PropTimestamp) {
-		return nil
-	}
-	return new(int64(p.Timestamp))
+	return int64(p.Timestamp), err == nil && p.Has(message.PropTimestamp)
 }

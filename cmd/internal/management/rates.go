@@ -2,7 +2,6 @@ package management
 
 import (
 	"context"
-	"iter"
 	"maps"
 	"math"
 	"slices"
@@ -115,31 +114,6 @@ func (m *meter) sum(whose []subject, at int64, value int) (sum uint64) {
 	return sum
 }
 
-// stats are counters as RabbitMQ lists them: each by its name, with its rate a second and the samples that are asked for. They are the
-// values of whose samples from the given one on.
-func (m *meter) stats(now time.Time, span api.Range, whose []subject, from int, counts []count) map[string]any {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	out := make(map[string]any, 2*len(counts))
-	stamp := now.UnixMilli()
-	base := m.base(stamp)
-	for i, c := range counts {
-		rate := api.Rate{Rate: m.rate(stamp, base, whose, from+i, c)}
-		m.samples(&rate, stamp, span, whose, from+i)
-		if span.Step > 0 && len(rate.Samples) == 0 { // no step has ended yet, and tools read the first sample
-			rate.Samples = []api.Sample{{Sample: c.value, Timestamp: stamp}}
-		}
-		if len(rate.Samples) == 1 {
-			rate.Average, rate.AverageRate = new(float64(rate.Samples[0].Sample)), new(0.0)
-		}
-		if !c.gauge {
-			out[c.name] = c.value
-		}
-		out[c.name+"_details"] = rate
-	}
-	return out
-}
-
 // rate is that of a counter since the pass that base answers.
 func (m *meter) rate(now, base int64, whose []subject, value int, c count) float64 {
 	then := m.sum(whose, base, value)
@@ -219,25 +193,18 @@ func (m *meter) oldest(whose []subject) int64 {
 	return at
 }
 
-// samples adds the samples of a span that are known, newest first.
-func (m *meter) samples(to *api.Rate, now int64, span api.Range, whose []subject, value int) {
+// samples returns the samples of a span that are known, newest first.
+func (m *meter) samples(now int64, span api.Range, whose []subject, value int) (list []api.Sample) {
 	if span.Step == 0 || len(m.passes) == 0 {
-		return
+		return nil
 	}
 	step := span.Step.Milliseconds()
 	last := min(now, m.done) / step * step
 	first := max(last-span.Age.Milliseconds(), m.oldest(whose))
-	total := 0.0
 	for at := last; at >= first; at -= step {
-		sample := api.Sample{Sample: m.interpolate(whose, at, value), Timestamp: at}
-		to.Samples = append(to.Samples, sample)
-		total += float64(sample.Sample)
+		list = append(list, api.Sample{Sample: m.interpolate(whose, at, value), Timestamp: at})
 	}
-	if n := len(to.Samples); n > 1 {
-		newest, oldest := to.Samples[0], to.Samples[n-1]
-		to.Average = new(total / float64(n))
-		to.AverageRate = new((float64(newest.Sample) - float64(oldest.Sample)) * 1000 / float64(newest.Timestamp-oldest.Timestamp))
-	}
+	return list
 }
 
 // sampleQueues takes samples until ctx is done. It starts once the node is ready: before that the
@@ -257,31 +224,24 @@ func (c *Cluster) sampleQueues(ctx context.Context) {
 	}
 }
 
+// sample samples the vhosts of this node's replicas.
 func (c *Cluster) sample(now time.Time) {
 	stamp, p := now.UnixMilli(), newPace()
 	c.rates.begin(stamp)
 	for _, vhost := range c.VhostNames() {
-		var ready, unacknowledged uint64
+		var v core.VhostInfo
+		var all core.Counters
 		home, ok := c.o.VhostHome(vhost)
-		if !ok {
+		if p.breathe(); !ok || !c.groups.View(home.Group, func(m *core.Machine) { v, _ = m.Vhost(vhost); all = countersOf(m, vhost) }) {
 			continue
 		}
-		c.look(p, home.Group, func(m *core.Machine) {
-			v, _ := m.Vhost(vhost)
-			ready, unacknowledged = v.Ready, v.Unacknowledged
-		})
-		all := c.countersOf([]string{vhost})
-		c.rates.note(stamp, subject{"vhost", vhost, ""}, slices.Concat(totalCounts(ready, unacknowledged), vhostCounts(&all), churnCounts(&all)))
-		for at := (core.Place{}); !at.Ended(); {
-			var part []core.QueueInfo
-			if !c.look(p, home.Group, func(m *core.Machine) { part = m.Queues(vhost, &at, rowsAtOnce) }) {
-				break
-			}
+		c.rates.note(stamp, subject{"vhost", vhost, ""}, slices.Concat(totalCounts(v.Ready, v.Unacknowledged), vhostCounts(&all), churnCounts(&all)))
+		each(c, p, vhost, listQueues, vhost, rowsAtOnce, func(part []core.QueueInfo) {
 			for _, q := range part {
 				counts := queueCounts(&q.Counters)
 				c.rates.note(stamp, subject{"queue", vhost, q.Name}, append(totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
 			}
-		}
+		})
 		for _, x := range c.exchanges(p, vhost) {
 			c.rates.note(stamp, subject{"exchange", vhost, x.Name}, exchangeCounts(&x.Counters))
 		}
@@ -319,12 +279,6 @@ func totalCounts(ready, unacknowledged uint64) []count {
 	}
 }
 
-// rateOf is the rate of a counter among stats.
-func rateOf(stats map[string]any, name string) api.Rate {
-	rate, _ := stats[name+"_details"].(api.Rate)
-	return rate
-}
-
 func churnCounts(c *core.Counters) []count {
 	return []count{
 		{name: "channel_created", value: c.ChannelsOpened}, {name: "channel_closed", value: c.ChannelsClosed},
@@ -339,72 +293,3 @@ const (
 	afterTotals = 3
 	afterVhost  = afterTotals + 12
 )
-
-func subjects(vhosts []string) []subject {
-	list := make([]subject, len(vhosts))
-	for i, vhost := range vhosts {
-		list[i] = subject{"vhost", vhost, ""}
-	}
-	return list
-}
-
-// infos are some vhosts as their groups have them.
-func (c *Cluster) infos(vhosts []string) iter.Seq[core.VhostInfo] {
-	return func(yield func(core.VhostInfo) bool) {
-		for _, vhost := range vhosts {
-			home, ok := c.o.VhostHome(vhost)
-			if !ok {
-				continue
-			}
-			var v core.VhostInfo
-			c.groups.TryView(home.Group, func(m *core.Machine) { v, _ = m.Vhost(vhost) })
-			if !yield(v) {
-				return
-			}
-		}
-	}
-}
-
-// ObjectTotals counts what some vhosts have, without connections and channels.
-func (c *Cluster) ObjectTotals(vhosts []string) (all api.ObjectTotals) {
-	for v := range c.infos(vhosts) {
-		all.Queues, all.Exchanges, all.Consumers = all.Queues+v.Queues, all.Exchanges+v.Exchanges, all.Consumers+v.Consumers
-	}
-	return all
-}
-
-// Totals are the numbers of messages in some vhosts.
-func (c *Cluster) Totals(vhosts []string, spans api.Ranges) map[string]any {
-	var ready, unacknowledged uint64
-	for v := range c.infos(vhosts) {
-		ready, unacknowledged = ready+v.Ready, unacknowledged+v.Unacknowledged
-	}
-	counts := totalCounts(ready, unacknowledged)
-	out := c.rates.stats(time.Now(), spans.Lengths, subjects(vhosts), 0, counts)
-	for _, c := range counts {
-		out[c.name] = c.value
-	}
-	return out
-}
-
-// Traffic is what has passed through some vhosts since this node's start.
-func (c *Cluster) Traffic(vhosts []string, spans api.Ranges) api.Traffic {
-	all, now := c.countersOf(vhosts), time.Now()
-	return api.Traffic{
-		MessageStats: c.rates.stats(now, spans.Rates, subjects(vhosts), afterTotals, vhostCounts(&all)),
-		ChurnRates:   c.rates.stats(now, spans.Rates, subjects(vhosts), afterVhost, churnCounts(&all)),
-	}
-}
-
-func (c *Cluster) countersOf(vhosts []string) (all core.Counters) {
-	for _, vhost := range vhosts {
-		if home, ok := c.o.VhostHome(vhost); ok {
-			var list []core.Counters
-			c.groups.TryView(home.Group, func(m *core.Machine) { list, _ = m.Counters(vhost) })
-			for i := range list {
-				all.Add(&list[i])
-			}
-		}
-	}
-	return all
-}

@@ -24,6 +24,24 @@ func published(m *meter, whose ...subject) {
 	}
 }
 
+func (m *meter) stats(now time.Time, span api.Range, whose []subject, from int, counts []count) map[string]any {
+	return statsOf(now, span, counts, m.trends(now, span, whose, from, counts))
+}
+
+func TestTrendsOfSeveralGroupsAddUpAtTheTimesThatAllHave(t *testing.T) {
+	sampled := func(value uint64, times ...int64) []trend {
+		x := trend{Value: value, Rate: float64(value)}
+		for _, at := range times {
+			x.Samples = append(x.Samples, api.Sample{Sample: value, Timestamp: at})
+		}
+		return []trend{x}
+	}
+	got, want := addTrends(addTrends(nil, sampled(1, 40, 30, 20, 10)), sampled(2, 50, 30, 20))[0], sampled(3, 30, 20)[0]
+	if got.Value != want.Value || got.Rate != want.Rate || !slices.Equal(got.Samples, want.Samples) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestRatesAndSamplesAreThereAtTheFirstLook(t *testing.T) {
 	m, q := &meter{series: map[subject]*series{}}, subject{"queue", "/", "q"}
 	published(m, q)

@@ -28,22 +28,24 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 	})
 }
 
+func (c *Cluster) session(s api.Session) (core.SessionInfo, bool) {
+	x := ask(c, s.Vhost, sessionOf, sessionName{s.Vhost, s.User, s.Owner, s.ID})
+	return x.Value, x.OK
+}
+
 // CloseSession ends a session, attached or not.
 func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) error {
-	find := func(m *core.Machine) (core.SessionInfo, bool) { return m.OwnedSession(s.Vhost, s.User, s.Owner, s.ID) }
-	home, ok := c.o.VhostHome(s.Vhost)
-	if !ok {
+	if _, ok := c.o.VhostHome(s.Vhost); !ok {
 		return noVhost(s.Vhost)
 	}
-	var found core.SessionInfo
-	c.groups.View(home.Group, func(m *core.Machine) { found, ok = find(m) })
+	found, ok := c.session(s)
 	if !ok {
 		return api.NotFound{Err: fmt.Errorf("session '%s' of user '%s' not found", s.ID, s.User)}
 	}
 	cmd := &entry.SessionClose{Session: found.ID, Text: "session closed by user '" + by + "'"}
 	what := audit.Event{Event: "session_closed", By: by, Vhost: s.Vhost, User: s.User, Text: s.ID}
-	return c.recorded(ctx, what, cmd, func(m *core.Machine) bool {
-		x, there := find(m)
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		x, there := c.session(s)
 		return !there || x.ID != found.ID
 	})
 }

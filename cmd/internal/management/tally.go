@@ -30,29 +30,21 @@ type counted struct {
 	deadLettered core.Buried
 }
 
-// vhost takes what a vhost has counted since the last look. What no client did, and dead letters, are the leader's to tell.
-func (t *tally) vhost(seen map[source]counted, at source, leads bool, own uint64, counters []core.Counters, deadLettered core.Buried) {
-	before := t.seen[at]
+// vhost takes the increases of a vhost's counters since the last look. This node reports those of the
+// nodes that reports accepts, and as the leader the dead letters.
+func (t *tally) vhost(seen map[source]counted, at source, leads bool, reports func(node uint64) bool, counters []core.Counters, deadLettered core.Buried) {
 	if leads {
-		t.sum.Buried.Add(deadLettered.Since(before.deadLettered))
+		t.sum.Buried.Add(deadLettered.Since(t.seen[at].deadLettered))
 	}
+	seen[at] = counted{deadLettered: deadLettered}
 	for _, x := range counters {
-		if x.Node == 0 {
-			if leads {
-				risen := x.Since(before.counters)
-				t.sum.Counters.Add(&risen)
-			}
-			before.counters = x
-			continue
-		}
-		if x.Node == own {
-			key := source{at.group, at.vhost, own}
+		key := source{at.group, at.vhost, x.Node}
+		if reports(x.Node) {
 			risen := x.Since(t.seen[key].counters)
 			t.sum.Counters.Add(&risen)
-			seen[key] = counted{counters: x}
 		}
+		seen[key] = counted{x, seen[key].deadLettered}
 	}
-	seen[at] = counted{before.counters, deadLettered}
 }
 
 // group takes what a group has counted of sessions since the last look.

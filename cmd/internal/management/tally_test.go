@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// look is one look at a vhost that has counted so many publishes and dead letters.
-type look struct {
+// tallied is one look at a vhost that has counted so many publishes and dead letters.
+type tallied struct {
 	name         string
 	there        bool // the vhost
 	leads        bool
@@ -19,7 +19,7 @@ type look struct {
 
 func TestNoTotalFallsWhateverBecomesOfWhatIsCounted(t *testing.T) {
 	var c tally
-	for _, l := range []look{
+	for _, l := range []tallied{
 		{"at first", true, true, 10, 4, 10, 4},
 		{"later", true, true, 15, 5, 15, 5},
 		{"another node leads", true, false, 20, 9, 20, 5},
@@ -30,7 +30,7 @@ func TestNoTotalFallsWhateverBecomesOfWhatIsCounted(t *testing.T) {
 	} {
 		seen := map[source]counted{}
 		if l.there {
-			c.vhost(seen, source{group: 1, vhost: "id"}, l.leads, 7, []core.Counters{{Node: 7, Published: l.published}, {Node: 8, Published: 100}}, core.Buried{Expired: l.deadLettered})
+			c.vhost(seen, source{group: 1, vhost: "id"}, l.leads, func(node uint64) bool { return node == 7 }, []core.Counters{{Node: 7, Published: l.published}, {Node: 8, Published: 100}}, core.Buried{Expired: l.deadLettered})
 		}
 		if c.seen = seen; c.sum.Counters.Published != l.total || c.sum.Buried.Expired != l.dead {
 			t.Errorf("%s: %d published, %d dead, want %d and %d", l.name, c.sum.Counters.Published, c.sum.Buried.Expired, l.total, l.dead)

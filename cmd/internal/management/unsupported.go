@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store/streams"
@@ -30,7 +31,7 @@ func (c *Cluster) lost() map[string]uint64 {
 	counts := map[string]uint64{}
 	for _, g := range c.groups.Locals() {
 		for _, l := range g.State.Files().Nowhere() {
-			g.State.TryView(func(m *core.Machine) {
+			c.groups.TryView(g.ID, func(m *core.Machine) {
 				if name := m.StreamName(l.Stream); name != "" {
 					counts[name] += l.To - l.From
 				}
@@ -44,26 +45,30 @@ func unsupportedUseOf(group uint64, l streams.Lack) unsupportedUse {
 	return unsupportedUse{group, l.Stream, l.From, l.To}
 }
 
-// alone says whether all others that answer lack the same messages of a stream, so that a node may be the only one that has them. So it may where
-// nobody else answers.
+// alone reports whether a node may be the only one with some messages of a stream: all other
+// replicas that answer lack them, or none answers.
 func (c *Cluster) alone(ctx context.Context, id uint64) bool {
-	if !c.hasStreams() {
+	var ids []uint64
+	for _, s := range c.groups.Statuses()[1:] {
+		if hasReplica(&s, id) {
+			ids = append(ids, s.Group)
+		}
+	}
+	with, failed := hasStreams.AskEach(ctx, c.groups, ids, struct{}{})
+	if ids = slices.DeleteFunc(ids, func(g uint64) bool { return !with[g] && failed[g] == nil }); len(ids) == 0 {
 		return false
 	}
 	answers := askAll[[]unsupportedUse](ctx, c, question{Want: "lacking"})
-	delete(answers, id)
-	var all [][]unsupportedUse
-	for _, list := range answers {
-		all = append(all, list)
-	}
-	return len(all) == 0 || len(common(all)) > 0
-}
-
-func (c *Cluster) hasStreams() (some bool) {
-	for _, g := range c.groups.All() {
-		c.groups.View(g, func(m *core.Machine) { m.Streams(func(uint64, [][2]uint64) { some = true }) })
-	}
-	return some
+	return slices.ContainsFunc(ids, func(group uint64) bool {
+		var all [][]unsupportedUse
+		status := c.groups.Status(group)
+		for node, list := range answers {
+			if node != id && hasReplica(&status, node) {
+				all = append(all, list)
+			}
+		}
+		return len(all) == 0 || slices.ContainsFunc(common(all), func(x unsupportedUse) bool { return x.Group == group })
+	})
 }
 
 // common is what all of the lists have.

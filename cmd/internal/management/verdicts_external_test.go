@@ -58,13 +58,14 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 				adminCall(t, n, "PUT", "/api/users/"+u.twin, fmt.Sprintf(`{"password":"secret","tags":%q}`, u.tags), 201)
 				adminCall(t, n, "PUT", "/api/users/"+user, fmt.Sprintf(`{"password_hash":"","tags":%q}`, u.namesakeTags), 201)
 				furnishVhost(t, n, u.twin, u.twin, u.pattern)
-				for _, name := range []string{"091", "10", "http"} {
+				for _, name := range []string{"091", "10", "http", "api10"} {
 					furnishVhost(t, n, user+name, user, u.namesakePattern)
 				}
 				password := admit(user, append(u.scopes, "tag:policymaker"))
 				compareEntrances(t, user, overHTTP(t, n, u.twin+":secret", u.twin, false), map[string]entrance{
 					"091": over091(t, n, user, password, user+"091"), "10": over10(t, n, user, password, user+"10"),
 					"http": overHTTP(t, n, user+":"+password, user+"http", false), "inspect": overHTTP(t, n, user+":"+password, user+"http", true),
+					"api10": overAPI10(t, n, user, password, user+"api10"),
 				})
 				lendsNoAuthority(t, n, user+":"+password, user+"http")
 			}

@@ -50,6 +50,8 @@ func expressible(entrance string, o operation) bool {
 		return len(o.name) <= 255 && len(o.key) <= 255 && o.arguments["big"] == nil
 	case "definitions": // an import may restore queues that the broker has named
 		return slices.Contains([]string{"queue", "exchange", "bind"}, o.verb) && utf8.ValidString(o.name) && o.name != "amq.mine"
+	case "api10": // a request has at most 64 KiB
+		return o.arguments["big"] == nil
 	case "shovel":
 		return expressibleByShovel(o)
 	case "inspect":
@@ -83,11 +85,12 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 	seen := map[string]int{}
 	for _, u := range users {
 		user, entrances := u[0], map[string]entrance{}
-		for _, name := range []string{"091", "10", "http", "shovel"} {
+		for _, name := range []string{"091", "10", "http", "shovel", "api10"} {
 			furnishVhost(t, n, user+name, user, u[1])
 		}
 		entrances["091"], entrances["10"] = over091(t, n, user, "secret", user+"091"), over10(t, n, user, "secret", user+"10")
 		entrances["inspect"] = overHTTP(t, n, user+":secret", user+"http", true)
+		entrances["api10"] = overAPI10(t, n, user, "secret", user+"api10")
 		entrances["shovel"] = overShovel(t, n, user, user+"shovel")
 		if u[1] == ".*" {
 			furnishVhost(t, n, "definitions", user, u[1])

@@ -15,7 +15,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -69,27 +68,12 @@ func (c *Cluster) HasVhost(name string) bool {
 	return ok
 }
 
-// Readable returns an error if this node has no replica of a vhost's group.
-func (c *Cluster) Readable(vhost string) error {
-	home, known := c.accounts.Vhost(vhost)
-	if _, ok := c.groups.Local(home.Group); known && !ok {
-		return fmt.Errorf("vhost '%s' is %w; query another node", vhost, groups.ErrNoReplica)
-	}
-	return nil
-}
-
-// Vhosts lists the vhosts.
+// Vhosts lists the vhosts. One whose group does not answer is stopped.
 func (c *Cluster) Vhosts() []api.Vhost {
-	inside := map[string]core.VhostInfo{} // by ID
-	for _, id := range c.groups.Data() {
-		c.groups.TryView(id, func(m *core.Machine) {
-			for _, v := range m.Vhosts() {
-				inside[v.ID] = v
-			}
-		})
-	}
+	names := c.VhostNames()
+	inside := byKey(c.totalsOf(names, totalsRequest{Each: true}), func(t totals) string { return t.ID })
 	rows := []api.Vhost{}
-	for _, name := range c.VhostNames() {
+	for _, name := range names {
 		if v, ok := c.accounts.Vhost(name); ok {
 			held, serves := inside[v.ID]
 			rows = append(rows, c.vhostRow(v, held, serves))
@@ -98,19 +82,19 @@ func (c *Cluster) Vhosts() []api.Vhost {
 	return rows
 }
 
-func (c *Cluster) vhostRow(v core.RegisteredVhost, held core.VhostInfo, serves bool) api.Vhost {
+func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api.Vhost {
 	about := api.VhostMetadata{Protected: v.Protected, Description: v.Description, Tags: v.Tags, DefaultQueueType: cmp.Or(v.QueueType, "classic")}
 	state := "running"
 	if !serves || c.leaderName(v.Group) == "" {
 		state = "stopped"
 	}
-	names := []string{v.Name}
-	depths := c.rates.stats(time.Now(), api.Range{}, subjects(names), 0, totalCounts(held.Ready, held.Unacknowledged))
+	ready, unacknowledged := held.messages()
+	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
 	return api.Vhost{
 		Name: v.Name, ID: v.ID, Group: v.Group, Class: string(c.o.Mover.Class(v.Group)), Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
-		Messages: held.Ready + held.Unacknowledged, MessagesReady: held.Ready, MessagesUnacknowledged: held.Unacknowledged,
+		Messages: ready + unacknowledged, MessagesReady: ready, MessagesUnacknowledged: unacknowledged,
 		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
-		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: c.Traffic(names, api.Ranges{}).MessageStats,
+		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: held.traffic(api.Range{}).MessageStats,
 	}
 }
 
@@ -156,8 +140,8 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 		return false, err
 	}
 	c.reportVhost(by, owner, name, e.Count > 0)
-	return e.Count > 0, c.controlGroup(ctx, there.Group, vhosts.Create(there), func(m *core.Machine) bool {
-		return vhosts.Holds(m, there) || !c.stillRegistered(there)
+	return e.Count > 0, c.controlGroup(ctx, there.Group, vhosts.Create(there), func(c *Cluster) bool {
+		return askGroup(c, there, vhostByID, there.ID).Value == vhosts.Held(there) || !c.stillRegistered(there)
 	})
 }
 
@@ -223,8 +207,5 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	}
 	c.audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
 	c.accounts.o.Events.VhostDeleted(by, name)
-	return c.controlGroup(ctx, v.Group, &entry.VhostDelete{ID: v.ID}, func(m *core.Machine) bool {
-		_, there := m.HeldVhost(v.ID)
-		return !there
-	})
+	return c.controlGroup(ctx, v.Group, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
@@ -37,10 +39,27 @@ func (n *Node) serveAdmin() error {
 		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
 		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
 		Bearer: n.logins.Bearer, Explain: n.logins.Explain, SignIn: n.signIn, Pairing: n.pairing, Drills: n.drills, Encryption: m, Node: n.Control,
-		Placement: m, Rejoins: n.rejoin, Readable: m.Readable, Metrics: metrics, Version: n.o.Version, Logger: n.log,
+		Placement: m, Rejoins: n.rejoin, Metrics: metrics, Version: n.o.Version, Logger: n.log,
+		Reader: func(ctx context.Context) admin.Reader { return m.For(ctx) },
 	})
 	n.openAdmin(page, page.Plain())
 	return nil
+}
+
+// relayAPI returns endpoint.Options.API. The user's tags are read anew for each request.
+func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.Context, endpoint.APIRequest) endpoint.APIResponse {
+	return func(ctx context.Context, x endpoint.APIRequest) (r endpoint.APIResponse) {
+		caller := api.Whoami{Name: x.User} // without tags it is refused
+		if x.Lease == nil {
+			u, _ := accounts.Registry().User(x.User)
+			caller.Tags = u.Tags
+		} else if x.Lease.Check() == nil {
+			caller.External = x.Lease.Identity()
+			caller.Tags = caller.External.Tags
+		}
+		r.Status, r.Body = admin.Relay(ctx, handler, admin.Relayed{Caller: caller, Peer: x.Peer, Method: x.Method, Path: x.Path, Body: x.Body})
+		return r
+	}
 }
 
 // manage makes what the admin API shows and changes.

@@ -38,6 +38,8 @@ type alarms struct {
 
 	mu   sync.Mutex // held during an evaluation
 	told time.Time  // when the alarms were last proposed to the system group
+
+	blockedVhosts int // as last logged
 }
 
 func (a *alarms) limits() alarm.Limits { return *cmp.Or(a.changed.Load(), &a.configured) }
@@ -86,7 +88,12 @@ func (a *alarms) evaluate() {
 	var nodes []core.NodeInfo
 	a.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
 	a.tellAlarm(own, nodes)
-	reason := blockReason(a.groups.Self(), own, a.groups.Status(groups.System).Voters, nodes)
+	reason, byVhost := a.blocked(own, nodes)
+	if len(byVhost) != a.blockedVhosts {
+		a.blockedVhosts = len(byVhost)
+		a.log.Warn("alarms on other nodes block the publishers of some vhosts", "vhosts", len(byVhost))
+	}
+	a.flow.SetAlarmed(byVhost)
 	switch was := a.flow.All(); {
 	case was == reason:
 	case reason != "":
@@ -95,6 +102,31 @@ func (a *alarms) evaluate() {
 		a.log.Info("publishers on this node are unblocked")
 	}
 	a.flow.SetAll(reason)
+}
+
+// blocked returns why all of this node's publishers are blocked, or else those of some vhosts.
+func (a *alarms) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, byVhost map[string]string) {
+	if own != 0 || !slices.ContainsFunc(nodes, func(x core.NodeInfo) bool { return x.Alarms != 0 }) {
+		return own.Reason(), nil
+	}
+	ids, byGroup := a.groups.Data(), map[uint64]string{}
+	for _, id := range ids {
+		if reason := blockReason(a.groups.Self(), own, a.groups.Status(id).Voters, nodes); reason != "" {
+			byGroup[id], all = reason, reason
+		}
+	}
+	if len(byGroup) == 0 || len(byGroup) == len(ids) {
+		return all, nil
+	}
+	byVhost = map[string]string{}
+	a.groups.View(groups.System, func(m *core.Machine) {
+		for _, v := range m.RegisteredVhosts() {
+			if reason := byGroup[v.Group]; reason != "" && !v.Buried {
+				byVhost[v.Name] = reason
+			}
+		}
+	})
+	return "", byVhost
 }
 
 // tellAlarm proposes this node's alarms if the system group has different ones.
@@ -111,8 +143,8 @@ func (a *alarms) tellAlarm(own alarm.Alarms, nodes []core.NodeInfo) {
 	a.told = time.Now()
 }
 
-// blockReason returns why this node's publishers are blocked, or "". They are blocked by its own
-// alarms, and when the voters that run without an alarm are no majority.
+// blockReason returns why this node's publishers to a group are blocked, or "". They are blocked
+// by its own alarms, and when the voters that run without an alarm are no majority.
 func blockReason(self uint64, own alarm.Alarms, voters []uint64, nodes []core.NodeInfo) string {
 	if own != 0 {
 		return own.Reason()

@@ -23,9 +23,9 @@ func (n *Node) openBridges() error {
 		return err // config.Validate has checked the list
 	}
 	n.bridges = bridge.New(bridge.Options{
-		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(n.viewVhost), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
+		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(vhostReader{n.groups, n.vhostHome}), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
 		Positions: bridge.Positions{
-			Load: func(b bridge.Bridge) string { return n.management.BridgePosition(b) },
+			Load: func(ctx context.Context, b bridge.Bridge) (string, error) { return n.management.BridgePosition(ctx, b) },
 			Store: func(ctx context.Context, b bridge.Bridge, value string) error {
 				return n.management.StoreBridgePosition(ctx, b, value)
 			},
@@ -42,7 +42,8 @@ type bridgeFinder struct {
 	ready           func() error
 	vhostHome       func(vhost string) (session.Home, bool)
 	isAdministrator func(user string) bool
-	federates       map[string]federated // by vhost
+	federates       map[string]federated   // by vhost
+	last            map[bridge.Bridge]bool // the result of knownBridges
 }
 
 func (n *Node) newBridgeFinder() *bridgeFinder {
@@ -51,15 +52,15 @@ func (n *Node) newBridgeFinder() *bridgeFinder {
 	}
 }
 
-// knownBridges returns the bridges of all vhosts, and for each whether this node runs it.
+// knownBridges returns the bridges of this node's replicas, and for each whether this node runs it.
 func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 	if f.ready() != nil || f.groups.IsStandby() {
 		return nil
 	}
-	known := map[bridge.Bridge]bool{}
+	known, read := map[bridge.Bridge]bool{}, map[uint64]bool{}
 	for _, group := range f.groups.Data() {
 		var list []bridge.Bridge
-		f.groups.View(group, func(m *core.Machine) {
+		read[group] = f.groups.View(group, func(m *core.Machine) {
 			for _, p := range m.AllVhostParameters() {
 				list = append(list, management.BridgeOf(m, p))
 			}
@@ -80,11 +81,21 @@ func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 			}
 		}
 		for vhost, parameters := range federates {
-			for _, link := range bridge.Links(parameters, f.federated(group, vhost), f.isAdministrator) {
+			resources, ok := f.federated(group, vhost)
+			read[group] = read[group] && ok
+			for _, link := range bridge.Links(parameters, resources, f.isAdministrator) {
 				known[link] = leads
 			}
 		}
 	}
+	// A bridge that is missing counts as deleted, and removes its queue at the other broker. One
+	// whose replica has left this node only stops here.
+	for b, ran := range f.last {
+		if home, ok := f.vhostHome(b.Vhost); ran && ok && !read[home.Group] {
+			known[b] = false
+		}
+	}
+	f.last = known
 	return known
 }
 
@@ -96,17 +107,14 @@ type federated struct {
 	until time.Time
 }
 
-// federated returns the exchanges and queues of a vhost that a policy federates.
-func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated {
+// federated returns the exchanges and queues of a vhost that a policy federates, and false if the
+// replica has left this node.
+func (f *bridgeFinder) federated(group uint64, vhost string) ([]bridge.Federated, bool) {
 	if known := f.federates[vhost]; time.Now().Before(known.until) {
-		return known.list
-	}
-	replica, ok := f.groups.Local(group)
-	if !ok {
-		return nil
+		return known.list, true
 	}
 	list, policies := []bridge.Federated{}, map[string]bridge.Federated{}
-	replica.State.View(func(m *core.Machine) {
+	ok := f.groups.View(group, func(m *core.Machine) {
 		for _, p := range m.Policies(vhost) {
 			if keys := management.FederationKeys(p); len(keys) > 0 {
 				policies[p.Name] = bridge.Federated{Keys: keys, Author: management.PolicyAuthor(m, p)}
@@ -119,8 +127,8 @@ func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated 
 			list = append(list, x)
 		}
 	}
-	for at := (core.Place{}); len(policies) > 0 && !at.Ended(); {
-		replica.State.View(func(m *core.Machine) {
+	for at := (core.Place{}); ok && len(policies) > 0 && !at.Ended(); {
+		ok = f.groups.View(group, func(m *core.Machine) {
 			for _, x := range m.Exchanges(vhost, &at, sessionsAtOnce) {
 				if !x.Internal {
 					add(x.Name, x.Policy, false)
@@ -128,8 +136,8 @@ func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated 
 			}
 		})
 	}
-	for at := (core.Place{}); len(policies) > 0 && !at.Ended(); {
-		replica.State.View(func(m *core.Machine) {
+	for at := (core.Place{}); ok && len(policies) > 0 && !at.Ended(); {
+		ok = f.groups.View(group, func(m *core.Machine) {
 			for _, q := range m.Queues(vhost, &at, sessionsAtOnce/4) {
 				if !q.Exclusive {
 					add(q.Name, q.Policy, true)
@@ -137,36 +145,46 @@ func (f *bridgeFinder) federated(group uint64, vhost string) []bridge.Federated 
 			}
 		})
 	}
+	if !ok {
+		return nil, false
+	}
 	f.federates[vhost] = federated{list, time.Now().Add(federatedFor)}
-	return list
+	return list, true
 }
 
-// bridgesLook returns the queries that bridges make of the local state.
-func bridgesLook(viewVhost func(vhost string, read func(*core.Machine))) bridge.Look {
+var (
+	exchangeOf = groups.NewQuery("exchange", func(m *core.Machine, x groups.Object) (found core.ExchangeInfo) {
+		for at := (core.Place{}); !at.Ended(); {
+			for _, e := range m.Exchanges(x.Vhost, &at, sessionsAtOnce) {
+				if e.Name == x.Name {
+					return e
+				}
+			}
+		}
+		return found
+	})
+	bindingsBy = groups.NewQuery("bindings-by", func(m *core.Machine, x groups.Object) []core.BindingInfo { return m.BindingsBy(x.Vhost, x.Name) })
+)
+
+// bridgesLook returns the queries that bridges make. A bridge may outlast its replica by a second.
+func bridgesLook(v vhostReader) bridge.Look {
 	return bridge.Look{
-		Queue: func(vhost, name string) (d bridge.Demand) {
-			viewVhost(vhost, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
+		Queue: func(vhost, name string) (d bridge.Demand) { // without a replica there is no demand here
+			if home, ok := v.home(vhost); ok {
+				v.groups.View(home.Group, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
+			}
 			return d
 		},
-		Exchange: func(vhost, name string) (x bridge.Exchange) {
-			viewVhost(vhost, func(m *core.Machine) {
-				for at := (core.Place{}); !at.Ended(); {
-					for _, e := range m.Exchanges(vhost, &at, sessionsAtOnce) {
-						if e.Name == name {
-							x = bridge.Exchange{Kind: e.Type, Durable: e.Durable, AutoDelete: e.AutoDelete, Arguments: tableOf(e.Arguments)}
-						}
-					}
-				}
-			})
-			return x
+		Exchange: func(vhost, name string) (bridge.Exchange, error) {
+			e, err := askVhost(v, vhost, exchangeOf, groups.Object{Vhost: vhost, Name: name})
+			return bridge.Exchange{Kind: e.Type, Durable: e.Durable, AutoDelete: e.AutoDelete, Arguments: tableOf(e.Arguments)}, err
 		},
-		Bindings: func(vhost, exchange string) (list []bridge.Binding) {
-			viewVhost(vhost, func(m *core.Machine) {
-				for _, b := range m.BindingsBy(vhost, exchange) {
-					list = append(list, bridge.Binding{Destination: b.Destination, Key: b.Key, Arguments: tableOf(b.Arguments)})
-				}
-			})
-			return list
+		Bindings: func(vhost, exchange string) (list []bridge.Binding, err error) {
+			found, err := askVhost(v, vhost, bindingsBy, groups.Object{Vhost: vhost, Name: exchange})
+			for _, b := range found {
+				list = append(list, bridge.Binding{Destination: b.Destination, Key: b.Key, Arguments: tableOf(b.Arguments)})
+			}
+			return list, err
 		},
 	}
 }

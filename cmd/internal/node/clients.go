@@ -50,7 +50,8 @@ func (n *Node) openClients() error {
 			Hosts:           func() []string { return append(n.hosts(), n.site.Failover().StandbyHosts()...) },
 			Announce:        n.announcer.sayToQueue,
 			Occupied:        holders.occupied,
-			Look:            n.look(),
+			LookFor:         n.look,
+			API:             relayAPI(&n.adminHandler, n.accounts),
 			Watcher:         n.reports,
 			Delivered:       delivered,
 			Context:         injected,
@@ -79,22 +80,6 @@ func (n *Node) serveClients() {
 			}
 		})
 	}
-}
-
-// sessionsAtOnce are looked at while the group waits.
-const sessionsAtOnce = 1024
-
-// heldElsewhere counts what a user holds on the other nodes.
-func (n *Node) heldElsewhere(user string) (connections, channels int) {
-	for _, r := range n.groups.Locals()[1:] {
-		for at := (core.Place{}); !at.Ended(); {
-			r.State.View(func(m *core.Machine) {
-				s, c := m.HeldBy(user, n.cfg.NodeID, &at, sessionsAtOnce)
-				connections, channels = connections+s, channels+c
-			})
-		}
-	}
-	return connections, channels
 }
 
 // vhostHome answers where a vhost is.

@@ -214,7 +214,8 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 // servesFirstVhost reports whether the first vhost exists, or existed and was deleted.
 func servesFirstVhost(set *groups.Set, name string) bool {
 	v, there, ever := registeredFirst(set, name)
-	late := !set.Registered(v.Group)
+	_, local := set.Local(v.Group)
+	late := !local || !set.Registered(v.Group)
 	return ever && (!there || late && hasUsers(set) || holdsVhost(set, v)) // the first user is made after the vhost
 }
 

@@ -88,7 +88,7 @@ func (l *letterReader) read(group uint64, told map[uint64]core.Unread) {
 func (l *letterReader) logOverruns(seen map[uint64]core.Work) {
 	for _, g := range l.groups.All() {
 		var now core.Work
-		l.groups.View(g, func(m *core.Machine) { now = m.Work() })
+		l.groups.View(g, func(m *core.Machine) { now = m.Work() }) // a new replica counts from 0
 		warn := func(text string, now, before core.Overrun) {
 			if now.Count > before.Count {
 				l.log.Warn(text, "group", g, "count", now.Count-before.Count, "reason", now.Text)

@@ -137,7 +137,7 @@ func (l *leveler) Run(ctx context.Context) {
 // 0.1.0 does not count.
 func (l *leveler) unraised() bool {
 	id := l.dir.Identity()
-	return id.Made != "" && !id.Joined && slices.ContainsFunc(l.groups.All(), func(g uint64) bool { return l.groups.Level(g) == 0 })
+	return id.Made != "" && !id.Joined && slices.ContainsFunc(l.groups.All(), func(g uint64) bool { return l.groups.Known(g) && l.groups.Level(g) == 0 })
 }
 
 // due reports whether the cluster rises to level now: a new one at once, another at the time of its

@@ -1,50 +1,114 @@
 package node
 
 import (
+	"context"
+	"fmt"
+	"time"
+
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session"
 )
 
-// look is what clients are told of a vhost's things over AMQP 1.0.
-func (n *Node) look() endpoint.Look {
+// lookTimeout bounds a lookup in a remote group. It covers one silent replica.
+const lookTimeout = 10 * time.Second
+
+// vhostReader reads vhosts, wherever their groups are.
+type vhostReader struct {
+	groups *groups.Set
+	home   func(vhost string) (session.Home, bool)
+}
+
+// askVhost puts a query to the group of a vhost. It returns the zero value if there is no such vhost.
+func askVhost[A, R any](v vhostReader, vhost string, q *groups.Query[A, R], args A) (result R, err error) {
+	home, ok := v.home(vhost)
+	if !ok {
+		return result, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	defer cancel()
+	if result, err = q.Ask(ctx, v.groups, home.Group, args); err != nil {
+		err = fmt.Errorf("vhost '%s' is %w", vhost, err)
+	}
+	return result, err
+}
+
+type (
+	streamName struct {
+		Vhost  string
+		Stream uint64
+	}
+	bindingEnds struct {
+		Vhost, Source, Destination string
+		ToQueue                    bool
+	}
+)
+
+var (
+	lineageOf = groups.NewQuery("lineage", func(m *core.Machine, x streamName) groups.Found[core.Lineage] {
+		return groups.Find(m.Lineage(x.Vhost, x.Stream))
+	})
+	bindingsBetween = groups.NewQuery("bindings-between", func(m *core.Machine, x bindingEnds) []core.BindingInfo {
+		return m.BindingsFrom(x.Vhost, x.Source, x.Destination, x.ToQueue)
+	})
+	firstBindingsTo = groups.NewQuery("first-bindings-to", func(m *core.Machine, x groups.Object) []core.BindingInfo {
+		return m.BindingsTo(x.Vhost, x.Name, true, &core.Place{}, 100)
+	})
+)
+
+// looker makes the lookups of one connection.
+type looker struct {
+	vhostReader
+	exchangeType func(vhost, exchange string) (kind string, known bool) // it has a cache
+	failed       func(error)
+}
+
+func lookUp[A, R any](l *looker, vhost string, q *groups.Query[A, R], args A) R {
+	result, err := askVhost(l.vhostReader, vhost, q, args)
+	if err != nil {
+		l.failed(err)
+	}
+	return result
+}
+
+// look implements endpoint.Options.LookFor.
+func (n *Node) look(failed func(error)) endpoint.Look {
+	l := &looker{vhostReader{n.groups, n.vhostHome}, n.exchangeType, failed}
 	return endpoint.Look{
-		Lineage: func(vhost string, stream uint64) (l core.Lineage, known bool) {
-			n.viewVhost(vhost, func(m *core.Machine) { l, known = m.Lineage(vhost, stream) })
-			return l, known
+		Queue: l.queue, Exchange: l.exchange,
+		Lineage: func(vhost string, stream uint64) (core.Lineage, bool) {
+			x := lookUp(l, vhost, lineageOf, streamName{vhost, stream})
+			return x.Value, x.OK
 		},
-		Queue: func(vhost, name string) (q endpoint.Queue, there bool) {
-			home, _ := n.vhostHome(vhost)
-			n.viewVhost(vhost, func(m *core.Machine) { q.QueueInfo, there = m.Queue(vhost, name) })
-			if !there {
-				return q, false
-			}
-			q.Type = core.QueueType(q.Arguments)
-			status := n.groups.Status(home.Group)
-			q.Leader = api.NodeName(status.Leader)
-			for _, id := range status.Voters {
-				q.Replicas = append(q.Replicas, api.NodeName(id))
-			}
-			return q, true
+		Bindings: func(vhost, source, destination string, toQueue bool) []core.BindingInfo {
+			return lookUp(l, vhost, bindingsBetween, bindingEnds{vhost, source, destination, toQueue})
 		},
-		Exchange: func(vhost, name string) (there bool) {
-			n.viewVhost(vhost, func(m *core.Machine) { _, there = m.ExchangeType(vhost, name) })
-			return there
-		},
-		Bindings: func(vhost, source, destination string, toQueue bool) (list []core.BindingInfo) {
-			n.viewVhost(vhost, func(m *core.Machine) { list = m.BindingsFrom(vhost, source, destination, toQueue) })
-			return list
-		},
-		BindingsTo: func(vhost, queue string) (list []core.BindingInfo) {
-			n.viewVhost(vhost, func(m *core.Machine) { list = m.BindingsTo(vhost, queue, true, &core.Place{}, 100) })
-			return list
+		BindingsTo: func(vhost, queue string) []core.BindingInfo {
+			return lookUp(l, vhost, firstBindingsTo, groups.Object{Vhost: vhost, Name: queue})
 		},
 	}
 }
 
-// viewVhost looks into the group that has a vhost, if one has.
-func (n *Node) viewVhost(vhost string, f func(*core.Machine)) {
-	if home, ok := n.vhostHome(vhost); ok {
-		n.groups.View(home.Group, f)
+func (l *looker) queue(vhost, name string) (endpoint.Queue, bool) {
+	if name == "" { // the address of an exchange
+		return endpoint.Queue{}, false
 	}
+	x := lookUp(l, vhost, groups.Queue, groups.Object{Vhost: vhost, Name: name})
+	if !x.OK {
+		return endpoint.Queue{}, false
+	}
+	home, _ := l.home(vhost)
+	status := l.groups.Status(home.Group)
+	q := endpoint.Queue{QueueInfo: x.Value, Type: core.QueueType(x.Value.Arguments), Leader: api.NodeName(status.Leader)}
+	for _, id := range status.Voters {
+		q.Replicas = append(q.Replicas, api.NodeName(id))
+	}
+	return q, true
+}
+
+func (l *looker) exchange(vhost, name string) bool {
+	_, known := l.exchangeType(vhost, name)
+	return known || lookUp(l, vhost, groups.ExchangeType, groups.Object{Vhost: vhost, Name: name}).OK
 }

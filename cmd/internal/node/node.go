@@ -343,7 +343,7 @@ func (n *Node) openStore() error {
 			return n.gate.Withheld(group, id, on)
 		},
 		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
-		Elsewhere: n.heldElsewhere, FindPolicy: n.sessionPolicy,
+		Elsewhere: usageElsewhere(n.groups), FindPolicy: n.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.isTopic, ExchangeType: n.exchangeType, HeldFrom: n.heldFrom, Logger: n.log, Reports: n.reports,
 		Enter: func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },

@@ -40,9 +40,29 @@ func (o *occupancy) occupant(vhost, queue string) (at uint64, s management.Sessi
 	if queue == "" || !ok {
 		return 0, s, false
 	}
-	s.Group = home.Group
-	o.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.Occupant(vhost, queue) })
-	return at, s, at != 0 && at != o.groups.Self()
+	return o.holder(home.Group, occupantOf, groups.Object{Vhost: vhost, Name: queue})
+}
+
+// holder is a session and its node.
+type holder struct{ Session, Node uint64 }
+
+var (
+	occupantOf = groups.NewQuery("occupant", func(m *core.Machine, x groups.Object) (h holder) {
+		h.Session, h.Node = m.Occupant(x.Vhost, x.Name)
+		return h
+	})
+	soleClientOf = groups.NewQuery("sole-client", func(m *core.Machine, x groups.Object) (h holder) {
+		h.Session, h.Node = m.SoleClient(x.Vhost, x.Name)
+		return h
+	})
+)
+
+// holder finds none if the group does not answer: nothing waits then, and the state machine decides.
+func (o *occupancy) holder(group uint64, q *groups.Query[groups.Object, holder], of groups.Object) (at uint64, s management.SessionRef, ok bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), rollTimeout)
+	defer cancel()
+	h, _ := q.Ask(ctx, o.groups, group, of)
+	return h.Node, management.SessionRef{Group: group, Session: h.Session}, h.Node != 0 && h.Node != o.groups.Self()
 }
 
 // occupied returns a function that waits until a queue is free or its holder is confirmed, or nil
@@ -86,9 +106,7 @@ func (o *occupancy) awaitClientID(ctx context.Context, vhost, digest string) {
 		if !ok {
 			return 0, s, false
 		}
-		s.Group = home.Group
-		o.groups.View(home.Group, func(m *core.Machine) { s.Session, at = m.SoleClient(vhost, digest) })
-		return at, s, at != 0 && at != o.groups.Self()
+		return o.holder(home.Group, soleClientOf, groups.Object{Vhost: vhost, Name: digest})
 	}
 	if at, s, ok := holder(); ok {
 		o.roll.await(ctx, at, s, holder)

@@ -43,14 +43,9 @@ func (n *Node) mayRetire(ctx context.Context, group, node uint64) error {
 }
 
 // unserved returns the first group that this node should be registered in and is not, if any.
-// Once clients are admitted, a group that the node has never heard of does not count: its replicas
-// are elsewhere, and down.
 func (n *Node) unserved() (group uint64, found bool) {
 	for _, id := range n.groups.All() {
-		if n.groups.Registered(id) || n.groups.Elsewhere(id) || n.mover.Arriving(id) {
-			continue
-		}
-		if s := n.groups.Status(id); !s.Remote || len(s.Voters) > 0 || !n.served.Load() {
+		if n.groups.Awaited(id) && !n.mover.Arriving(id) {
 			return id, true
 		}
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -70,19 +71,23 @@ func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool
 	return seen
 }
 
-// heldVhosts returns the vhosts of the data groups in which this node is registered.
+// heldVhosts returns the vhosts of the data groups that are up to date: this node is registered in
+// them, or they have a leader elsewhere.
 func heldVhosts(set *groups.Set) map[uint64][]core.HeldVhost {
-	all := map[uint64][]core.HeldVhost{}
-	for _, id := range set.Data() {
-		if set.Registered(id) {
-			set.View(id, func(m *core.Machine) { all[id] = m.HeldVhosts() })
-		}
-	}
-	return all
+	ids := slices.DeleteFunc(slices.Clone(set.Data()), func(id uint64) bool {
+		_, local := set.Local(id)
+		return local && !set.Registered(id) || leaderlessElsewhere(set, id)
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), reconcileInterval)
+	defer cancel()
+	held, _ := groups.HeldVhosts.AskEach(ctx, set, ids, struct{}{})
+	return held
 }
 
-// holdsVhost reports whether a registered vhost exists in its group on this node.
-func holdsVhost(set *groups.Set, v core.RegisteredVhost) (has bool) {
-	set.View(v.Group, func(m *core.Machine) { has = vhosts.Holds(m, v) })
-	return has
+// holdsVhost reports whether a registered vhost exists in its group.
+func holdsVhost(set *groups.Set, v core.RegisteredVhost) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), reconcileInterval)
+	defer cancel()
+	held, _ := groups.HeldVhosts.Ask(ctx, set, v.Group, struct{}{})
+	return slices.Contains(held, vhosts.Held(v))
 }

@@ -130,7 +130,7 @@ func (r reports) traits(replica *groups.Replica, vhost string) (t core.VhostTrai
 	if s := replica.Summary(); s != nil {
 		return s.Traits(vhost), true
 	}
-	replica.State.View(func(m *core.Machine) { t, known = m.Traits(vhost), replica.Current() })
+	replica.View(func(m *core.Machine) { t, known = m.Traits(vhost), replica.Current() })
 	return t, known
 }
 
@@ -150,7 +150,7 @@ func (r reports) setBindings(group uint64, traits func(vhost string) (core.Vhost
 func (r reports) readBindings() {
 	for _, replica := range r.n.groups.Replicas()[1:] {
 		if replica.Current() {
-			replica.State.TryView(r.ReadBindings)
+			r.n.groups.TryView(replica.ID, r.ReadBindings)
 		}
 	}
 }

@@ -76,7 +76,7 @@ func (n *Node) watchTraces(ctx context.Context) {
 	for n.tracer != nil {
 		p := &tracePolicies{}
 		for _, r := range n.groups.Locals()[1:] {
-			r.State.View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
+			r.View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
 		}
 		if len(p.vhosts) == 0 {
 			p = nil
@@ -99,7 +99,7 @@ func (p *tracePolicies) sampling(ours core.Sampling, vhost string, replica *grou
 	if s, known := p.known.Load(to); known {
 		return s.(core.Sampling)
 	}
-	replica.State.View(func(m *core.Machine) {
+	replica.View(func(m *core.Machine) {
 		if s, ok := m.TracePolicy(to[0], to[1], to[2]); ok {
 			ours = s
 		}

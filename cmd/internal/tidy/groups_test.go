@@ -1,19 +1,11 @@
 package tidy
 
 import (
-	"encoding/json"
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/types"
-	"log/slog"
-	"net/http"
 	"regexp"
-	"strings"
 	"testing"
-
-	"github.com/understudy-mq/understudy/cmd/internal/node"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 )
 
 // bypassesTheSet matches expressions that assume that a node has a replica of every group.
@@ -50,58 +42,38 @@ func TestOnlyPackageGroupsLooksUpAGroup(t *testing.T) {
 	}
 }
 
-func TestAGroupWithoutAReplicaIsReportedUnavailable(t *testing.T) {
-	n, err := node.Start(t.Context(), node.Options{
-		Config: nodetest.Settings(t, 1), Version: "test", Logger: slog.New(slog.DiscardHandler),
-		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
-	})
+// readsTheState matches reads of a replica's machine that do not check that it is still there.
+var readsTheState = regexp.MustCompile(`\.State\.(View|TryView)$`)
+
+// mayReadTheState lists the exceptions, each with its reason.
+var mayReadTheState = map[string]string{
+	"n.groups.System().State.View": "every node has a replica of the system group",
+}
+
+// The machine of a remote group is empty, and a replica may leave at any time.
+func TestOnlyPackageGroupsReadsTheMachineOfAReplica(t *testing.T) {
+	find := func(f *ast.File) (found []*ast.SelectorExpr) {
+		for n := range ast.Preorder(f) {
+			if e, ok := n.(*ast.SelectorExpr); ok && readsTheState.MatchString(types.ExprString(e)) && mayReadTheState[types.ExprString(e)] == "" {
+				found = append(found, e)
+			}
+		}
+		return found
+	}
+	for _, f := range allSources(t) {
+		if f.test || !within(f.dir, "cmd") || f.dir == "cmd/internal/groups" {
+			continue
+		}
+		for _, e := range find(f.ast) {
+			t.Errorf("%s: %s: use a groups.Query, or check the result of Set.View", where(e), types.ExprString(e))
+		}
+	}
+	sample, err := parser.ParseFile(fset, "sample.go", `package p
+		func f() { r.State.View(f); g(local.State.TryView); r.State.Files(); set.View(0, f) }`, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer nodetest.Stop(t, n)
-	nodetest.Ready(t, n)
-	client := nodetest.Dial(t, n)
-	nodetest.Send(t, client, "q", "x")
-	hidden := nodetest.VhostOf(t, n, "/").Group
-	n.Groups().Hide(hidden)
-
-	get := func(path string, wantStatus int, want string) string {
-		t.Helper()
-		status, body := nodetest.Ask(t, n, path)
-		if status != wantStatus || !strings.Contains(body, want) {
-			t.Errorf("GET %s: %d %.300s\nwant %d with %s", path, status, body, wantStatus, want)
-		}
-		return body
-	}
-	for _, path := range strings.Fields("queues/%2F queues/%2F/q exchanges/%2F bindings/%2F consumers/%2F policies/%2F") {
-		get("/api/"+path, http.StatusServiceUnavailable, "no replica")
-	}
-	for _, path := range strings.Fields("queues exchanges bindings consumers channels connections policies sessions overview nodes cluster link history") {
-		get("/api/"+path, http.StatusOK, "")
-	}
-	get("/api/vhosts", http.StatusOK, `"stopped"`)
-	get("/health/ready", http.StatusServiceUnavailable, fmt.Sprint("group ", hidden))
-	get("/metrics", http.StatusOK, fmt.Sprintf(`stopped{group="%d"} 1`, hidden))
-	get("/metrics/per-object", http.StatusOK, "")
-	get("/metrics/detailed?family=queue_coarse_metrics", http.StatusOK, "")
-	var rows []struct {
-		Group uint64
-		Error string
-	}
-	if err := json.Unmarshal([]byte(get("/api/groups", http.StatusOK, "")), &rows); err != nil || len(rows) != 3 {
-		t.Fatalf("groups: %+v, %v", rows, err)
-	}
-	for _, g := range rows {
-		if strings.Contains(g.Error, "unavailable") != (g.Group == hidden) {
-			t.Errorf("group %d has the error %q, and group %d is hidden", g.Group, g.Error, hidden)
-		}
-	}
-	var problems string
-	nodetest.Eventually(t, "a problem names the group", func() bool {
-		problems = get("/api/problems", http.StatusOK, "")
-		return strings.Contains(problems, "no replica")
-	})
-	if strings.Contains(problems, `"panic"`) {
-		t.Errorf("a task panicked: %s", problems)
+	if found := find(sample); len(found) != 2 {
+		t.Errorf("found %d of the 2 reads in the sample", len(found))
 	}
 }

@@ -53,9 +53,3 @@ func Held(v core.RegisteredVhost) core.HeldVhost {
 func Create(v core.RegisteredVhost) entry.Command {
 	return &entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
 }
-
-// Holds says whether a group holds a registered vhost, as it is to hold it.
-func Holds(m *core.Machine, v core.RegisteredVhost) bool {
-	h, ok := m.HeldVhost(v.ID)
-	return ok && h == Held(v)
-}

@@ -1,0 +1,97 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+)
+
+// Reader is everything that reads the vhosts' groups, for one request. A read that fails returns no
+// rows and sets Err, and the request is then answered with that error.
+type Reader interface {
+	State
+	Policies
+	Vhosts
+	Objects
+	Messages
+	Definitions
+	Bridges
+	Sessions
+	Err() error
+	// Unread returns the vhosts that are missing from the results so far.
+	Unread() []string
+}
+
+type readingKey struct{}
+
+// reading is one request's Reader, and the options that use it.
+type reading struct {
+	Options
+	reader  Reader
+	partial bool // the answer names the vhosts that it lacks
+}
+
+// reading gives each request its own Reader.
+func (h *Handler) reading(next http.Handler) http.Handler {
+	if h.o.Reader == nil {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		x := &reading{Options: h.o, reader: h.o.Reader(r.Context())}
+		x.State, x.Policies, x.Vhosts, x.Objects = x.reader, x.reader, x.reader, x.reader
+		x.Messages, x.Definitions, x.Bridges, x.Sessions = x.reader, x.reader, x.reader, x.reader
+		w = &heldAnswer{ResponseWriter: w, check: func(status int) error {
+			if x.partial || status == http.StatusServiceUnavailable {
+				return nil
+			}
+			return x.reader.Err()
+		}}
+		next.ServeHTTP(completeAnswer{w, x}, r.WithContext(context.WithValue(r.Context(), readingKey{}, x)))
+	})
+}
+
+// completeAnswer breaks off a long answer whose later rows could not be read.
+type completeAnswer struct {
+	http.ResponseWriter
+	reading *reading
+}
+
+func (a completeAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+
+func (a completeAnswer) Write(b []byte) (int, error) {
+	held := a.ResponseWriter.(*heldAnswer)
+	if held.status == http.StatusOK && !a.reading.partial {
+		if err := a.reading.reader.Err(); err != nil {
+			breakOff(held, err)
+			return 0, err
+		}
+	}
+	return held.Write(b)
+}
+
+// breakOff tells Relay that a body is incomplete. An HTTP client sees that it is not valid JSON.
+func breakOff(w http.ResponseWriter, err error) {
+	switch w := w.(type) {
+	case *heldAnswer:
+		breakOff(w.ResponseWriter, err)
+	case *recorder:
+		w.err = err
+	}
+}
+
+// on returns the options for a request that reads the vhosts' groups.
+func (h *Handler) on(r *http.Request) *Options {
+	if x, ok := r.Context().Value(readingKey{}).(*reading); ok {
+		return &x.Options
+	}
+	return &h.o
+}
+
+// unread lets a request succeed without some vhosts, and returns them.
+func unread(r *http.Request) []string {
+	x, ok := r.Context().Value(readingKey{}).(*reading)
+	if !ok {
+		return nil
+	}
+	x.partial = true
+	return x.reader.Unread()
+}

@@ -1,0 +1,91 @@
+package management
+
+import (
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// trend is a count with its rate per second and its samples, the newest first.
+type trend struct {
+	Value   uint64
+	Rate    float64
+	Samples []api.Sample
+}
+
+// trends returns those of counts, which are the values of the subjects' samples from the given one on.
+func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int, counts []count) []trend {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	list, stamp := make([]trend, len(counts)), now.UnixMilli()
+	base := m.base(stamp)
+	for i, c := range counts {
+		list[i] = trend{c.value, m.rate(stamp, base, whose, from+i, c), m.samples(stamp, span, whose, from+i)}
+	}
+	return list
+}
+
+// addTrends adds the trends of another group to sum, which is nil at first. Only the times of which
+// both have a sample are kept.
+func addTrends(sum, other []trend) []trend {
+	if sum == nil {
+		return other
+	}
+	for i := range min(len(sum), len(other)) {
+		t, rest := &sum[i], other[i].Samples
+		t.Value, t.Rate = t.Value+other[i].Value, t.Rate+other[i].Rate
+		both := t.Samples[:0]
+		for _, s := range t.Samples {
+			if at := slices.IndexFunc(rest, func(x api.Sample) bool { return x.Timestamp <= s.Timestamp }); at >= 0 {
+				if rest = rest[at:]; rest[0].Timestamp == s.Timestamp {
+					both = append(both, api.Sample{Sample: s.Sample + rest[0].Sample, Timestamp: s.Timestamp})
+				}
+			}
+		}
+		t.Samples = both
+	}
+	return sum
+}
+
+// statsOf returns trends as RabbitMQ lists them: each under the name of its count, with details.
+// Missing trends are zero.
+func statsOf(now time.Time, span api.Range, counts []count, trends []trend) map[string]any {
+	out := make(map[string]any, 2*len(counts))
+	for i, c := range counts {
+		var t trend
+		if i < len(trends) {
+			t = trends[i]
+		}
+		if span.Step > 0 && len(t.Samples) == 0 { // no step has ended yet, and tools read the first sample
+			t.Samples = []api.Sample{{Sample: t.Value, Timestamp: now.UnixMilli()}}
+		}
+		if !c.gauge {
+			out[c.name] = t.Value
+		}
+		out[c.name+"_details"] = t.details()
+	}
+	return out
+}
+
+func (t trend) details() api.Rate {
+	rate, n := api.Rate{Rate: t.Rate, Samples: t.Samples}, len(t.Samples)
+	if n == 0 {
+		return rate
+	}
+	total := 0.0
+	for _, s := range t.Samples {
+		total += float64(s.Sample)
+	}
+	rate.Average, rate.AverageRate = new(total/float64(n)), new(0.0)
+	if newest, oldest := t.Samples[0], t.Samples[n-1]; n > 1 {
+		*rate.AverageRate = (float64(newest.Sample) - float64(oldest.Sample)) * 1000 / float64(newest.Timestamp-oldest.Timestamp)
+	}
+	return rate
+}
+
+// rateOf is the rate of a counter among stats.
+func rateOf(stats map[string]any, name string) api.Rate {
+	rate, _ := stats[name+"_details"].(api.Rate)
+	return rate
+}

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// sessionsAtOnce are looked at while the group waits.
+const sessionsAtOnce = 1024
+
+// usageTimeout is how long a new connection or channel waits for the count of its user's others.
+const usageTimeout = 2 * time.Second
+
+var usageOf = groups.NewServedQuery[usageRequest, usage]("usage")
+
+type usageRequest struct {
+	User   string
+	Except uint64 // a node
+}
+
+type usage struct{ Connections, Channels int }
+
+// usageElsewhere returns session.Options.Elsewhere. A group that does not answer counts as empty, so
+// that it keeps nobody from the other groups.
+func usageElsewhere(set *groups.Set) func(user string) (connections, channels int) {
+	usageOf.Serve(set, func(r *groups.Replica, x usageRequest) (sum usage, err error) {
+		for at := (core.Place{}); !at.Ended(); {
+			if !set.View(r.ID, func(m *core.Machine) {
+				sessions, channels := m.HeldBy(x.User, x.Except, &at, sessionsAtOnce)
+				sum = usage{sum.Connections + sessions, sum.Channels + channels}
+			}) {
+				return usage{}, groups.ErrNoReplica
+			}
+		}
+		return sum, nil
+	})
+	return func(user string) (connections, channels int) {
+		ctx, cancel := context.WithTimeout(context.Background(), usageTimeout)
+		defer cancel()
+		ids := slices.DeleteFunc(slices.Clone(set.Data()), func(id uint64) bool { return leaderlessElsewhere(set, id) })
+		answers, _ := usageOf.AskEach(ctx, set, ids, usageRequest{user, set.Self()})
+		for _, x := range answers {
+			connections, channels = connections+x.Connections, channels+x.Channels
+		}
+		return connections, channels
+	}
+}
+
+// leaderlessElsewhere reports whether a group is remote and has no leader.
+func leaderlessElsewhere(set *groups.Set, id uint64) bool {
+	_, local := set.Local(id)
+	return !local && set.Status(id).Leader == 0
+}
