@@ -157,7 +157,8 @@ func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
 }
 
 // whileRunning fails if the path's vhost, or else any, is stopped. A ready node may have one: its
-// group has no leader, and its replicas are on other nodes. A node that is not ready lets next say why.
+// group has no leader, and its replicas are on other nodes. A node that is not ready lets next say
+// why.
 func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		vhost, ok := h.inVhost(w, r)

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered 404.
+// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered
+// 404.
 func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool) {
 	name := r.PathValue("vhost")
 	if name == "" {

@@ -87,7 +87,8 @@ func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, 
 	return failed
 }
 
-// response is a node's outcomes for the first groups of asked. Without an error it has at least one.
+// response is a node's outcomes for the first groups of asked. Without an error it has at least
+// one.
 type response[R any] struct {
 	node     uint64
 	asked    []uint64

@@ -15,8 +15,8 @@ var ErrUnavailable = errors.New("unavailable")
 
 // Query reads a group's state from any node. It runs on this node's replica if there is one, and
 // otherwise on the leader or another replica, which first applies every entry that this node has
-// seen. Nodes of different versions exchange A and R by name and as gob: keep the name and the field
-// names, and do not rely on the difference between nil and empty.
+// seen. Nodes of different versions exchange A and R by name and as gob: keep the name and the
+// field names, and do not rely on the difference between nil and empty.
 //
 // Never ask from an apply goroutine or inside View.
 type Query[A, R any] struct {
@@ -166,8 +166,8 @@ func (l Listing[A, T]) Serve(s *Set, read func(r *Replica, args A, at *core.Plac
 	})
 }
 
-// PerReplica is for a listing whose core.Place is valid only at the replica that made it. The listing
-// starts again if another replica takes over, so rows may repeat.
+// PerReplica is for a listing whose core.Place is valid only at the replica that made it. The
+// listing starts again if another replica takes over, so rows may repeat.
 func (l Listing[A, T]) PerReplica() Listing[A, T] {
 	l.perReplica = true
 	return l

@@ -186,13 +186,13 @@ func (s *Set) SetRegistered(id uint64, registered bool) {
 	}
 }
 
-// leaderTimeout is the time in which a node that has reached the system group hears from the leaders
-// of the other groups.
+// leaderTimeout is the time in which a node that has reached the system group hears from the
+// leaders of the other groups.
 const leaderTimeout = 3 * time.Second
 
 // Awaited reports whether this node must register in a group before it is ready. That excludes a
-// group whose replicas are on other nodes: see Enter. It also excludes a group without a quorum that
-// only some nodes have, because no other node could serve its vhosts either.
+// group whose replicas are on other nodes: see Enter. It also excludes a group without a quorum
+// that only some nodes have, because no other node could serve its vhosts either.
 func (s *Set) Awaited(id uint64) bool {
 	if s.Registered(id) || s.Elsewhere(id) {
 		return false

@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// summary is the part of a group's state that the leader's bulletins carry, so that a node without a
-// replica reads it without a request. It is sent as the Link's position in 24 bytes, which changes
-// with each entry of a standby, and then the other fields that are not zero, as JSON.
+// summary is the part of a group's state that the leader's bulletins carry, so that a node without
+// a replica reads it without a request. It is sent as the Link's position in 24 bytes, which
+// changes with each entry of a standby, and then the other fields that are not zero, as JSON.
 type summary struct {
 	Level uint64
 	Link  core.Link
@@ -94,9 +94,9 @@ func (r *Replica) pastBulletins() bool {
 	return r.Local()
 }
 
-// Link returns a group's replication state: as applied here, or else as the leader last reported it.
-// The leader reports a change at once, except that Position may be a second old. The result is the
-// zero value unless the group is Known. Link does not wait for a group that is stuck.
+// Link returns a group's replication state: as applied here, or else as the leader last reported
+// it. The leader reports a change at once, except that Position may be a second old. The result is
+// the zero value unless the group is Known. Link does not wait for a group that is stuck.
 func (s *Set) Link(id uint64) core.Link {
 	r := s.Replica(id)
 	if r == nil {

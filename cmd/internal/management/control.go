@@ -16,9 +16,11 @@ import (
 // controlTimeout is for a command to be seen applied.
 const controlTimeout = 10 * time.Second
 
-// control has the group of a vhost carry out an idempotent command, and answers once a replica shows what
-// the command asks for. shows reads through its argument. It works from any node. Of two that contradict each other at the same moment the later one counts;
-// one that had to be sent again, because its effect did not show, may be that later one. The commands in with are applied in the same step.
+// control has the group of a vhost carry out an idempotent command, and answers once a replica
+// shows what the command asks for. shows reads through its argument. It works from any node. Of two
+// that contradict each other at the same moment the later one counts; one that had to be sent
+// again, because its effect did not show, may be that later one. The commands in with are applied
+// in the same step.
 func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
 	home, ok := c.o.VhostHome(vhost)
 	if !ok {

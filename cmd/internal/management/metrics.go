@@ -18,8 +18,8 @@ func (c *Cluster) Sources() telemetry.Sources {
 }
 
 // reportsOn returns a function that reports whether this node's metrics cover a node's clients in a
-// group. A replica covers its own node, and the leader also the nodes without a replica and the work
-// of no client (node 0). So sums over all nodes count everything once.
+// group. A replica covers its own node, and the leader also the nodes without a replica and the
+// work of no client (node 0). So sums over all nodes count everything once.
 func (c *Cluster) reportsOn(s *replication.Status) func(node uint64) bool {
 	return func(node uint64) bool {
 		return !s.Remote && (node == c.cfg.NodeID || s.Leader == c.cfg.NodeID && !hasReplica(s, node))

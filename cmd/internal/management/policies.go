@@ -27,8 +27,8 @@ func (c *Cluster) Policies(vhost string, operator bool) []api.Policy {
 	})
 }
 
-// effectivePolicies answers what tells a queue's policies as one definition. A vhost's policies are read for its first queue
-// that has one.
+// effectivePolicies answers what tells a queue's policies as one definition. A vhost's policies are
+// read for its first queue that has one.
 func (c *Cluster) effectivePolicies() func(*core.QueueInfo) map[string]any {
 	type key struct {
 		vhost, name string

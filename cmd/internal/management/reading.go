@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// reading collects the failures of one request's reads. A read that fails returns the zero value, as
-// for a missing object, so a request checks Err before it changes anything or answers.
+// reading collects the failures of one request's reads. A read that fails returns the zero value,
+// as for a missing object, so a request checks Err before it changes anything or answers.
 type reading struct {
 	ctx context.Context
 
@@ -22,7 +22,8 @@ type reading struct {
 	vhosts map[string]bool  // that are missing from the results
 }
 
-// For returns the cluster as one request reads it: reads end with ctx, and Err reports their failure.
+// For returns the cluster as one request reads it: reads end with ctx, and Err reports their
+// failure.
 func (c *Cluster) For(ctx context.Context) *Cluster {
 	scoped := *c
 	scoped.reading = &reading{ctx: ctx, down: map[uint64]error{}, vhosts: map[string]bool{}}

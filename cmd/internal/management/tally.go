@@ -30,8 +30,8 @@ type counted struct {
 	deadLettered core.Buried
 }
 
-// vhost takes the increases of a vhost's counters since the last look. This node reports those of the
-// nodes that reports accepts, and as the leader the dead letters.
+// vhost takes the increases of a vhost's counters since the last look. This node reports those of
+// the nodes that reports accepts, and as the leader the dead letters.
 func (t *tally) vhost(seen map[source]counted, at source, leads bool, reports func(node uint64) bool, counters []core.Counters, deadLettered core.Buried) {
 	if leads {
 		t.sum.Buried.Add(deadLettered.Since(t.seen[at].deadLettered))

@@ -14,7 +14,8 @@ type trend struct {
 	Samples []api.Sample
 }
 
-// trends returns those of counts, which are the values of the subjects' samples from the given one on.
+// trends returns those of counts, which are the values of the subjects' samples from the given one
+// on.
 func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int, counts []count) []trend {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,7 +21,8 @@ type vhostReader struct {
 	home   func(vhost string) (session.Home, bool)
 }
 
-// askVhost puts a query to the group of a vhost. It returns the zero value if there is no such vhost.
+// askVhost puts a query to the group of a vhost. It returns the zero value if there is no such
+// vhost.
 func askVhost[A, R any](v vhostReader, vhost string, q *groups.Query[A, R], args A) (result R, err error) {
 	home, ok := v.home(vhost)
 	if !ok {

@@ -57,7 +57,8 @@ var (
 	})
 )
 
-// holder finds none if the group does not answer: nothing waits then, and the state machine decides.
+// holder finds none if the group does not answer: nothing waits then, and the state machine
+// decides.
 func (o *occupancy) holder(group uint64, q *groups.Query[groups.Object, holder], of groups.Object) (at uint64, s management.SessionRef, ok bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), rollTimeout)
 	defer cancel()

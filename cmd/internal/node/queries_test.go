@@ -57,3 +57,35 @@ func TestQueriesReadARemoteGroup(t *testing.T) {
 		t.Errorf("an unknown group: %v", err)
 	}
 }
+
+// A replica that is behind must not answer, or a client would miss its own declaration.
+func TestAQuerySkipsDeadReplicasAndThoseThatAreBehind(t *testing.T) {
+	t.Parallel()
+	nodes := three(t)
+	proxy, group := joinWithoutReplicas(t, nodes[0], 4), nodetest.VhostOf(t, nodes[0], "/").Group
+	has := func(queue string) (bool, error) {
+		q, err := groups.Queue.Ask(t.Context(), proxy.groups, group, groups.Object{Vhost: "/", Name: queue})
+		return q.OK, err
+	}
+	nodetest.Stop(t, nodes[2])
+	h, err := dial(t, proxy).Channel()
+	succeed(t, err)
+	_, err = h.QueueDeclare("q", true, false, false, false, nil)
+	succeed(t, err)
+	last := proxy.groups.Status(group).Leader
+	if last != 1 && last != 2 {
+		t.Fatalf("the leader is node %d", last)
+	}
+	nodetest.Stop(t, nodes[2-last])
+	eventually(t, "a replica without a quorum answers", func() bool { there, _ := has("q"); return there })
+
+	nodetest.Stop(t, nodes[last-1])
+	behind := start(t, nodes[2].cfg)
+	eventually(t, "the replica that is behind refuses", func() bool {
+		_, err := has("q")
+		if err == nil {
+			t.Fatalf("%s has answered without the queue's entry", behind.Name())
+		}
+		return strings.Contains(err.Error(), "catching up")
+	})
+}

@@ -69,6 +69,15 @@ func TestClientsOfANodeWithoutReplicasCountOnce(t *testing.T) {
 			t.Errorf("%s has admitted a third connection", n.Name())
 		}
 	}
+	h, err := dial(t, proxy).Channel()
+	succeed(t, err)
+	eventually(t, "the replica's rates reach the other node", func() bool {
+		succeed(t, h.Publish("", "q", false, false, amqp.Publishing{}))
+		q, _ := proxy.management.Queue("/", "q", api.Ranges{})
+		ofQueue, _ := q.MessageStats["publish_details"].(api.Rate)
+		ofVhost, _ := proxy.management.Traffic([]string{"/"}, api.Ranges{}).MessageStats["publish_details"].(api.Rate)
+		return ofQueue.Rate > 0 && ofVhost.Rate > 0
+	})
 }
 
 func TestLookupsOfAMQP10WorkWithoutAReplica(t *testing.T) {

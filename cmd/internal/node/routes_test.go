@@ -13,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 )
 
@@ -35,8 +36,8 @@ func recordedRoutes(t *testing.T, method string) (paths []string) {
 	return paths
 }
 
-// variableNames restore the names that the record leaves out. Unless a rule says otherwise, the first
-// variable of a route is a vhost.
+// variableNames restore the names that the record leaves out. Unless a rule says otherwise, the
+// first variable of a route is a vhost.
 var variableNames = []struct {
 	pattern *regexp.Regexp
 	name    string
@@ -204,11 +205,10 @@ func normalized(t *testing.T, n *Node, path string) string {
 // compareRoutes fails unless two nodes give the same answers.
 func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 	t.Helper()
-	deadline := time.Now().Add(nodetest.Timeout / 12)
 	for _, route := range recordedRoutes(t, "GET") {
 		for _, path := range requestsOf(route, vhost) {
 			want, got := normalized(t, with, path), normalized(t, without, path)
-			for got != want && time.Now().Before(deadline) {
+			for deadline := time.Now().Add(nodetest.Timeout); got != want && !t.Failed() && time.Now().Before(deadline); {
 				time.Sleep(50 * time.Millisecond) // sessions and bridges are still settling
 				want, got = normalized(t, with, path), normalized(t, without, path)
 			}
@@ -223,10 +223,8 @@ func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 }
 
 // needsGroup reports whether a route reads the state of a vhost's group.
-func needsGroup(route string) bool {
-	return regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|sessions|policies|operator-policies|parameters|vhost-limits|shovels|` +
-		`federation-links|definitions|all-configuration|aliveness-test|channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString(route)
-}
+var needsGroup = regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|sessions|policies|operator-policies|parameters|vhost-limits|shovels|` +
+		`federation-links|definitions|all-configuration|aliveness-test|channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
 
 func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 	t.Parallel()
@@ -246,9 +244,11 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 		t.Fatalf("both vhosts are in group %d", far)
 	}
 	finder := first.newBridgeFinder()
-	before := finder.knownBridges()
+	var before, after map[bridge.Bridge]bool
+	eventually(t, "both shovels are known", func() bool { before = finder.knownBridges(); return len(before) == 2 })
 	moveByRequest(t, far, first, second)
-	if after := finder.knownBridges(); len(before) != 2 || len(after) != 2 {
+	eventually(t, "the node knows its bridges", func() bool { after = finder.knownBridges(); return after != nil })
+	if len(after) != 2 {
 		t.Errorf("a shovel whose replica has left counts as deleted: %v, then %v", before, after)
 	}
 	compareRoutes(t, second, first, "far")

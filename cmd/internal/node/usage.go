@@ -24,8 +24,8 @@ type usageRequest struct {
 
 type usage struct{ Connections, Channels int }
 
-// usageElsewhere returns session.Options.Elsewhere. A group that does not answer counts as empty, so
-// that it keeps nobody from the other groups.
+// usageElsewhere returns session.Options.Elsewhere. A group that does not answer counts as empty,
+// so that it keeps nobody from the other groups.
 func usageElsewhere(set *groups.Set) func(user string) (connections, channels int) {
 	usageOf.Serve(set, func(r *groups.Replica, x usageRequest) (sum usage, err error) {
 		for at := (core.Place{}); !at.Ended(); {
