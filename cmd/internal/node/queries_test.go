@@ -68,10 +68,10 @@ func TestAQuerySkipsDeadReplicasAndThoseThatAreBehind(t *testing.T) {
 		return q.OK, err
 	}
 	nodetest.Stop(t, nodes[2])
-	h, err := dial(t, proxy).Channel()
-	succeed(t, err)
-	_, err = h.QueueDeclare("q", true, false, false, false, nil)
-	succeed(t, err)
+	eventually(t, "the queue is declared", func() bool {
+		status, _ := nodetest.Request(t, proxy, "guest:guest", "PUT", "/api/queues/%2F/q", `{}`)
+		return status < 300
+	})
 	last := proxy.groups.Status(group).Leader
 	if last != 1 && last != 2 {
 		t.Fatalf("the leader is node %d", last)

@@ -44,7 +44,7 @@ var variableNames = []struct {
 }{
 	{regexp.MustCompile(`^(/api/parameters/)\{\}`), "{component}"},
 	{regexp.MustCompile(`^(/api/(users|user-limits|connections/username|(topic-)?permissions/\{\})/)\{\}`), "{user}"},
-	{regexp.MustCompile(`^(/api/(nodes|connections|channels|global-parameters|feature-flags|cluster/members|groups|link/\w+|auth/\w+|user-limits/\{user\}|` +
+	{regexp.MustCompile(`^(/api/(nodes|connections|channels|global-parameters|feature-flags|cluster/\w+|groups|link/\w+|auth/\w+|user-limits/\{user\}|` +
 		`healthchecks/node|health/checks/[\w-]+(/all-vhosts/pattern)?)/)\{\}`), "{name}"},
 	{regexp.MustCompile(`^([^{]*(\{component\}/)?)\{\}`), "{vhost}"},
 	{regexp.MustCompile(`^(/api/exchanges/.*/bindings/)\{\}`), "{end}"},
@@ -224,7 +224,7 @@ func compareRoutes(t *testing.T, with, without *Node, vhost string) {
 
 // needsGroup reports whether a route reads the state of a vhost's group.
 var needsGroup = regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|sessions|policies|operator-policies|parameters|vhost-limits|shovels|` +
-		`federation-links|definitions|all-configuration|aliveness-test|channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
+	`federation-links|definitions|all-configuration|aliveness-test|channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
 
 func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 	t.Parallel()

@@ -37,6 +37,7 @@ declare namespace api {
     cluster_tags: Record<string, any>;
     disable_stats: boolean;
     enable_queue_totals: boolean;
+    unavailable_vhosts?: string[];
     default_queue_type: string;
     is_op_policy_updating_enabled: boolean;
     node: string;
