@@ -112,12 +112,18 @@ func (s *Service) promoteInGroups(ctx context.Context, id uint64) (pending int, 
 		}
 		return nil
 	})
+	if err != nil {
+		return 0, err
+	}
 	for _, group := range learns {
-		if err == nil {
-			err = s.set.Node().Change(ctx, group, replication.Promote, id, "")
+		if err := s.set.Node().Change(ctx, group, replication.Promote, id, ""); err != nil {
+			if !s.Planned() {
+				return 0, fmt.Errorf("group %d: %w", group, err)
+			}
+			pending++ // the planner may have retired the learner meanwhile
 		}
 	}
-	return pending, err
+	return pending, nil
 }
 
 // RemoveMember takes a node out of the cluster, unless that costs a group its quorum or last copy.

@@ -141,6 +141,7 @@ func learnerFault(fault string) cause {
 	return func(t *testing.T, r *rig) (expectation, func()) {
 		learner := r.primary.Node(4)
 		if !learner.Running() {
+			must(t, r.primary.Node(1).Put(t.Context(), "/api/cluster/balance", `{"on":false}`)) // so that it stays a learner
 			must(t, learner.Start("--join", "http://"+r.primary.Node(1).Admin))
 			r.await(t, harness.Patience, green)
 		}
