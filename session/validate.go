@@ -3,7 +3,6 @@ package session
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -230,46 +229,4 @@ func (s *Session) validate(cmd entry.Addressed) *Error {
 		}
 	}
 	return s.checkReportExchange(cmd)
-}
-
-// stored reports whether the object that cmd would create exists already.
-func (s *Session) stored(cmd entry.Addressed) bool {
-	bound := func(b *entry.Binding, toQueue bool) bool {
-		return s.shows(func(m *core.Machine) bool {
-			return slices.ContainsFunc(m.BindingsFrom(s.vhost, b.Source, b.Destination, toQueue), func(x core.BindingInfo) bool {
-				return x.Key == b.Key && string(x.Arguments) == string(b.Arguments)
-			})
-		})
-	}
-	switch x := cmd.(type) {
-	case *entry.ExchangeDeclare, *entry.QueueDeclare:
-		return s.exists(objectsOf(cmd)[0])
-	case *entry.QueueBind:
-		return bound(&x.Binding, true)
-	case *entry.ExchangeBind:
-		return bound(&x.Binding, false)
-	}
-	return false
-}
-
-func (s *Session) exists(o object) bool {
-	return s.shows(func(m *core.Machine) (there bool) {
-		if o.kind == auth.Queue {
-			_, there = m.Queue(s.vhost, o.name)
-		} else {
-			_, there = m.ExchangeType(s.vhost, o.name)
-		}
-		return there
-	})
-}
-
-// viewer is implemented by a Contents that also holds the group's machine, as core/store's does.
-type viewer interface{ View(func(*core.Machine)) }
-
-// shows reports whether this node's replica of the session's group meets a condition.
-func (s *Session) shows(condition func(*core.Machine) bool) (yes bool) {
-	if v, ok := s.group.contents.(viewer); ok {
-		v.View(func(m *core.Machine) { yes = condition(m) })
-	}
-	return yes
 }

@@ -113,9 +113,7 @@ func (g *Group) handOver() {
 		return
 	}
 	next := Fed{Active: true, Index: g.applied.index}
-	if !g.muted() {
-		g.View(func(m *core.Machine) { next.Summary = m.Summary() })
-	}
+	g.View(func(m *core.Machine) { next.Summary = m.Summary() })
 	g.changeFed(func(f *Fed) { *f = next })
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // kindContents requests a list of contents. The response has the first of them, and the following
@@ -103,5 +104,10 @@ func parseParts(b []byte) (parts []message.Part) {
 	return parts
 }
 
-// View is Set.View for this group.
-func (r *Replica) View(read func(*core.Machine)) { r.set.View(r.ID, read) }
+var storedQuery = NewQuery("stored", func(m *core.Machine, x session.Stored) bool { return x.In(m) })
+
+// Has implements session.Finder. If no replica answers, the client gets the refusal of a new object.
+func (r *Replica) Has(x session.Stored) bool {
+	there, _ := storedQuery.Ask(context.Background(), r.set, r.ID, x)
+	return there
+}

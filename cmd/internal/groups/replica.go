@@ -31,6 +31,7 @@ type Replica struct {
 var (
 	_ session.Submitter  = (*Replica)(nil)
 	_ session.Fetcher    = (*Replica)(nil)
+	_ session.Finder     = (*Replica)(nil)
 	_ session.Joiner     = (*Replica)(nil)
 	_ replication.Feeder = (*store.Group)(nil)
 )

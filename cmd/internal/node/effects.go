@@ -31,7 +31,9 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 		n.readers.grown(group, fx.Grown)
 	}
 	n.broker.Pause(group, fx)
-	n.gate.Dispatch(group, fx)
+	if n.gate.Dispatch(group, fx); fx.Linked {
+		n.readers.changed(group)
+	}
 }
 
 // serveFedNodes makes this node's replicas answer the requests of nodes that have none.

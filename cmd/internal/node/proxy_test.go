@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // patientLag keeps publishers from being blocked while a test's standby is away.
@@ -96,12 +97,55 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		t.Fatal("a reader has got a message that the standby lacks")
 	default:
 	}
+	returns := early.NotifyReturn(make(chan amqp.Return, 1))
+	large := numberedBody(0, 1300<<10)
+	publishBody(t, early, "nowhere", large)
+	eventually(t, "the replica keeps the fragments of a held return", func() (pinned bool) {
+		source.pinned(home(source), func(message.Loc, uint32) { pinned = true })
+		return pinned
+	})
 	start(t, to)
+	if r := <-returns; !bytes.Equal(r.Body, large) {
+		t.Errorf("the returned message has %d bytes", len(r.Body))
+	}
 	for _, c := range confirms {
 		mustConfirm(t, c)
 		nextDelivery(t, reader)
 	}
 	succeeds(t, proxy.awaitStandby(t.Context(), home(proxy), firstVhost))
+}
+
+func TestAnIdleProxyKnowsTheLagAndIsFenced(t *testing.T) {
+	t.Parallel()
+	from, to := pair(t)
+	source, proxy := withProxy(t, from)
+	standby := start(t, to)
+	ready(t, standby)
+	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "bounded"}, message.Field{Key: "link-max-lag", Value: "300ms"})
+	eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
+	idle, busy := confirming(t, proxy), confirming(t, source)
+	follows(t, source, standby)
+	stop(t, standby)
+	succeeds(t, busy.ExchangeDeclare("x", "direct", true, false, false, true, nil))
+	eventually(t, "the proxy blocks publishers", func() bool { _, blocked := proxy.broker.Flow().Blocked(firstVhost); return blocked })
+
+	closed := idle.NotifyClose(make(chan *amqp.Error, 1))
+	succeeds(t, source.groups.ProposeLocal(home(source), &entry.LinkFence{Cluster: source.ClusterID(), Switch: "s", Hosts: "elsewhere:5672"}))
+	nodetest.WantClosed(t, closed, "connect to elsewhere:5672")
+}
+
+func TestAProxyServesObjectsThatOnlyAnEarlierVersionCouldDeclare(t *testing.T) {
+	t.Parallel()
+	replica, proxy := withProxy(t, settings(t, 1))
+	s, err := replica.broker.Attach(t.Context(), session.Attach{Vhost: firstVhost, Own: true}, mute{})
+	succeeds(t, err)
+	s.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: 1}})
+	s.DoValidated(&entry.QueueDeclare{Ref: entry.Ref{Channel: 1}, Name: "old\x01", Durable: true})
+	succeeds(t, s.Close())
+	ch := channelOf(t, dial(t, proxy))
+	declareDurable(t, ch, "old\x01", nil)
+	_, err = ch.QueueDeclare("new\x01", true, false, false, false, nil)
+	nodetest.WantReply(t, "a new queue", err, amqp.PreconditionFailed, "control characters")
 }
 
 func TestHeldConfirmsStayHeldWhileTheirNodeGainsAndLosesTheReplica(t *testing.T) {

@@ -97,6 +97,20 @@ func (s *streamReaders) grown(group uint64, ends []core.StreamEnd) {
 	}
 }
 
+// changed wakes a group's readers of other nodes' files, because this node's replica may have taken
+// over from the feed. It runs in the apply goroutine.
+func (s *streamReaders) changed(group uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for key, readers := range s.remote {
+		for r := range readers {
+			if key.group == group {
+				r.signal(0)
+			}
+		}
+	}
+}
+
 // watch sets whether a reader learns of new messages from the feed.
 func (s *streamReaders) watch(r *streamReader, on bool) {
 	if r.watching == on {

@@ -1,0 +1,73 @@
+package session
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// Stored names a queue, an exchange or a binding that an earlier version may have stored.
+type Stored struct {
+	Vhost string
+	Name  string // of the queue or exchange, which is a binding's destination
+	Queue bool
+	// The rest is set for a binding only.
+	Binding     bool
+	Source, Key string
+	Arguments   []byte
+}
+
+// In reports whether the object exists.
+func (x Stored) In(m *core.Machine) (there bool) {
+	switch {
+	case x.Binding:
+		return slices.ContainsFunc(m.BindingsFrom(x.Vhost, x.Source, x.Name, x.Queue), func(b core.BindingInfo) bool {
+			return b.Key == x.Key && string(b.Arguments) == string(x.Arguments)
+		})
+	case x.Queue:
+		_, there = m.Queue(x.Vhost, x.Name)
+	default:
+		_, there = m.ExchangeType(x.Vhost, x.Name)
+	}
+	return there
+}
+
+// Finder is an optional interface of Contents. Without it, a session looks in the machine if its
+// Contents have a method View, as those of core/store do.
+type Finder interface {
+	// Has reports whether the group has an object. It may wait for another node.
+	Has(Stored) bool
+}
+
+// stored reports whether the object that cmd would create exists already.
+func (s *Session) stored(cmd entry.Addressed) bool {
+	bound := func(b *entry.Binding, toQueue bool) bool {
+		return s.has(Stored{Name: b.Destination, Queue: toQueue, Binding: true, Source: b.Source, Key: b.Key, Arguments: b.Arguments})
+	}
+	switch x := cmd.(type) {
+	case *entry.ExchangeDeclare, *entry.QueueDeclare:
+		return s.exists(objectsOf(cmd)[0])
+	case *entry.QueueBind:
+		return bound(&x.Binding, true)
+	case *entry.ExchangeBind:
+		return bound(&x.Binding, false)
+	}
+	return false
+}
+
+func (s *Session) exists(o object) bool {
+	return s.has(Stored{Name: o.name, Queue: o.kind == auth.Queue})
+}
+
+func (s *Session) has(x Stored) (there bool) {
+	x.Vhost = s.vhost
+	switch c := s.group.contents.(type) {
+	case Finder:
+		return c.Has(x)
+	case interface{ View(func(*core.Machine)) }:
+		c.View(func(m *core.Machine) { there = x.In(m) })
+	}
+	return there
+}
