@@ -157,6 +157,9 @@ fuzz: ## every fuzz target for T (default 30s) each
 QUICK := amqp091go goamqp pika amqplib rhea page ldap
 MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill rabbithole proton javav10 tools ansible differential release compose tracing bridges streams s3 manual
 
+# Client suites that `make interop` repeats against a proxy.
+PROXIED := amqp091go goamqp pika
+
 # SUITE returns the directory of the test suite with the given name.
 SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
 
@@ -168,6 +171,7 @@ interop: ## real clients against one node and against three; CLIENT=name for one
 	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE)) $(if $(filter page,$(CLIENT)),java)"
 	$(GO) test -tags interop -count=1 -p 1 -timeout $(or $(TIMEOUT_$(CLIENT)),$(if $(CLIENT),20m,$(TIMEOUT_differential))) -skip FaultMatrix -v $(foreach name,$(or $(CLIENT),$(QUICK) $(MORE)),./$(dir $(call SUITE,$(name)))) \
 	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
+	$(foreach name,$(filter $(PROXIED),$(or $(CLIENT),$(PROXIED))),INTEROP_PROXY=1 $(GO) test -count=1 -timeout 20m -skip 'Killed|TakeOver' ./interop/clients/$(name) &&) true
 
 .PHONY: failover
 failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, growth, encryption, identity, pairing, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n

@@ -117,6 +117,31 @@ func (c *Cluster) JoinProxy(ctx context.Context, id int) error {
 	return c.Join(ctx, id, "--role", "proxy")
 }
 
+// StartNode starts a cluster of one node, and returns the node for its clients. If INTEROP_PROXY is
+// set, that is a proxy in front of it.
+func StartNode(t testing.TB, o Options) *Node {
+	t.Helper()
+	if os.Getenv("INTEROP_PROXY") == "" {
+		return Start(t, o).Node(1)
+	}
+	_, proxies := StartWithProxies(t, o, 1)
+	return proxies[0]
+}
+
+// StartWithProxies is Start, and has further nodes join that hold no replicas.
+func StartWithProxies(t testing.TB, o Options, count int) (c *Cluster, proxies []*Node) {
+	t.Helper()
+	o.Spare += count
+	c = Start(t, o)
+	proxies = c.nodes[c.opts.Nodes:][:count]
+	for _, n := range proxies {
+		if err := c.JoinProxy(t.Context(), n.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c, proxies
+}
+
 // New prepares a cluster of which no node runs yet.
 func New(t testing.TB, o Options) *Cluster {
 	t.Helper()

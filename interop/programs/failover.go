@@ -2,6 +2,7 @@ package programs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -28,21 +29,60 @@ const (
 //	reconnected          the broker was reached anew
 //	done                 all is confirmed and received; it goes on consuming what may come again, until it is killed
 //
-// The judgement is ledger.faults.
+// The judgement is ledger.faults. In `make interop` the program then runs against proxies too.
 func (c Client) Failover(t *testing.T) {
 	t.Helper()
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	c.failover(t, cluster, newLedger(failoverCount), Addresses(t, cluster), func() { KillAttached(t, cluster) })
+	if withProxies {
+		cluster.Stop()
+		t.Run("proxies", func(t *testing.T) { c.failoverAtProxies(t, false) })
+	}
 }
 
-func (c Client) failover(t *testing.T, cluster *harness.Cluster, l *ledger, env []string, kill func()) {
+// failoverAtProxies runs the program against two proxies of three nodes. It kills the program's proxy,
+// and then the nodes that feed the other proxy: the leader, a follower, and the next leader. Those
+// three deaths must not end a connection. known is ledger.known.
+func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
+	t.Helper()
+	cluster, proxies := harness.StartWithProxies(t, harness.Options{Nodes: 3, Args: []string{"--groups", "1"}}, 2)
+	l := newLedger(failoverCount)
+	if l.known = known; known {
+		nameSessions(t, cluster.Node(1))
+	}
+	kill := func(afterLeader int) func() {
+		return func() {
+			for _, n := range cluster.Members() { // the last victim
+				if !n.Running() {
+					if err := errors.Join(n.Start(), n.WaitReady(t.Context())); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			leader, _, err := cluster.WaitLeader(1, timeout)
+			if err != nil {
+				t.Fatal(err)
+			}
+			cluster.Node((leader-1+afterLeader)%3 + 1).Kill9()
+		}
+	}
+	c.failover(t, cluster, l, append(env, addressesOf(t, proxies)...), func() { KillAttached(t, cluster) }, kill(0), kill(1), kill(0))
+	for _, n := range proxies {
+		if n.Running() && strings.Contains(n.LogTail(1<<20), "out of service") {
+			t.Errorf("proxy %d has closed its clients when another node died", n.ID)
+		}
+	}
+}
+
+// failover calls the next of kills after every killAfter confirms.
+func (c Client) failover(t *testing.T, cluster *harness.Cluster, l *ledger, env []string, kills ...func()) {
 	t.Helper()
 	p := c.Start(t, env, "failover", fmt.Sprint(l.count))
-	for line := p.mustLine(); line != "done"; line = p.mustLine() {
+	for line, done := p.mustLine(), 0; line != "done"; line = p.mustLine() {
 		p.noted(l, line)
-		if !l.killed && len(l.confirmed) >= killAfter {
-			kill()
-			l.killed = true
+		if done < len(kills) && len(l.confirmed) >= (done+1)*killAfter {
+			kills[done]()
+			l.killed, done = true, done+1
 		}
 	}
 	awaitEmpty(t, cluster, failoverQueue)

@@ -7,3 +7,6 @@ const takeOverNodes = 3
 
 // ChannelsInTurn is how many channels each of eight goroutines of amqp091-go's own tests opens and closes.
 const ChannelsInTurn = 10000
+
+// withProxies says whether the failover programs also run against proxies.
+const withProxies = true

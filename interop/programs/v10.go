@@ -48,7 +48,7 @@ var transcript10 = []string{
 // library cannot write or read, by their key; the program leaves them out.
 func (c Client) Basics10(t *testing.T, missing ...string) {
 	t.Helper()
-	node := harness.Start(t, harness.Options{}).Node(1)
+	node := harness.StartNode(t, harness.Options{})
 	if err := node.Put(t.Context(), "/api/policies/%2F/basics",
 		`{"pattern":"^basics.q$","definition":{"dead-letter-exchange":"","dead-letter-routing-key":"basics.dead"}}`); err != nil {
 		t.Fatal(err)
@@ -176,6 +176,9 @@ func (c Client) failovers10(t *testing.T, known bool, env ...string) {
 				lost.begun.Store(false)
 			})
 		})
+	}
+	if withProxies {
+		t.Run("proxies", func(t *testing.T) { c.failoverAtProxies(t, known, env...) })
 	}
 }
 

@@ -30,7 +30,7 @@ func startBroker(t *testing.T) broker {
 	if url := os.Getenv(otherBroker); url != "" {
 		return broker{url}
 	}
-	return broker{harness.Start(t, harness.Options{}).Node(1).URL()}
+	return broker{harness.StartNode(t, harness.Options{}).URL()}
 }
 
 type behaviour struct {

@@ -37,7 +37,7 @@ type verdict struct{ action, output string }
 const alarming = "TestConnection_Close_WhenMemoryAlarmIsActive"
 
 func TestShippedIntegrationTestsPass(t *testing.T) {
-	node := harness.Start(t, harness.Options{}).Node(1)
+	node := harness.StartNode(t, harness.Options{})
 	dir := copyModule(t, node)
 	passShipped(t, dir, node, testNames(t, dir, 90, shippedFiles...))
 }
