@@ -145,7 +145,7 @@ func TestAProxyServesObjectsThatOnlyAnEarlierVersionCouldDeclare(t *testing.T) {
 	ch := channelOf(t, dial(t, proxy))
 	declareDurable(t, ch, "old\x01", nil)
 	_, err = ch.QueueDeclare("new\x01", true, false, false, false, nil)
-	nodetest.WantReply(t, "a new queue", err, amqp.PreconditionFailed, "control characters")
+	nodetest.WantReply(t, "a new queue", err, amqp.PreconditionFailed, `PRECONDITION_FAILED - invalid queue name "new\x01": control characters and invalid UTF-8 are not allowed`)
 }
 
 func TestHeldConfirmsStayHeldWhileTheirNodeGainsAndLosesTheReplica(t *testing.T) {
