@@ -9,7 +9,8 @@ import (
 // The encoding of a feed is one entry's index, then a series of items. It is sent between the nodes
 // of a cluster and never stored.
 
-// fedBodyBytesMax limits the bodies that are sent with one entry's effects. The node fetches the rest.
+// fedBodyBytesMax limits the bodies that are sent with one entry's effects. The node fetches the
+// rest.
 const fedBodyBytesMax = 8 << 20
 
 // The kinds of item. The first four are effects, and say where the effect's record is.
@@ -52,8 +53,8 @@ func (c *feedEncoder) add(e *Effect) {
 	c.item(record).effect(e, record == recordInline)
 }
 
-// DecodeEffects adds the effects of Feeds.Encode to fx. Their records point into bodies, which may be
-// missing. It returns the entry's index, and the group's summary if that came with the entry.
+// DecodeEffects adds the effects of Feeds.Encode to fx. Their records point into bodies, which may
+// be missing. It returns the entry's index, and the group's summary if that came with the entry.
 func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *Summary, err error) {
 	c := rowCoder{buf: effects}
 	var last []byte

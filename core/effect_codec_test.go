@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// leaves calls visit with a path and a setter for each scalar within v. It allocates the pointers and
-// slices on the way only when the setter is called.
+// leaves calls visit with a path and a setter for each scalar within v. It allocates the pointers
+// and slices on the way only when the setter is called.
 func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Value, visit func(path string, set func())) {
 	switch typ.Kind() {
 	case reflect.Struct:
@@ -37,7 +37,8 @@ func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Va
 	}
 }
 
-// roundTrips checks that each field of T survives its encoding alone, except those that are left out.
+// roundTrips checks that each field of T survives its encoding alone, except those that are left
+// out.
 func roundTrips[T any](t *testing.T, code func(*rowCoder, *T), leftOut func(path string) bool) {
 	var sent T
 	leaves(t, reflect.TypeFor[T]().Name(), reflect.TypeFor[T](), func() reflect.Value { return reflect.ValueOf(&sent).Elem() }, func(path string, set func()) {

@@ -28,8 +28,8 @@ func (fx *Effects) feeds(node uint64) bool {
 // StreamEnd says that a stream (Kept.Stream) has messages up to the offset before Next.
 type StreamEnd struct{ Stream, Next uint64 }
 
-// Feeds separates the effects of other nodes from a replica's own, entry by entry. Call Begin before
-// each Machine.Apply and Separate after it. One Feeds belongs to one Machine.
+// Feeds separates the effects of other nodes from a replica's own, entry by entry. Call Begin
+// before each Machine.Apply and Separate after it. One Feeds belongs to one Machine.
 //
 // A node gets the group's Summary with its first attachment under a registration, and with each
 // entry that may have changed it. So it has the summary before any effect that depends on it.

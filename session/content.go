@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // Fetcher is an optional interface of Contents, for a group whose messages may be on other nodes.
@@ -159,6 +160,7 @@ func (s *Session) keepAhead(contents []message.Part, data [][]byte) {
 		return
 	}
 	a.idle = time.AfterFunc(aheadIdle, func() {
+		defer panics.Recover(s.group.log, panics.Connection, nil)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		s.dropAhead()

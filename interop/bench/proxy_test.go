@@ -12,7 +12,8 @@ import (
 
 var proxyClients = flag.Int("proxy-clients", 10_000, "clients of TestTheLeadersCPUWithClientsAtAProxy; half of them publish once a second")
 
-// leaderOnly is a broker whose clients are at some nodes, and whose costs are the leader's CPU time.
+// leaderOnly is a broker whose clients are at some nodes, and whose costs are the leader's CPU
+// time.
 type leaderOnly struct {
 	leader *harness.Node
 	urls   []string
@@ -25,9 +26,10 @@ func (b leaderOnly) spent() (counters, error) {
 	return counters{cpu: cpu}, err
 }
 
-// go test -tags interop ./interop/bench -run AtAProxy -count=1 -v -args -measure [-proxy-clients=N]
+// go test -tags interop ./interop/bench -run AtAProxy -v -args -measure [-proxy-clients=N]
 //
-// TestTheLeadersCPUWithClientsAtAProxy compares clients at the leader with the same clients at a proxy.
+// TestTheLeadersCPUWithClientsAtAProxy compares clients at the leader with the same clients at a
+// proxy.
 // Without -measure it shows that this can be measured.
 func TestTheLeadersCPUWithClientsAtAProxy(t *testing.T) {
 	l := load{name: "proxy", nodes: 3, queues: 10, bytes: 256, window: 10, prefetch: 100, ackEvery: 1, rate: 10}

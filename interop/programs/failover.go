@@ -40,9 +40,9 @@ func (c Client) Failover(t *testing.T) {
 	}
 }
 
-// failoverAtProxies runs the program against two proxies of three nodes. It kills the program's proxy,
-// and then the nodes that feed the other proxy: the leader, a follower, and the next leader. Those
-// three deaths must not end a connection. known is ledger.known.
+// failoverAtProxies runs the program against two proxies of three nodes. It kills the program's
+// proxy, and then the nodes that feed the other proxy: the leader, a follower, and the next leader.
+// Those three deaths must not end a connection. known is ledger.known.
 func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
 	t.Helper()
 	cluster, proxies := harness.StartWithProxies(t, harness.Options{Nodes: 3, Args: []string{"--groups", "1"}}, 2)

@@ -106,8 +106,12 @@ func parseParts(b []byte) (parts []message.Part) {
 
 var storedQuery = NewQuery("stored", func(m *core.Machine, x session.Stored) bool { return x.In(m) })
 
-// Has implements session.Finder. If no replica answers, the client gets the refusal of a new object.
+// Has implements session.Finder. If no replica answers, the client gets the refusal of a new
+// object.
 func (r *Replica) Has(x session.Stored) bool {
 	there, _ := storedQuery.Ask(context.Background(), r.set, r.ID, x)
 	return there
 }
+
+// View is Set.View for this group.
+func (r *Replica) View(read func(*core.Machine)) { r.set.View(r.ID, read) }

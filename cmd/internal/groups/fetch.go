@@ -56,8 +56,8 @@ func (s *Set) Serve(kind string, h Handler) { s.handlers.Store(kind, h) }
 // new as everything that they have seen.
 func (r *Replica) Current() bool { return r.Local() && !r.State.Fed().Active }
 
-// Summary returns the summary from the group's feed. It is nil if the node is not fed, or has had no
-// client in the group since it registered.
+// Summary returns the summary from the group's feed. It is nil if the node is not fed, or has had
+// no client in the group since it registered.
 func (r *Replica) Summary() *core.Summary {
 	if !r.registered.Load() {
 		return nil

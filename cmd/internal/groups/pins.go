@@ -19,7 +19,8 @@ const (
 	// PinInterval is how often a node must renew its pins.
 	PinInterval = time.Second
 	pinLease    = 10 * PinInterval
-	// pinsKept bounds the contents that a node pins in a group, and that a replica keeps for all nodes.
+	// pinsKept bounds the contents that a node pins in a group, and that a replica keeps for all
+	// nodes.
 	pinsKept = 1 << 18
 )
 

@@ -38,10 +38,12 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 
 // serveFedNodes makes this node's replicas answer the requests of nodes that have none.
 func (n *Node) serveFedNodes() {
-	n.readers.gate = func() *gate.Gate { return n.gate } // it does not exist yet
+	later := func() *gate.Gate { return n.gate } // it does not exist yet
+	n.readers.gate, n.readers.log, n.holding = later, n.log, holding{n.groups, later}
+	n.lookups.groups, n.lookups.home = n.groups, n.vhostHome
 	n.groups.Serve(kindRead, n.readers.serve)
 	n.groups.Serve(kindComplete, n.streams.serveComplete)
-	n.groups.Serve(kindAwait, n.serveAwait)
+	n.groups.Serve(kindAwait, n.holding.serveAwait)
 }
 
 // codec returns the functions with which replication builds entries without knowing their format.

@@ -6,9 +6,14 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session/gate"
 )
 
-// This file has the replicas' part in the gate of a node that has none.
+// holding connects the gate of a node without a replica to the replicas, in both directions.
+type holding struct {
+	groups *groups.Set
+	gate   func() *gate.Gate
+}
 
 // kindAwait requests gate.Await for the vhost that the body names.
 const kindAwait = "await standby"
@@ -16,15 +21,16 @@ const kindAwait = "await standby"
 // awaitTurn is how long a replica waits for the standby within one request.
 const awaitTurn = 1500 * time.Millisecond
 
-// awaitStandby is gate.Await for any group: it covers every entry that was committed before the call.
-func (n *Node) awaitStandby(ctx context.Context, group uint64, vhost string) error {
-	r := n.groups.Replica(group)
+// awaitStandby is gate.Await for any group: it covers every entry that was committed before the
+// call.
+func (h *holding) awaitStandby(ctx context.Context, group uint64, vhost string) error {
+	r := h.groups.Replica(group)
 	if r == nil || r.Current() {
-		return n.gate.Await(ctx, group, vhost)
+		return h.gate().Await(ctx, group, vhost)
 	}
 	index, err := r.Raft().Committed(ctx)
 	for err == nil {
-		if _, err = r.FetchFrom(ctx, n.groups.Status(group).Leader, groups.Request{Kind: kindAwait, Index: index, Body: []byte(vhost)}); err == nil {
+		if _, err = r.FetchFrom(ctx, h.groups.Status(group).Leader, groups.Request{Kind: kindAwait, Index: index, Body: []byte(vhost)}); err == nil {
 			break
 		}
 		select {
@@ -36,26 +42,26 @@ func (n *Node) awaitStandby(ctx context.Context, group uint64, vhost string) err
 	return err
 }
 
-func (n *Node) serveAwait(r *groups.Replica, vhost []byte) ([]byte, error) {
+func (h *holding) serveAwait(r *groups.Replica, vhost []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), awaitTurn)
 	defer cancel()
-	if !r.Current() || n.gate.Await(ctx, r.ID, string(vhost)) != nil {
+	if !r.Current() || h.gate().Await(ctx, r.ID, string(vhost)) != nil {
 		return nil, groups.ErrLater
 	}
 	return nil, nil
 }
 
 // pinned is store.GroupOptions.Pinned.
-func (n *Node) pinned(group uint64, visit func(message.Loc, uint32)) {
-	n.gate.Contents(group, visit)
-	if r := n.groups.Replica(group); r != nil {
+func (h *holding) pinned(group uint64, visit func(message.Loc, uint32)) {
+	h.gate().Contents(group, visit)
+	if r := h.groups.Replica(group); r != nil {
 		r.Pinned(visit)
 	}
 }
 
-// pinHeld pins the bodies of effects that this node has held for a groups.PinInterval, in the groups
-// in which it is fed, until ctx is done.
-func (n *Node) pinHeld(ctx context.Context) {
+// pinHeld pins the bodies of effects that this node has held for a groups.PinInterval, in the
+// groups in which it is fed, until ctx is done.
+func (h *holding) pinHeld(ctx context.Context) {
 	tick := time.NewTicker(groups.PinInterval)
 	defer tick.Stop()
 	type held struct {
@@ -70,12 +76,12 @@ func (n *Node) pinHeld(ctx context.Context) {
 			return
 		}
 		now := map[held]bool{}
-		for _, r := range n.groups.Replicas()[1:] {
+		for _, r := range h.groups.Replicas()[1:] {
 			if r.Current() {
 				continue
 			}
 			var old []message.Part
-			n.gate.Contents(r.ID, func(loc message.Loc, size uint32) {
+			h.gate().Contents(r.ID, func(loc message.Loc, size uint32) {
 				x := held{r.ID, message.Part{Loc: loc, Size: size}}
 				if before[x] && !now[x] {
 					old = append(old, x.Part)

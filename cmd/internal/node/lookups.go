@@ -22,8 +22,11 @@ var (
 	tracePolicyQuery   = groups.NewQuery("trace-policy", readTracePolicy)
 )
 
-// lookups has the results of queries that would otherwise be sent for each message.
+// lookups answers the broker's questions, and caches those that it asks for each message.
 type lookups struct {
+	groups *groups.Set
+	home   func(vhost string) (session.Home, bool)
+
 	exchangeTypes queryCache[groups.Object, groups.Found[string]]
 	tracePolicies queryCache[names, tracePolicy]
 }
@@ -53,7 +56,8 @@ const (
 	withSummary time.Duration = -1
 )
 
-// ask returns a query's result, or zero if no replica answers. lifetime says how long a result holds.
+// ask returns a query's result, or zero if no replica answers. lifetime says how long a result
+// holds.
 func (c *queryCache[A, R]) ask(set *groups.Set, r *groups.Replica, q *groups.Query[A, R], args A, lifetime func(R) time.Duration) R {
 	summary := r.Summary()
 	if summary == nil {
@@ -86,26 +90,26 @@ func (c *queryCache[A, R]) ask(set *groups.Set, r *groups.Replica, q *groups.Que
 }
 
 // replicaOf returns the group of a vhost, or nil.
-func (n *Node) replicaOf(vhost string) *groups.Replica {
-	if home, ok := n.vhostHome(vhost); ok {
-		return n.groups.Replica(home.Group)
+func (l *lookups) replicaOf(vhost string) *groups.Replica {
+	if home, ok := l.home(vhost); ok {
+		return l.groups.Replica(home.Group)
 	}
 	return nil
 }
 
-// isTopic says whether an exchange is a topic exchange, or is not known to this node yet: what is published right behind
-// the exchange's declaration is judged before that is applied.
-func (n *Node) isTopic(vhost, exchange string) bool {
-	kind, known := n.exchangeType(vhost, exchange)
+// isTopic reports whether an exchange is a topic exchange or is not known yet: a publish that
+// directly follows the exchange's declaration is checked before that is applied.
+func (l *lookups) isTopic(vhost, exchange string) bool {
+	kind, known := l.exchangeType(vhost, exchange)
 	return !known || kind == "topic"
 }
 
-func (n *Node) exchangeType(vhost, exchange string) (kind string, known bool) {
-	r := n.replicaOf(vhost)
+func (l *lookups) exchangeType(vhost, exchange string) (kind string, known bool) {
+	r := l.replicaOf(vhost)
 	if r == nil {
 		return "", false
 	}
-	x := n.lookups.exchangeTypes.ask(n.groups, r, groups.ExchangeType, groups.Object{Vhost: vhost, Name: exchange}, func(x groups.Found[string]) time.Duration {
+	x := l.exchangeTypes.ask(l.groups, r, groups.ExchangeType, groups.Object{Vhost: vhost, Name: exchange}, func(x groups.Found[string]) time.Duration {
 		if x.OK {
 			return withSummary
 		}
@@ -115,22 +119,22 @@ func (n *Node) exchangeType(vhost, exchange string) (kind string, known bool) {
 }
 
 // heldFrom returns the queues from which a named session has unsettled deliveries.
-func (n *Node) heldFrom(vhost, user, owner, key string) ([]string, error) {
-	r := n.replicaOf(vhost)
+func (l *lookups) heldFrom(vhost, user, owner, key string) ([]string, error) {
+	r := l.replicaOf(vhost)
 	if r == nil {
 		return nil, nil
 	}
-	return heldFromQuery.Ask(context.Background(), n.groups, r.ID, names{vhost, user, owner, key})
+	return heldFromQuery.Ask(context.Background(), l.groups, r.ID, names{vhost, user, owner, key})
 }
 
 // sessionPolicy returns what a vhost's policies say of the session of a connection.
-func (n *Node) sessionPolicy(vhost, user, connectionName string) (core.SessionPolicy, error) {
-	r := n.replicaOf(vhost)
+func (l *lookups) sessionPolicy(vhost, user, connectionName string) (core.SessionPolicy, error) {
+	r := l.replicaOf(vhost)
 	if r == nil {
 		return session.NoPolicy, nil
 	}
 	if s := r.Summary(); s != nil && !s.Traits(vhost).SessionPolicies {
 		return session.NoPolicy, nil
 	}
-	return sessionPolicyQuery.Ask(context.Background(), n.groups, r.ID, names{vhost, user, connectionName})
+	return sessionPolicyQuery.Ask(context.Background(), l.groups, r.ID, names{vhost, user, connectionName})
 }

@@ -108,6 +108,7 @@ type Node struct {
 	broker *session.Broker
 
 	lookups lookups
+	holding holding
 	readers streamReaders
 
 	listeners  []port
@@ -319,7 +320,7 @@ func (n *Node) openStore() error {
 		OnEffects: n.dispatch,
 		Watcher:   n.reports,
 		OnKept:    func(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) },
-		Pinned:    n.pinned,
+		Pinned:    n.holding.pinned,
 	})
 	if err != nil {
 		return err
@@ -343,9 +344,9 @@ func (n *Node) openStore() error {
 			return n.gate.Withheld(group, id, on)
 		},
 		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
-		Elsewhere: usageElsewhere(n.groups), FindPolicy: n.sessionPolicy,
+		Elsewhere: usageElsewhere(n.groups), FindPolicy: n.lookups.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
-		IsTopic: n.isTopic, ExchangeType: n.exchangeType, HeldFrom: n.heldFrom, Logger: n.log, Reports: n.reports,
+		IsTopic: n.lookups.isTopic, ExchangeType: n.lookups.exchangeType, HeldFrom: n.lookups.heldFrom, Logger: n.log, Reports: n.reports,
 		Enter: func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
 		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})

@@ -18,8 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// patientLag keeps publishers from being blocked while a test's standby is away.
-var patientLag = message.Field{Key: "link-max-lag", Value: "10m"}
+// longLag keeps publishers from being blocked while a test's standby is away.
+var longLag = message.Field{Key: "link-max-lag", Value: "10m"}
 
 // withProxy starts a node with the replicas, and one without.
 func withProxy(t *testing.T, c config.Config) (replica, proxy *Node) {
@@ -72,7 +72,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 	standby := start(t, to)
 	ready(t, standby)
 	early := confirming(t, proxy) // it learns of the policy in the feed
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, patientLag)
+	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, longLag)
 	eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
 	late := joinWithoutReplicas(t, source, 3) // and this one with its first client
 	nodes, channels := []*Node{proxy, late}, []*amqp.Channel{early, confirming(t, late)}
@@ -89,7 +89,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	if proxy.awaitStandby(ctx, home(proxy), firstVhost) == nil || confirms[0].Acked() || confirms[1].Acked() {
+	if proxy.holding.awaitStandby(ctx, home(proxy), firstVhost) == nil || confirms[0].Acked() || confirms[1].Acked() {
 		t.Fatal("a message that the standby lacks is visible")
 	}
 	select {
@@ -101,7 +101,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 	large := numberedBody(0, 1300<<10)
 	publishBody(t, early, "nowhere", large)
 	eventually(t, "the replica keeps the fragments of a held return", func() (pinned bool) {
-		source.pinned(home(source), func(message.Loc, uint32) { pinned = true })
+		source.holding.pinned(home(source), func(message.Loc, uint32) { pinned = true })
 		return pinned
 	})
 	start(t, to)
@@ -112,7 +112,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		mustConfirm(t, c)
 		nextDelivery(t, reader)
 	}
-	succeeds(t, proxy.awaitStandby(t.Context(), home(proxy), firstVhost))
+	succeeds(t, proxy.holding.awaitStandby(t.Context(), home(proxy), firstVhost))
 }
 
 func TestAnIdleProxyKnowsTheLagAndIsFenced(t *testing.T) {
@@ -154,7 +154,7 @@ func TestHeldConfirmsStayHeldWhileTheirNodeGainsAndLosesTheReplica(t *testing.T)
 	source, other := withProxy(t, from)
 	standby := start(t, to)
 	ready(t, standby)
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, patientLag)
+	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, longLag)
 	eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
 	nodes, channels, group := []*Node{source, other}, []*amqp.Channel{confirming(t, source), confirming(t, other)}, home(source)
 	stop(t, standby)
@@ -274,7 +274,7 @@ func TestAProxyAppliesSessionPoliciesAndTopicPermissions(t *testing.T) {
 	nodetest.NewUser(t, replica, "u", ".*", ".*", ".*")
 	adminCall(t, replica, "PUT", "/api/topic-permissions/%2F/u", `{"exchange":"x","write":"^allowed$","read":".*"}`, 201)
 	succeeds(t, admin.ExchangeDeclare("x", "direct", true, false, false, false, nil))
-	if p, err := proxy.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "" {
+	if p, err := proxy.lookups.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "" {
 		t.Errorf("the session policy is %+v: %v", p, err)
 	}
 	nodetest.NewUser(t, replica, "later", ".*", ".*", ".*")
@@ -292,7 +292,7 @@ func TestAProxyAppliesSessionPoliciesAndTopicPermissions(t *testing.T) {
 	if forbidden() { // it also waits for the feed
 		t.Fatal("a topic permission applies to a direct exchange")
 	}
-	if p, err := proxy.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "p" {
+	if p, err := proxy.lookups.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "p" {
 		t.Errorf("the session policy is %+v: %v", p, err)
 	}
 	succeeds(t, admin.ExchangeDelete("x", false, false), admin.ExchangeDeclare("x", "topic", true, false, false, false, nil), ch.Qos(1, 0, false))

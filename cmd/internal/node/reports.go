@@ -164,7 +164,7 @@ func (r reports) fetchBindings(ctx context.Context) {
 			continue
 		}
 		r.setBindings(replica.ID, func(vhost string) (core.VhostTraits, bool) {
-			if r.n.replicaOf(vhost) != replica {
+			if r.n.lookups.replicaOf(vhost) != replica {
 				return core.VhostTraits{}, true
 			}
 			t, err := traitsQuery.Ask(ctx, r.n.groups, replica.ID, vhost)

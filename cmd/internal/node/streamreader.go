@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/gate"
 )
@@ -42,6 +44,7 @@ var errReadResponse = errors.New("malformed stream messages from another node")
 // streamReaders makes the readers of streams, and serves those of nodes without a replica.
 type streamReaders struct {
 	gate func() *gate.Gate
+	log  *slog.Logger
 
 	mu     sync.Mutex
 	remote map[streamKey]map[*streamReader]bool
@@ -301,7 +304,10 @@ func (r *streamReader) Await(wake func()) bool {
 		after = r.pause
 	}
 	if r.timer == nil {
-		r.timer = time.AfterFunc(after, func() { r.signal(0) })
+		r.timer = time.AfterFunc(after, func() {
+			defer panics.Recover(r.all.log, panics.Connection, nil)
+			r.signal(0)
+		})
 	} else {
 		r.timer.Reset(after)
 	}

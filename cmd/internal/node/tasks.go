@@ -49,7 +49,7 @@ func (n *Node) runTasks(ctx context.Context) {
 	for _, run := range []func(context.Context){
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
-		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.pinHeld,
+		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.holding.pinHeld,
 		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run,
 	} {
 		n.spawn(ctx, panics.Task, run)

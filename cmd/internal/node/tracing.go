@@ -45,7 +45,7 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	return func(vhost string, group uint64, r *message.Record) []byte {
 		s := n.tracer.Sampling()
 		if replica := n.groups.Replica(group); !replica.Current() {
-			s = n.fedSampling(s, vhost, replica, r)
+			s = n.lookups.fedSampling(s, vhost, replica, r)
 		} else if p := n.traces.Load(); p != nil {
 			s = p.sampling(s, vhost, replica, r)
 		}
@@ -108,7 +108,8 @@ func (p *tracePolicies) sampling(ours core.Sampling, vhost string, replica *grou
 	return ours
 }
 
-// destinationOf returns the vhost, the exchange and, for the default exchange, the queue of a message.
+// destinationOf returns the vhost, the exchange and, for the default exchange, the queue of a
+// message.
 func destinationOf(vhost string, r *message.Record) names {
 	to := names{vhost, string(r.Exchange)}
 	if to[1] == "" {
@@ -134,11 +135,11 @@ func readTracePolicy(m *core.Machine, to names) (p tracePolicy) {
 }
 
 // fedSampling is sampling at a node that is fed.
-func (n *Node) fedSampling(ours core.Sampling, vhost string, replica *groups.Replica, r *message.Record) core.Sampling {
+func (l *lookups) fedSampling(ours core.Sampling, vhost string, replica *groups.Replica, r *message.Record) core.Sampling {
 	if s := replica.Summary(); s == nil || !s.Traits(vhost).TracePolicies {
 		return ours
 	}
-	p := n.lookups.tracePolicies.ask(n.groups, replica, tracePolicyQuery, destinationOf(vhost, r), func(p tracePolicy) time.Duration {
+	p := l.tracePolicies.ask(l.groups, replica, tracePolicyQuery, destinationOf(vhost, r), func(p tracePolicy) time.Duration {
 		if p.Exists {
 			return withSummary
 		}
