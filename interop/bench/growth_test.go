@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -24,21 +23,21 @@ const (
 	burstMessages = 100
 	burstEvery    = 100 * time.Millisecond
 	burstBytes    = 256
-	manyGroups    = 63
 )
 
 // go test ./interop/bench -run GrowthCost -count=1 -v -args -measure [-duration=10s]
 //
 // TestGrowthCost measures each node's CPU time with as many groups as nodes, and the same load on
-// every group. Without -measure it shows that this can be measured.
+// every group; and then the cost of idle groups with and without a replica. Without -measure it
+// shows that this can be measured.
 func TestGrowthCost(t *testing.T) {
-	sizes, lasts := []int{3}, 3*burstEvery
+	sizes, counts, lasts := []int{3}, []int(nil), 3*burstEvery
 	if *measuring {
-		sizes, lasts = []int{3, 5, 7}, *duration
+		sizes, counts, lasts = []int{3, 5, 7}, []int{3, 63}, *duration
 	}
 	for _, size := range sizes {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
-			c := grown{t, harness.Start(t, harness.Options{Nodes: size, Spare: 1, Direct: true, Args: []string{"--groups", fmt.Sprint(size)}})}
+			c := startGrown(t, size, size)
 			for i := range size {
 				must(t, harness.MakeVhost("http://"+c.Node(1).Admin, fmt.Sprint("v", i)))
 			}
@@ -46,16 +45,20 @@ func TestGrowthCost(t *testing.T) {
 			idle := c.idle(lasts)
 			c.load("clients at the leader", lasts, idle, func(g harness.Group, _ int) int { return int(g.Leader) })
 			c.load("clients elsewhere", lasts, idle, c.elsewhere)
-			if size == 7 {
-				must(t, c.JoinProxy(t.Context(), size+1))
-				c.idle(lasts)
-				_, err := c.Node(1).Do(t.Context(), http.MethodPost, "/api/groups", strings.NewReader(fmt.Sprintf(`{"total": %d}`, manyGroups)))
-				must(t, err)
-				c.settle()
-				c.idle(lasts)
-			}
 		})
 	}
+	for _, groups := range counts {
+		t.Run(fmt.Sprint("proxy and ", groups, " groups"), func(t *testing.T) {
+			c := startGrown(t, 3, groups)
+			must(t, c.JoinProxy(t.Context(), 4))
+			time.Sleep(lasts) // for the work of starting to end
+			c.idle(lasts)
+		})
+	}
+}
+
+func startGrown(t *testing.T, nodes, groups int) grown {
+	return grown{t, harness.Start(t, harness.Options{Nodes: nodes, Spare: 1, Direct: true, Args: []string{"--groups", fmt.Sprint(groups)}})}
 }
 
 type grown struct {
@@ -180,8 +183,8 @@ func (c grown) load(name string, lasts time.Duration, idle []float64, place func
 type corked struct {
 	net.Conn
 	holding atomic.Bool
-	mu     sync.Mutex
-	held   []byte
+	mu      sync.Mutex
+	held    []byte
 }
 
 func (c *corked) Write(b []byte) (int, error) {
