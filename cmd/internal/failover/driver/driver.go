@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
@@ -255,15 +256,23 @@ func (d *Driver) prove(ctx context.Context, s *failover.Site) {
 	if s.Standby {
 		ids = ids[:1]
 	}
+	var asking sync.WaitGroup // in turn, many groups would not fit into the time
+	var proven atomic.Int64
 	for _, id := range ids {
-		g, err := set.Raft(id)
-		if err != nil {
-			return
-		}
-		index, err := g.Committed(ctx)
-		if err != nil || s.Standby && g.Await(ctx, func() bool { return g.Status().Applied >= index }) != nil {
-			return
-		}
+		asking.Go(func() {
+			defer panics.Recover(d.o.Logger, panics.Link, nil)
+			g, err := set.Raft(id)
+			if err != nil {
+				return
+			}
+			index, err := g.Committed(ctx)
+			if err == nil && (!s.Standby || g.Await(ctx, func() bool { return g.Status().Applied >= index }) == nil) {
+				proven.Add(1)
+			}
+		})
+	}
+	if asking.Wait(); proven.Load() < int64(len(ids)) {
+		return
 	}
 	status := set.Status(groups.System)
 	d.mu.Lock()
