@@ -23,7 +23,7 @@ const (
 	// most of them wait for an entry, and must not displace other questions.
 	relayPrefix = "\x00link"
 	relaysMax   = 4096
-	// relayTimeout is the time for one replica's answer, and relayWait the longest wait for an entry.
+	// relayTimeout limits one replica's answer, and relayWait its wait for an entry.
 	relayTimeout = 2 * time.Second
 	relayWait    = time.Second
 	// relayPause follows a question that no replica has answered.
@@ -230,7 +230,7 @@ func (l LinkLog) ReadLink(index, term, hash uint64, bytesMax int) (LinkRead, err
 	return l.Read(l.n.ctx, index, term, hash, bytesMax)
 }
 
-// Read is Group.ReadLink on a replica that has the entries. With a bytesMax of 0 it may return none.
+// Read is Group.ReadLink on a replica that has the entries. A bytesMax of 0 may return none.
 // The status is ReadPurged only if a majority of the voters lacks them, and no replica that answers
 // has them. Errors: the log cannot be read, or too few replicas answer.
 func (l LinkLog) Read(ctx context.Context, index, term, hash uint64, bytesMax int) (LinkRead, error) {

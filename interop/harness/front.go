@@ -11,7 +11,7 @@ import (
 // carries its sender's addresses, so after a move a cut would hit the wrong connections. A front is
 // one proxy before a node, which all others dial. It finds the dialler's id in the handshake.
 
-// diallerOffset is where the dialler's id begins: after the magic, a frame's prefix and three bytes.
+// diallerOffset is where the dialler's id is: after the magic, a frame's prefix and three bytes.
 const diallerOffset = 8 + 17 + 3
 
 // startFronts gives each first member a front.

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
-// StartWitness runs etcd until the test ends, and returns the arguments that make it a node's witness.
+// StartWitness runs etcd until the test ends, and returns the arguments of serve that name it.
 func StartWitness(t testing.TB) []string {
 	t.Helper()
 	addresses := loopback.Addresses(t, 2)

@@ -75,7 +75,7 @@ type Options struct {
 	Failover Failover // may be nil
 	Node     uint64
 	Logs     map[uint64]Log
-	// CurrentLogs replaces Logs in a cluster that may add groups. The result is not changed. May be nil.
+	// CurrentLogs replaces Logs in a cluster that may add groups. May be nil.
 	CurrentLogs func() map[uint64]Log
 	Identity    func() Identity
 	Notes       Notes

@@ -164,8 +164,8 @@ func addVhost(t *testing.T, n *Node, name string) uint64 {
 	}
 }
 
-// The standby has the first added group, the second is added after the cut, and the promoted cluster
-// adds a second and a third of its own.
+// The standby has the first added group, the second is added after the cut, and the promoted
+// cluster adds a second and a third of its own.
 func TestGroupsThatAreAddedAroundAFailoverAreReplicatedFencedAndRejoined(t *testing.T) {
 	t.Parallel()
 	a, b := both(t)

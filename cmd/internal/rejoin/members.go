@@ -25,7 +25,7 @@ type Members interface {
 const (
 	// firstVoters is the number of nodes that get every group before the planner takes over.
 	firstVoters = 3
-	// arrivalTimeout is how long a node that was added counts as one of them without being reachable.
+	// arrivalTimeout is how long an added node counts as one of them without being reachable.
 	arrivalTimeout = 10 * time.Second
 )
 
@@ -77,7 +77,7 @@ func (s *Service) addMembers(ctx context.Context) {
 	}
 }
 
-// crowded reports whether further nodes should wait for the planner, instead of getting every group.
+// crowded reports whether further nodes should wait for the planner, and not get every group.
 func (s *Service) crowded() bool {
 	arriving := slices.DeleteFunc(s.groups.Members(), func(id uint64) bool {
 		gone := id != s.groups.Self() && !s.groups.Node().Reachable(id) && time.Since(s.added[id]) > arrivalTimeout

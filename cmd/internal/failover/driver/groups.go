@@ -81,8 +81,8 @@ func vhostsOf(set *groups.Set, group uint64) (names []string) {
 	return names
 }
 
-// Lossless reports whether every vhost is known to be in mode sync, by the policies that are applied
-// now.
+// Lossless reports whether every vhost is known to be in mode sync, by the policies that are
+// applied now.
 func (d *Driver) Lossless() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()
