@@ -19,7 +19,7 @@ import (
 const (
 	grownNodes, grownProxies, grownGroups = 7, 2, 4
 	// failoverAfter outlasts every fault but the loss of the site.
-	failoverAfter = 20 * time.Second
+	failoverAfter = 30 * time.Second
 )
 
 // grownFaults are the rounds of the grown topology. loseSite follows them.

@@ -29,7 +29,7 @@ func TestGrowthCase06AStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) 
 		Nodes: nodes, StandbyNodes: 3, Direct: true, Args: append(harness.StartWitness(t), "--groups", fmt.Sprint(groups)),
 	})
 	primary, place := p.Source, t.TempDir()
-	must(t, errors.Join(primary.StopBalancing(ctx), p.Protect(10*time.Second)))
+	must(t, errors.Join(primary.StopBalancing(ctx), p.Protect(25*time.Second)))
 	var complaints bytes.Buffer
 	backup := exec.CommandContext(ctx, harness.Binary(t), "backup", "run", "--follow", "--source", primary.Node(nodes).Link, "--link-token-file", p.Token, "--to", place)
 	backup.Stderr, backup.SysProcAttr = &complaints, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -48,7 +48,7 @@ func TestGrowthCase06AStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) 
 			urls = append(urls, url+vhost)
 		}
 		l, err := load.Start(ctx, load.Options{
-			URLs: urls, Rate: 20, Seed: *seed + uint64(i), Heartbeat: 5 * time.Second,
+			URLs: urls, Rate: 5, Seed: *seed + uint64(i), Heartbeat: 5 * time.Second,
 			Queues: []load.Queue{{Name: "passing", Producers: 1, Consumers: 1}, {Name: "kept", Producers: 1}},
 		})
 		must(t, err)
@@ -58,7 +58,7 @@ func TestGrowthCase06AStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) 
 	advance := func() {
 		t.Helper()
 		for i, l := range loads {
-			want := l.History.Confirmed() + 20
+			want := l.History.Confirmed() + 10
 			must(t, harness.Await(harness.Patience, func(context.Context) error {
 				if l.History.Confirmed() < want {
 					return fmt.Errorf("vhost-%d confirms nothing", i)

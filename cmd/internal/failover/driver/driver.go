@@ -250,7 +250,7 @@ func (d *Driver) has(reader string, applied []uint64) bool {
 // prove asks for the confirmation of a quorum: of every group on a primary, and of the system group
 // on a standby, whose other groups show as lag.
 func (d *Driver) prove(ctx context.Context, s *failover.Site) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/3)
 	defer cancel()
 	set, asked, ids := d.o.Groups, d.now(), d.o.Groups.All()
 	if s.Standby {
