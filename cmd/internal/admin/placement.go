@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Placement says where the replicas are, and moves them. by is the caller's name. Errors of changes:
-// Conflict, Unavailable.
+// Placement says where the replicas are, and moves them. by is the caller's name. Errors of
+// changes: Conflict, Unavailable.
 type Placement interface {
 	Placement(ctx context.Context) api.Placement
 	SetBalance(ctx context.Context, by string, on bool) error

@@ -7,8 +7,8 @@ import (
 )
 
 // RuleParameter returns the name of the global parameter that records a group that was added to a
-// running cluster. Its value is the name of the group's placement rule, and never changes. Users can
-// neither see nor set it.
+// running cluster. Its value is the name of the group's placement rule, and never changes. Users
+// can neither see nor set it.
 func RuleParameter(id uint64) string { return "\x00group/" + strconv.FormatUint(id, 10) }
 
 // Recorded returns the number of data groups according to the system group's state m, for a cluster

@@ -67,8 +67,8 @@ func (s *Service) automatic(v *view, nodes []placement.Node) bool {
 	return len(voters) > smallCluster || len(v.rules) > 0 || !s.uniform(v)
 }
 
-// Cluster returns the planner's input as this node sees it. Only the system group's leader knows the
-// disks and the traffic at all times.
+// Cluster returns the planner's input as this node sees it. Only the system group's leader knows
+// the disks and the traffic at all times.
 func (s *Service) Cluster() placement.Cluster { return s.cluster(s.read()) }
 
 func (s *Service) cluster(v *view) placement.Cluster {

@@ -177,8 +177,9 @@ func (s *Service) found(v *view, c *placement.Cluster, id uint64, rule placement
 	return nil
 }
 
-// tendGroups is the leader's part in adding groups. On a primary it records the reserved groups, and
-// reserves those that the rules ask for. On a standby it places those that the primary has recorded.
+// tendGroups is the leader's part in adding groups. On a primary it records the reserved groups,
+// and reserves those that the rules ask for. On a standby it places those that the primary has
+// recorded.
 func (s *Service) tendGroups(ctx context.Context, v *view) error {
 	if v.unfounded() {
 		return s.change(ctx, s.placeRecorded)

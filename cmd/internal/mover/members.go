@@ -147,7 +147,8 @@ func (s *Service) RemoveMember(ctx context.Context, id uint64, force bool) error
 	return nil
 }
 
-// unavailable reports whether a group lacks a majority of reachable voters, as far as they are known.
+// unavailable reports whether a group lacks a majority of reachable voters, as far as they are
+// known.
 func (s *Service) unavailable(g replication.Status) bool {
 	members, reachable := s.set.Members(), 0
 	for _, id := range g.Voters {

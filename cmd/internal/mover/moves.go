@@ -77,8 +77,8 @@ func (s *Service) CancelMove(ctx context.Context, group uint64) error {
 	})
 }
 
-// drives reports whether this node carries out a move. Only a node itself can ask for a replica, and
-// knows whether it has caught up.
+// drives reports whether this node carries out a move. Only a node itself can ask for a replica,
+// and knows whether it has caught up.
 func (s *Service) drives(m intent) bool {
 	if m.To == 0 || m.Cancelled {
 		return s.set.Leads(groups.System)

@@ -46,8 +46,8 @@ func (s *Service) lead(ctx context.Context) {
 	})
 }
 
-// plan forgets former members, reviews the moves in progress and starts new ones. It reports whether
-// it has changed v.
+// plan forgets former members, reviews the moves in progress and starts new ones. It reports
+// whether it has changed v.
 func (s *Service) plan(v *view) (changed bool) {
 	removed, nodes, before := s.set.Status(groups.System).Removed, len(v.Nodes), slices.Clone(v.Moves)
 	maps.DeleteFunc(v.Nodes, func(id uint64, _ member) bool { return slices.Contains(removed, id) })

@@ -37,7 +37,8 @@ type member struct {
 	Weight   int    `json:"weight,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
-	// Active is false for a learner that waits for "members promote" in a cluster of fewer than three.
+	// Active is false for a learner that waits for "members promote" in a cluster of fewer than
+	// three.
 	Active bool `json:"active,omitempty"`
 }
 

@@ -36,8 +36,8 @@ func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered,
 }
 
 // RecoverGroup makes a stopped node the only voter of one data group that has lost its majority
-// permanently. The node stays in its cluster. It returns the group's other members, which must never
-// run with their data again.
+// permanently. The node stays in its cluster. It returns the group's other members, which must
+// never run with their data again.
 func RecoverGroup(ctx context.Context, o Options, group uint64) (others []uint64, err error) {
 	err = offline(ctx, o, func(n *Node) error {
 		r := n.groups.Replica(group)

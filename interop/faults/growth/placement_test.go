@@ -113,7 +113,8 @@ func TestGrowthCase09EachNodeAppliesAndLogsThreeNthsOfTheTotal(t *testing.T) {
 			for i := range n {
 				publishers = append(publishers, confirming(t, c.Node(i+1), i, size))
 			}
-			// counters returns the entries that each node has applied and the bytes that it has logged.
+			// counters returns the entries that each node has applied and the bytes that it has
+			// logged.
 			counters := func() (applied, logged []float64, total float64) {
 				must(t, c.Fingerprints(harness.Patience))
 				for _, node := range c.Members() {
