@@ -91,9 +91,11 @@ func TestGrowthCase06AStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) 
 	if report.Kind != "automatic" || !report.NothingMissing || len(report.Groups) != groups+2 {
 		t.Errorf("the promotion: %+v", report)
 	}
-	for i, l := range loads {
+	for _, l := range loads {
 		l.StopProducers()
 		l.StopConsumers()
+	}
+	for i, l := range loads {
 		must(t, l.Drain(ctx))
 		if r := checker.Check(l.History, l.Single); !r.OK() {
 			t.Errorf("vhost-%d: %s\n%s", i, r, strings.Join(r.Examples, "\n"))
