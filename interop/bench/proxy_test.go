@@ -29,8 +29,7 @@ func (b leaderOnly) spent() (counters, error) {
 // go test -tags interop ./interop/bench -run AtAProxy -v -args -measure [-proxy-clients=N]
 //
 // TestTheLeadersCPUWithClientsAtAProxy compares clients at the leader with the same clients at a
-// proxy.
-// Without -measure it shows that this can be measured.
+// proxy. Without -measure it shows that this can be measured.
 func TestTheLeadersCPUWithClientsAtAProxy(t *testing.T) {
 	l := load{name: "proxy", nodes: 3, queues: 10, bytes: 256, window: 10, prefetch: 100, ackEvery: 1, rate: 10}
 	warmup, lasts := 200*time.Millisecond, time.Second
