@@ -47,13 +47,13 @@ func (h *holds) observe(groups []uint64, firsts map[uint64]uint64) {
 	for _, x := range h.list {
 		lasts := h.lasts(x)
 		for g, after := range x.After {
-			switch lacks := lasts && after+1 < firsts[g]; {
-			case lacks && !x.Earlier[g] && now.Sub(h.absent[g]) < gainedLasts:
+			switch isMissing := lasts && after+1 < firsts[g]; {
+			case isMissing && !x.Earlier[g] && now.Sub(h.absent[g]) < gainedLasts:
 				if x.Earlier == nil {
 					x.Earlier = map[uint64]bool{}
 				}
 				x.Earlier[g], h.dirty = true, true
-			case !lacks && x.Earlier[g]:
+			case !isMissing && x.Earlier[g]:
 				delete(x.Earlier, g)
 				h.dirty = true
 			}
@@ -199,12 +199,12 @@ func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts fu
 	leaving, reachable := logs[node]
 	for _, name := range slices.Sorted(maps.Keys(positions)) {
 		after := positions[name]
-		lacking := slices.DeleteFunc(slices.Clone(staying), func(id uint64) bool { return logs[id].has(after) })
+		missing := slices.DeleteFunc(slices.Clone(staying), func(id uint64) bool { return logs[id].has(after) })
 		// An unreachable replica is waited for only if it may have the last copy.
-		needed := reachable && leaving.has(after) && len(lacking) > 0 || !reachable && len(lacking) == len(staying)
+		needed := reachable && leaving.has(after) && len(missing) > 0 || !reachable && len(missing) == len(staying)
 		if needed && counts(name) {
 			return fmt.Errorf("waiting for %s, which is at entry %d, to reach entry %d, where the log of node %d starts",
-				name, after, logs[lacking[0]].First-1, lacking[0])
+				name, after, logs[missing[0]].First-1, missing[0])
 		}
 	}
 	return nil

@@ -142,7 +142,7 @@ func (g *Group) mayDemote(node uint64, voters []uint64) error {
 		return fmt.Errorf("node %d is the group's last voter", node)
 	case reachable <= rest/2:
 		return notYet{fmt.Errorf("without node %d, only %d of %d voters would be reachable: start the other nodes first", node, reachable, rest)}
-	case node == g.env.self && len(g.transferTargets()) > 0:
+	case node == g.env.self: // the others might never learn that the change is committed
 		g.giveWay()
 		return errLeaving
 	}

@@ -13,8 +13,8 @@ import (
 
 const (
 	groupMark = "group"
-	// mostGroups bounds the groups of a run.
-	mostGroups = 4
+	// groupsAtEnd bounds the groups of a run.
+	groupsAtEnd = 4
 	// bulletinDelay is the longest time by which a node without a replica learns of an entry.
 	bulletinDelay = time.Second
 	noNode        = -1
@@ -40,7 +40,7 @@ func (w *World) grow() {
 
 // addGroup records a group in the system group, unless that is fenced. w.mu is held.
 func (w *World) addGroup() {
-	if system := w.source[0]; len(w.source) < mostGroups && !w.sourceDead && system.fence == "" && system.by.Number == 0 {
+	if system := w.source[0]; len(w.source) < groupsAtEnd && !w.sourceDead && system.fence == "" && system.by.Number == 0 {
 		w.Met["added groups"]++
 		w.source = append(w.source, newSourceGroup())
 		w.commit(0, groupMark)

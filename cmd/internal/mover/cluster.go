@@ -40,8 +40,8 @@ func (s *Service) holds(node uint64) bool {
 func (s *Service) uniform(v *view) bool {
 	all := s.set.Statuses()
 	for _, id := range all[0].Voters {
-		lacks := func(g replication.Status) bool { return len(g.Voters) > 0 && !isMember(g, id) }
-		if !v.Nodes[id].Draining && slices.ContainsFunc(all[1:], lacks) {
+		isMissing := func(g replication.Status) bool { return len(g.Voters) > 0 && !isMember(g, id) }
+		if !v.Nodes[id].Draining && slices.ContainsFunc(all[1:], isMissing) {
 			return false
 		}
 	}

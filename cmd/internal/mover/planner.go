@@ -92,15 +92,15 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 		return placement.Node{Down: c.ReplaceAfter}
 	}
 	lost := func(id uint64) bool { return node(id).Down >= c.ReplaceAfter }
-	to, patience := node(m.To), min(cancelAfter, c.ReplaceAfter)
+	to, timeout := node(m.To), min(cancelAfter, c.ReplaceAfter)
 	votes := slices.Contains(g.Voters, m.To)
 	switch {
 	case m.Cancelled: // the system group's leader ends it
 	case m.Kind == placement.Leader:
 		return m, to.Down == 0 && age < cancelAfter
-	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= patience || to.Draining)):
+	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= timeout || to.Draining)):
 		m.Cancelled = true
-	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > patience:
+	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > timeout:
 		// Only the retirement is left, which can wait long for a standby. Repairs go first, and the
 		// planner removes the learner afterwards.
 		return m, !slices.ContainsFunc(c.Groups, func(g placement.Group) bool { return slices.ContainsFunc(g.Voters, lost) })

@@ -208,7 +208,7 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 		"another term":        {func(_ *testing.T, c []wire.Cut) { c[1].Former.Term++ }, "its log differs"},
 		"another state":       {func(_ *testing.T, c []wire.Cut) { c[1].Fingerprint++ }, "its state at the cut differs"},
 		"a cut before it":     {func(_ *testing.T, c []wire.Cut) { c[0].Former.Index = 0 }, "no state of group 0 at or before the cut"},
-		"other groups":        {func(_ *testing.T, c []wire.Cut) { c[2].Former.Group = 7 }, "no state of group 7"},
+		"other groups":        {func(_ *testing.T, c []wire.Cut) { c[2].Former.Group = 7 }, "no replica of the groups [7]"},
 		"an image that fails": {func(t *testing.T, _ []wire.Cut) { damage(t, images) }, "no state of group"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -6,4 +6,6 @@
 // Not guaranteed: speed, which interop/bench measures.
 //
 // Concurrency: one cluster, or one pair of clusters, per test.
+//
+// Not a supported API: the exported names keep working, but they exist for Understudy's own use.
 package growth
