@@ -91,6 +91,37 @@ func TestCorrectingOneOfTwoClocksCorrectsTheTime(t *testing.T) {
 	}
 }
 
+// A leader that was paused reads the beacons of that time late. If it took them for clocks that are
+// behind, it would slew back, and the next timely beacon would make messages expire early.
+func TestAPauseDoesNotSetTheTimeBack(t *testing.T) {
+	for pause := 100 * time.Millisecond; pause < (votesKept-1)*time.Second; pause += 100 * time.Millisecond {
+		c := newTestClocks(0)
+		var s stampClock
+		c.hear(2, 0)
+		c.hear(3, 0)
+		c.ahead(&s, 1, 2, 3)
+		c.now = time.Second + pause
+		for late := pause; late >= 0; late -= time.Second {
+			c.hear(2, -late)
+			c.hear(3, -late)
+			if got := c.ahead(&s, 1, 2, 3); got != 0 {
+				t.Fatalf("after a pause of %v and beacons that are %v late, the stamp is %v ahead", pause, late, got)
+			}
+		}
+	}
+}
+
+func TestAPeersClockThatIsSetBackCountsAfterAFewBeacons(t *testing.T) {
+	c := newTestClocks(0)
+	c.hear(2, time.Hour)
+	for range votesKept {
+		c.hear(2, 0)
+	}
+	if got := c.agree([]uint64{2}).latest; got != epoch.UnixMicro() {
+		t.Errorf("the peer's vote is still %v ahead", micros(got-epoch.UnixMicro()))
+	}
+}
+
 func TestStampsAreRoundedUpWithoutRunningAhead(t *testing.T) {
 	c := newTestClocks(0)
 	var s stampClock

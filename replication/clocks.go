@@ -16,6 +16,9 @@ const (
 	nearMicros = 250_000
 	// readingLife is how long a peer's clock reading counts if the peer falls silent.
 	readingLife = 90 * time.Second
+	// votesKept is how many of a peer's last votes are compared. They span more than an election
+	// timeout, so a leader that was paused, and reads its peers' votes late, still has a timely one.
+	votesKept = 4
 )
 
 // reading is one node's clock, as offsets from this node's monotonic clock (see stampClock). A
@@ -25,6 +28,7 @@ type reading struct {
 	vote      int64         // the wall clock without forward jumps that no other node confirms
 	at        time.Duration // when it was taken
 	estimated bool          // not sent by the peer itself
+	votes     []int64       // a peer's last votes, of which vote is the least delayed
 }
 
 // agreement is the time according to a group's voters, as offsets. With the readings of all three
@@ -90,11 +94,16 @@ func (c *clocks) own() (wall, vote int64) {
 func (c *clocks) record(peer uint64, wall, vote int64, estimated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if r, ok := c.readings[peer]; ok && estimated && !r.estimated {
+	last, ok := c.readings[peer]
+	if ok && estimated && !last.estimated {
 		return
 	}
 	at := c.mono()
-	c.readings[peer] = reading{wall: wall - at.Microseconds(), vote: vote - at.Microseconds(), at: at, estimated: estimated}
+	votes := []int64{vote - at.Microseconds()}
+	if !last.estimated {
+		votes = append(votes, last.votes[:min(len(last.votes), votesKept-1)]...)
+	}
+	c.readings[peer] = reading{wall: wall - at.Microseconds(), vote: slices.Max(votes), votes: votes, at: at, estimated: estimated}
 }
 
 func (c *clocks) forget(peer uint64) {
