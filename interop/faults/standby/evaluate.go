@@ -15,6 +15,8 @@ type kind struct {
 	lossless, whole bool
 	// released: one side is of a release, the other of this version.
 	released bool
+	// fromRelease: that side is the source.
+	fromRelease bool
 }
 
 const (

@@ -6,6 +6,10 @@ import "time"
 func (t *trial) right(m *message, s *seen) {
 	v := &t.verdict
 	wants := map[route]death{aged: {"aged", "expired"}, picky: {"picky", "rejected"}}
+	age := s.at.Sub(m.sent)
+	if t.kind.fromRelease && m.sent.Before(t.next) && !s.by.source {
+		age += releaseLag
+	}
 	switch want, dies := wants[m.route]; {
 	case m.route == picky && s.queue == "picky": // to be rejected
 	case !m.route.endsIn(s.queue):
@@ -16,15 +20,19 @@ func (t *trial) right(m *message, s *seen) {
 		v.fault("wrong death", "%s died in queue %s (%s)", m.id, s.death.queue, s.death.reason)
 	case !dies && s.death != nil:
 		v.fault("wrong death", "%s died in queue %s (%s) and should not have", m.id, s.death.queue, s.death.reason)
-	case m.route == aged && s.at.Sub(m.sent) < early(ageLimit):
+	case m.route == aged && age < early(ageLimit):
 		v.fault("premature", "%s expired after %v, not %v", m.id, s.at.Sub(m.sent), ageLimit)
-	case m.route == later && s.at.Sub(m.sent) < m.delay*stepped/100:
+	case m.route == later && age < m.delay*stepped/100:
 		v.fault("premature", "%s came after %v, not %v", m.id, s.at.Sub(m.sent), m.delay)
 	}
 	if m.route == picky && s.queue == "dead" && !t.rejected(m.id) {
 		v.fault("wrong death", "%s says that it was rejected, and nobody has had it", m.id)
 	}
 }
+
+// releaseLag is how far the cluster time of a release may be behind the wall clock. This version
+// corrects that when it takes over, so the messages that wait at that moment are due earlier.
+const releaseLag = time.Second
 
 // stepped is the share of a long delay that is left at least by a client's clock where the broker's has stepped forward to the wall clock, having been
 // behind it: all nodes of a cluster were down for a while.

@@ -56,6 +56,14 @@ func (s *scene) died(id, queue, reason string, when float64) {
 	s.came(id, "dead", fromNext, when).death = &death{queue, reason}
 }
 
+// expired adds a message that expires on the promoted cluster, which serves from the first second.
+func (s *scene) expired(id string, sent, died float64) {
+	s.sent(work, "first", 0.95, 1).by = fromNext
+	s.came("first", "work", fromNext, 1)
+	s.sent(aged, id, sent, sent+0.01).by = fromNext
+	s.died(id, "aged", "expired", died)
+}
+
 // twin adds a committed message of transaction 7.
 func (s *scene) twin(id string, confirmed float64) *message {
 	m := s.sent(twins, id, -5, confirmed)
@@ -73,6 +81,8 @@ func (s *scene) both() {
 
 func TestTheJudgeFindsEachFault(t *testing.T) {
 	crash, planned, sync := kind{name: "crash"}, kind{name: "planned", lossless: true, whole: true}, kind{name: "sync", lossless: true}
+	fromRelease := versions
+	fromRelease.fromRelease = true
 	for _, c := range []struct {
 		name  string
 		kind  kind
@@ -166,6 +176,8 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 		}, "wrong death"},
 		{"in another queue", crash, func(s *scene) { s.sent(work, "a", -5, 0); s.came("a", "late", fromNext, 5) }, "astray"},
 		{"expired too early", planned, func(s *scene) { s.sent(aged, "a", -5, -4.9); s.died("a", "aged", "expired", -4.8) }, "premature"},
+		{"expired early by the lag of a release", fromRelease, func(s *scene) { s.expired("a", 0.9, 1.1) }, ""},
+		{"expired too early after the switch from a release", fromRelease, func(s *scene) { s.expired("a", 2, 2.2) }, "premature"},
 		{"delayed, and after the switch", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second; s.came("a", "late", fromNext, 2) }, ""},
 		{"delayed, and at once after the switch", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second; s.came("a", "late", fromNext, 0.5) }, "premature"},
 		{"delayed for ever", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second }, "lost"},

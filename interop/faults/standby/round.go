@@ -181,6 +181,7 @@ func run(t testing.TB, k kind, seed uint64, much extent) result {
 	r.publishing, r.stopPublishing = context.WithCancel(context.Background())
 	r.consuming, r.stopConsuming = context.WithCancel(context.Background())
 	source, standby := k.binaries(t, seed)
+	r.kind.fromRelease = source != "" && standby == ""
 	r.Pair = harness.NewPair(t, harness.PairOptions{
 		Nodes: nodes, Seeded: r.seeded, Cuttable: r.powered, Args: []string{"--groups", fmt.Sprint(vhosts)}, SourceBinary: source, StandbyBinary: standby,
 	})
