@@ -16,7 +16,9 @@ const (
 	// garbageBytes is how much may gather where a lot lives: long queues would otherwise take three times the memory that they need.
 	garbageBytes = 80 << 20
 	// garbageMin bounds how often a very big heap is walked, in percent too.
-	garbageMin = 10
+	garbageMin = 5
+	// releasePercent of the live heap must have been allocated before memory is released again.
+	releasePercent = 10
 	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not count: the next burst would wait for its pages.
 	quietBytes = 2 << 20
 	quietSpan  = 20 * time.Second
@@ -71,7 +73,7 @@ type quiet struct{ before, released uint64 }
 
 // releases says whether the node is quiet, and enough garbage may be there to be worth walking what lives.
 func (q *quiet) releases(allocated, live uint64) bool {
-	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*garbageMin/100)
+	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*releasePercent/100)
 	if q.before = allocated; due {
 		q.released = allocated
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestLongQueuesDoNotTakeThreeTimesTheirMemory(t *testing.T) {
-	for live, want := range map[uint64]int{0: 200, 20 << 20: 200, 80 << 20: 80, 240 << 20: 13, 4 << 30: 10} {
+	for live, want := range map[uint64]int{0: 200, 20 << 20: 200, 80 << 20: 80, 240 << 20: 13, 4 << 30: 5} {
 		if got := garbagePercent(live, 0); got != want {
 			t.Errorf("%d MiB live: %d %%, want %d", live>>20, got, want)
 		}
