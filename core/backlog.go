@@ -20,7 +20,7 @@ const EffectBacklog EffectKind = 128
 
 // Lines that are not a session's. No session has these ids.
 const (
-	policyLine = 0                // changes of policies
+	policyLine = 0                // changes of policies, and of the topology of a fragment
 	attachLine = teardownLine - 1 // attaches that arrived during a teardown
 )
 
@@ -206,6 +206,10 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 		return m.vhost[x.Vhost], policyLine
 	case *entry.PolicyDelete:
 		return m.vhost[x.Vhost], policyLine
+	case *entry.TopologyRequest:
+		return m.fragmentByID(x.VhostID), policyLine
+	case *entry.TopologyCopy:
+		return m.fragmentByID(x.VhostID), policyLine
 	case *entry.AttachClient:
 		return m.lineOf(&x.Attach)
 	case *entry.AttachOwned:

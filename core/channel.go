@@ -97,7 +97,7 @@ func (s *session) searchChannel(number uint16) (int, bool) {
 func (m *Machine) channelOf(r *entry.Ref) *channel {
 	s := m.sessionOf(r)
 	if s == nil || s.Failed {
-		return nil
+		return m.standIn.channel // nil outside a change of a fragment's topology
 	}
 	if h := s.channel(r.Channel); h != nil && !h.Dead {
 		return h
@@ -252,6 +252,9 @@ func (m *Machine) deleteLeft(consumers []*consumer, how ending) {
 
 // reply says that a command has been carried out, unless the client wants no answer.
 func (m *Machine) reply(h *channel, kind entry.Kind, noWait bool) *Effect {
+	if h == m.standIn.channel {
+		return &m.standIn.result
+	}
 	if noWait {
 		return nil
 	}
@@ -278,6 +281,10 @@ func (m *Machine) refuse(h *channel, kind entry.Kind, code Code, text string) {
 }
 
 func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, how ending) {
+	if h == m.standIn.channel {
+		m.standIn.result = Effect{Code: code, Text: text}
+		return
+	}
 	s := h.session
 	if e := m.emit(s, EffectRefused, h.Number); e != nil {
 		e.Command, e.Code, e.Text = kind, code, text

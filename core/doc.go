@@ -31,6 +31,7 @@
 //	effect       the output of Apply
 //	exchange     exchanges
 //	fingerprint  the hash of the state, and change tracking
+//	fragment     vhosts that span several groups, and the copying of their topology
 //	header       the group's header row and this cluster's local row
 //	level        feature levels
 //	limits       fixed limits, and counts of how often they were reached

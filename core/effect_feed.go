@@ -116,7 +116,7 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 	}
 	divide(&fx.List, f.from.list, &f.others.List, func(e *Effect) (stays, goes bool) {
 		switch {
-		case e.Session == 0 && e.Command != entry.KindAttach: // for every node
+		case e.Session == 0 && e.Command != entry.KindAttach && e.Kind != EffectTopology: // for every node
 			return fx.Node == f.Self, e.Kind == EffectLink
 		case e.Kind == EffectAttached:
 			f.brief(m.node(e.Node), fx)

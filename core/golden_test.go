@@ -19,7 +19,8 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
-	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner}
+	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
+	".Fragments", ".Topology.Version", ".Topology.Step", ".Created", ".Purged"}
 
 // sessionOwner stands for the field Owner of a session. That of a queue is no tail.
 const sessionOwner = ".Session.Owner"

@@ -93,6 +93,7 @@ type current struct {
 	actor      string      // the user of the command, for events; "" for the broker
 	multiple   bool        // the settlement covers all tags up to its last one
 	notBefore  int64       // stamp before which requeued messages stay delayed; 0 for none
+	standIn    standIn
 }
 
 // scratch is reused memory, so that a message needs no allocation.
@@ -315,7 +316,7 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.ClusterInit:
 		m.applyClusterInit(x)
 	case *entry.VhostCreate:
-		m.applyVhostCreate(x)
+		m.applyVhostCreate(x, "")
 		m.regateGuarded(x.Kind())
 	case *entry.VhostDelete:
 		m.applyVhostDelete(x)
@@ -348,7 +349,7 @@ func (m *Machine) apply(cmd entry.Command) {
 	case *entry.SessionClose:
 		m.applySessionClose(x)
 	default:
-		if !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) {
+		if !m.applyAccess(cmd) && !m.applyLink(cmd) && !m.applyVhosts(cmd) && !m.applyFragments(cmd) {
 			m.applyOnChannel(cmd)
 		}
 	}

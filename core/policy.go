@@ -356,6 +356,7 @@ func (v *vhost) configure(q *queue) bool {
 	args, _ := message.ParseTable(q.Arguments) // they parsed when the queue was declared
 	of := typeOf(args)
 	s := settingsOf(v.withPolicy(args, v.definitionFor(q.policy, q.operator, of)))
+	s.maxLength, s.maxBytes = v.share(s.maxLength), v.share(s.maxBytes)
 	_, s.deadAlways = args.Get(argumentDeadExchange)
 	if s.retryMax == none && v.header.Level >= 2 {
 		s.retryMax = s.retryMin

@@ -139,6 +139,9 @@ func (v *vhost) matchOwn(policies ...*policy) (steps int) {
 // changed says that the change under way, if any, has already passed its place.
 func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, code Code, text string) {
 	limit, steps := m.messageSteps(), 0
+	if m.standIn.copying {
+		limit = math.MaxInt
+	}
 	for _, operator := range [...]bool{false, true} {
 		list := *v.rankingOf(operator)
 		if changed && v.change.operator == operator {
@@ -219,7 +222,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 	if m.resumed != nil {
 		v = m.resumed.vhost
 	}
-	if v == nil || v.Deleted && !v.Changing {
+	if v == nil || !v.Changing && (v.Deleted || !m.acceptsSetting(v, cmd)) {
 		return
 	}
 	if m.payer = v; !v.Changing {
@@ -227,6 +230,9 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 			return
 		}
 		m.steps += stepsObject + len(v.policies) + v.change.next.compileSteps()
+		if !v.change.old.sameAs(v.change.next) {
+			m.recordSetting(v, cmd)
+		}
 	}
 	if v.change.old.sameAs(v.change.next) { // a proposal that was repeated
 		m.regate(v.change.old, cmd.Kind())

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // VhostInfo is a vhost, for listings.
@@ -19,6 +21,9 @@ type VhostInfo struct {
 	Ready, Unacknowledged uint64
 	// MaxQueues and MaxConnections are -1 for no limit.
 	MaxQueues, MaxConnections int64
+	// Fragments is set for a fragment, and Fragment is its place among them. The counts are its own.
+	Fragments entry.Fragments
+	Fragment  int
 }
 
 // PolicyInfo is a policy or operator policy, for listings.
@@ -63,6 +68,8 @@ type QueueInfo struct {
 	Active                         string // tag of the consumer that alone is served, of a queue that serves one; "" for none
 	Counters                       QueueCounters
 	Stream                         *StreamInfo // nil for a queue that is none
+	// Created and Purged are the topology versions of those events in a fragmented vhost, else 0.
+	Created, Purged uint64
 }
 
 // StreamInfo is what a stream has beside a queue's, for listings.
@@ -239,7 +246,8 @@ func (m *Machine) Vhosts() []VhostInfo {
 
 func (v *vhost) info() VhostInfo {
 	return VhostInfo{Name: v.Name, ID: v.ID, Queues: len(v.queues) - v.replies, Exchanges: len(v.exchanges) + 1, Consumers: len(v.consumer), Sessions: v.sessions.len() - v.reporting, Named: len(v.byKey),
-		Detached: v.detached, Ready: v.ready, Unacknowledged: v.unacked, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections}
+		Detached: v.detached, Ready: v.ready, Unacknowledged: v.unacked, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections,
+		Fragments: v.Fragments, Fragment: v.fragment}
 }
 
 // Vhost is one vhost, for listings; false if the group does not have it.
@@ -295,7 +303,7 @@ func (q *queue) info() QueueInfo {
 	x := QueueInfo{Active: active, DeliveryLimit: q.set.deliveryLimit, LetterNext: q.leadsWithLetter(), Paused: q.Paused, Counters: q.counters, Vhost: q.vhost.Name, Name: q.Name, Durable: q.Durable, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete,
 		Owner: q.Owner, Ready: q.messages(), Unacknowledged: int(q.Unacked), ReadyBytes: q.bytes, Waiting: len(q.delayed),
 		UnacknowledgedBytes: q.flying, Consumers: len(q.consumers), MemoryBytes: q.memory(),
-		Arguments: q.Arguments, Policy: q.policy.nameOf(), OperatorPolicy: q.operator.nameOf()}
+		Arguments: q.Arguments, Policy: q.policy.nameOf(), OperatorPolicy: q.operator.nameOf(), Created: q.Created, Purged: q.Purged}
 	if q.stream != nil {
 		x.ReadyBytes, x.Stream = q.stream.bytes, q.stream.info()
 	}

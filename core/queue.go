@@ -28,6 +28,7 @@ type queueRow struct {
 	Paused bool // it hands out nothing
 	Behind bool // it has deliveries to make that a command's budget did not suffice for
 	chosenRow
+	milestones
 }
 
 type queue struct {
@@ -85,12 +86,16 @@ func (q *queueRow) code(c *rowCoder) {
 	c.i64(&q.Used)
 	c.bytes(&q.Arguments)
 	q.naming.code(c)
-	named := q.chosenRow != chosenRow{}
-	if !c.tail(q.Paused || q.Behind || named) {
+	named, fragmented := q.chosenRow != chosenRow{}, q.milestones != milestones{}
+	if !c.tail(q.Paused || q.Behind || named || fragmented) {
 		return // as versions of feature level 1 have it
 	}
-	if c.booleans(&q.Paused, &q.Behind, &named); named {
+	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented); named {
 		q.chosenRow.code(c)
+	}
+	if fragmented {
+		c.u64(&q.Created)
+		c.u64(&q.Purged)
 	}
 }
 
@@ -195,7 +200,9 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		return
 	}
 	v := h.session.vhost
-	v.giveType(x)
+	if !m.standIn.copying {
+		v.giveType(x)
+	}
 	if x.Generated && h.session.named() {
 		if q := m.declaredBefore(h, x); q != nil {
 			x.Name = q.Name
@@ -211,6 +218,8 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 	case q != nil:
 		m.steps += len(q.Arguments)
 		code, text = q.checkDeclare(x, h.session)
+	case m.standIn.copying:
+		policies, _, _ = m.chooseForNew(v, queueSubject(x.Name, typeOf(tableOf(x.Arguments))), false)
 	default:
 		if code, text = v.checkNewQueue(x); code == CodeOK {
 			code, text = m.checkQueues(v, x.Name)
@@ -355,7 +364,9 @@ func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 // dissolveQueue is deleteQueue but for unlistQueues.
 func (m *Machine) dissolveQueue(q *queue) {
 	v := q.vhost
-	v.countersOf(0).QueuesDeleted++
+	if v.fragment == 0 {
+		v.countersOf(0).QueuesDeleted++
+	}
 	m.steps += stepsObject
 	consumers := slices.Clone(q.consumers)
 	m.removeConsumers(consumers, func(yield func(int, *consumer) bool) {

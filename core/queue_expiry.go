@@ -217,7 +217,7 @@ func (m *Machine) spare(q *queue) {
 // doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
 // may never return, since RabbitMQ deletes such a queue at a restart.
 func (m *Machine) doubt(q *queue) {
-	if m.header.Level >= 2 && !q.Durable && q.Owner == 0 && q.set.expires == none && len(q.consumers) == 0 && q.Used == 0 {
+	if m.header.Level >= 2 && !q.Durable && q.Owner == 0 && q.set.expires == none && len(q.consumers) == 0 && q.Used == 0 && !q.vhost.fragmented() {
 		q.Used = m.header.Stamp
 		m.touch(q)
 	}

@@ -3,6 +3,8 @@ package core
 import (
 	"cmp"
 	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // Which vhosts there are and which data group holds each, in the system group. The tables' numbers begin at 34.
@@ -38,6 +40,7 @@ type registeredRow struct {
 	Group                        uint64
 	Description, Tags, QueueType string
 	Buried                       uint64 // version of the deletion; 0 for a vhost that is there
+	Fragments                    entry.Fragments
 }
 
 // registered is a vhost, or the tombstone of one.
@@ -55,6 +58,23 @@ func (r *registeredRow) code(c *rowCoder) {
 	c.str(&r.Tags)
 	c.str(&r.QueueType)
 	c.u64(&r.Buried)
+	if c.tail(r.Fragments != "") {
+		c.str((*string)(&r.Fragments))
+	}
+}
+
+func groupsOf(first uint64, fragments entry.Fragments) []uint64 {
+	if fragments == "" {
+		return []uint64{first}
+	}
+	return fragments.Groups()
+}
+
+// count adds a vhost to its groups (n = 1), or removes it (n = -1).
+func (s *vhostRegistry) count(r *registeredRow, n int) {
+	for _, group := range groupsOf(r.Group, r.Fragments) {
+		s.inGroup[group] += n
+	}
 }
 
 // add takes a row into the list and the indexes.
@@ -70,7 +90,7 @@ func (s *vhostRegistry) add(row registeredRow) *registered {
 		return r
 	}
 	s.byName[row.Name] = r
-	s.inGroup[row.Group]++
+	s.count(&row, 1)
 	return r
 }
 
@@ -132,7 +152,12 @@ type RegisteredVhost struct {
 	Buried                 bool // a tombstone: it was deleted
 	Protected              bool // from deletion
 	Tracing                bool // its firehose is on
+	// Fragments is set for a fragmented vhost. Group has the first fragment.
+	Fragments entry.Fragments
 }
+
+// Groups returns the group of each fragment, or the one group of an ordinary vhost.
+func (v RegisteredVhost) Groups() []uint64 { return groupsOf(v.Group, v.Fragments) }
 
 // VhostsVersion changes whenever RegisteredVhosts does. It is 0 before the first vhost.
 func (m *Machine) VhostsVersion() uint64 { return m.vhostRegistry.Version }
@@ -158,18 +183,21 @@ func (m *Machine) RegisteredVhost(name string) (RegisteredVhost, bool) {
 
 func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
 	return RegisteredVhost{Protected: m.Parameter(r.ID, ParameterProtected) != "", ID: r.ID, Name: r.Name, Group: r.Group, Description: r.Description,
-		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0, Tracing: m.Parameter(r.ID, ParameterTracing) != ""}
+		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0, Tracing: m.Parameter(r.ID, ParameterTracing) != "", Fragments: r.Fragments}
 }
 
 // HeldVhost is a vhost as its data group has it.
-type HeldVhost struct{ ID, Name, QueueType string }
+type HeldVhost struct {
+	ID, Name, QueueType string
+	Fragments           entry.Fragments
+}
 
 // HeldVhosts lists the vhosts that this group holds, but for those that are being deleted, in no order.
 func (m *Machine) HeldVhosts() []HeldVhost {
 	list := make([]HeldVhost, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
 		if !v.Deleted {
-			list = append(list, HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType})
+			list = append(list, HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments})
 		}
 	}
 	return list
@@ -181,5 +209,5 @@ func (m *Machine) HeldVhost(id string) (HeldVhost, bool) {
 	if v == nil || v.Deleted {
 		return HeldVhost{}, false
 	}
-	return HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType}, true
+	return HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments}, true
 }

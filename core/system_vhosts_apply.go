@@ -10,11 +10,15 @@ import (
 func (m *Machine) applyVhosts(cmd entry.Command) bool {
 	switch x := cmd.(type) {
 	case *entry.VhostPut:
-		m.applyVhostPut(x)
+		m.applyVhostPut(x, "")
+	case *entry.FragmentedPut:
+		m.applyVhostPut(&x.VhostPut, x.Fragments)
 	case *entry.VhostBury:
 		m.applyVhostTombstone(x)
 	case *entry.VhostFound:
-		m.applyVhostFound(x)
+		m.applyVhostFound(x, "")
+	case *entry.FragmentedFound:
+		m.applyVhostFound(&x.VhostFound, x.Fragments)
 	case *entry.Parameter:
 		m.applyParameter(x)
 	default:
@@ -35,7 +39,7 @@ func (m *Machine) register(row registeredRow) {
 	m.touch(m.vhostRegistry.add(row))
 }
 
-func (m *Machine) applyVhostPut(x *entry.VhostPut) {
+func (m *Machine) applyVhostPut(x *entry.VhostPut, fragments entry.Fragments) {
 	s := &m.vhostRegistry
 	r, made := s.byName[x.Name], false
 	switch {
@@ -49,7 +53,7 @@ func (m *Machine) applyVhostPut(x *entry.VhostPut) {
 		if group == 0 {
 			group = s.idlest(x.Groups)
 		}
-		m.register(registeredRow{ID: x.ID, Name: x.Name, Group: group, Description: x.Description, Tags: x.Tags, QueueType: x.QueueType})
+		m.register(registeredRow{ID: x.ID, Name: x.Name, Group: group, Description: x.Description, Tags: x.Tags, QueueType: x.QueueType, Fragments: fragments})
 		made = true
 		if _, ok := search(m.access.users, x.Owner, "", ""); ok {
 			m.permit(permissionRow{x.Owner, x.Name, ".*", ".*", ".*"})
@@ -77,7 +81,7 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 	r.Description, r.Tags, r.QueueType = "", "", ""
 	m.touch(r)
 	delete(s.byName, r.Name)
-	s.inGroup[r.Group]--
+	s.count(&r.registeredRow, -1)
 	if s.tombstones++; s.tombstones > m.bounds.tombstones {
 		m.forgetTombstone(s.oldestTombstone())
 	}
@@ -102,14 +106,14 @@ func (m *Machine) forgetTombstone(r *registered) {
 
 // applyVhostFound registers what a data group holds. The name may be another vhost's by now: both were made while their
 // groups did not know of each other, as can be after a promotion.
-func (m *Machine) applyVhostFound(x *entry.VhostFound) {
+func (m *Machine) applyVhostFound(x *entry.VhostFound, fragments entry.Fragments) {
 	s := &m.vhostRegistry
 	if s.byID[x.ID] == nil {
 		name := x.Name
 		if s.byName[name] != nil {
 			name = foundName(x.Name, x.ID)
 		}
-		m.register(registeredRow{ID: x.ID, Name: name, Group: x.Group, QueueType: x.QueueType})
+		m.register(registeredRow{ID: x.ID, Name: name, Group: x.Group, QueueType: x.QueueType, Fragments: fragments})
 	}
 	m.answerAccess(entry.KindVhostFound, x.Request, CodeOK, "")
 }

@@ -21,6 +21,7 @@ type vhostRow struct {
 	Remains                   []pendingPurgeRow
 	Busy                      int64 // Unix microseconds until which it has used its share of the group's time
 	rollout
+	fragmentRow
 }
 
 type vhost struct {
@@ -79,6 +80,8 @@ type vhost struct {
 	taps                     int                     // bindings of the firehose's exchange
 	reporting                int                     // sessions on which nodes publish their reports
 	noLocal                  int                     // queues that skip their own client's messages
+	fragment                 int                     // its place among Fragments
+	journal                  journal
 }
 
 func (v *vhost) key(dst []byte) []byte { return keyOf(dst, tableVhost, uint64(v.Vhost)) }
@@ -104,9 +107,12 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	if c.tail(v.Busy != 0 || v.rollout != rollout{}) {
+	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{}) {
 		c.i64(&v.Busy)
 		v.rollout.code(c)
+	}
+	if c.tail(v.fragmentRow != fragmentRow{}) {
+		v.fragmentRow.code(c)
 	}
 }
 
@@ -124,7 +130,7 @@ var predeclared = [...]exchangeRow{
 	{Name: "amq.qpid", Type: route.Topic},
 }
 
-func (m *Machine) applyVhostCreate(x *entry.VhostCreate) {
+func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragments) {
 	v, named := m.vhostByID(x.ID), m.vhost[x.Name]
 	switch {
 	case named != nil && named != v || v != nil && v.Deleted:
@@ -136,7 +142,9 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate) {
 	m.header.Vhosts++
 	m.touch(&m.header)
 	v = newVhost(vhostRow{Vhost: m.header.Vhosts, ID: x.ID, Name: x.Name, QueueType: x.QueueType, MaxQueues: none, MaxConnections: none})
+	v.Fragments = fragments
 	m.addVhost(v)
+	v.Messages = uint64(v.fragment) << fragmentShift
 	m.touch(v)
 	for _, row := range predeclared {
 		row.Vhost, row.Durable = v.Vhost, true
@@ -169,6 +177,7 @@ func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 func (m *Machine) addVhost(v *vhost) {
 	v.header, v.reached = &m.header, &m.work.Limits
 	v.router.Limit(m.messageSteps())
+	v.openFragment(m.group)
 	m.vhosts = append(m.vhosts, v)
 	if !v.Deleted {
 		m.vhost[v.Name] = v
@@ -221,8 +230,9 @@ func (v *vhost) giveType(x *entry.QueueDeclare) {
 }
 
 func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {
-	if v := m.vhost[x.Vhost]; v != nil {
+	if v := m.vhost[x.Vhost]; v != nil && m.acceptsSetting(v, x) {
 		v.MaxQueues, v.MaxConnections = max(x.MaxQueues, none), max(x.Connections, none)
+		m.recordSetting(v, x)
 		m.touch(v)
 	}
 }

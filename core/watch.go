@@ -52,7 +52,7 @@ func (s *session) reports() bool { return s.Connection == ReportsConnection && s
 // that a vhost that uses neither has the same state and listings as before they existed. The node
 // refuses such a command in a vhost to which it does not publish.
 func (m *Machine) provideExchange(v *vhost, name string) {
-	if name != ExchangeEvent && name != ExchangeLog || v.exchange[name] != nil || !m.header.guarded() {
+	if name != ExchangeEvent && name != ExchangeLog || v.exchange[name] != nil || !m.header.guarded() || v.fragmented() {
 		return
 	}
 	policies, code, _ := m.chooseForNew(v, exchangeSubject(name), v.passedExchange(name))

@@ -47,6 +47,9 @@ func (m *Machine) watched() bool {
 	return fx.Watcher != nil && (fx.Rebound || fx.Watcher.WantsEvents()) && fx.collects(m.reporter())
 }
 
+// watchedIn is watched for the topology of a vhost, which only its first fragment reports.
+func (m *Machine) watchedIn(v *vhost) bool { return v.fragment == 0 && m.watched() }
+
 // reporter returns the node that reports the events of the current command: the node that proposed
 // the command, or the leader if that node is down. Every replica comes to the same answer, so each
 // event is reported once.
@@ -70,7 +73,7 @@ func (m *Machine) report(key, user string, fields ...any) {
 func (q *queue) module() string { return "rabbit_" + q.subject().of.String() + "_queue" }
 
 func (m *Machine) reportQueue(q *queue) {
-	if !m.watched() || isReplies(q.Name) {
+	if !m.watchedIn(q.vhost) || isReplies(q.Name) {
 		return
 	}
 	if q.gone {
@@ -86,7 +89,7 @@ func (m *Machine) reportQueue(q *queue) {
 }
 
 func (m *Machine) reportQueuePolicy(q *queue) {
-	if !m.watched() {
+	if !m.watchedIn(q.vhost) {
 		return
 	}
 	p := cmp.Or(q.policy, q.operator)
@@ -103,7 +106,7 @@ func (m *Machine) reportQueuePolicy(q *queue) {
 
 func (m *Machine) reportExchange(v *vhost, x *exchange) {
 	switch m.fx.outdated = m.fx.outdated || x.gone; {
-	case !m.watched():
+	case !m.watchedIn(v):
 	case x.gone:
 		m.report("exchange.deleted", m.actor, "vhost", v.Name, "name", x.Name)
 	default:
@@ -113,7 +116,7 @@ func (m *Machine) reportExchange(v *vhost, x *exchange) {
 }
 
 func (m *Machine) reportBinding(v *vhost, b *binding) {
-	if m.noteRebound(b.Source); !m.watched() {
+	if m.noteRebound(b.Source); !m.watchedIn(v) {
 		return
 	}
 	key, kind := "binding.created", "exchange"

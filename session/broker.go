@@ -35,6 +35,12 @@ type Attach struct {
 	Client *Client
 	// Lease has the rights of an external user, whose name is User. It is nil for a local user.
 	Lease *auth.Lease
+	// Group pins the session to that group's fragment of a fragmented vhost; 0 lets the broker choose.
+	Group uint64
+	// InFragment is told the group of the session's fragment before any event. May be nil.
+	InFragment func(group uint64)
+	// TopologyWait bounds the wait of a command for all fragments; 0 is the default.
+	TopologyWait time.Duration
 }
 
 // Part is a part of a connection that outlives it.
@@ -92,6 +98,13 @@ type Reader interface {
 type Home struct {
 	ID    string
 	Group uint64
+	// Fragments is set for a fragmented vhost. Group has the first fragment.
+	Fragments entry.Fragments
+}
+
+// Groups returns the group of each fragment, or the one group of an ordinary vhost.
+func (h Home) Groups() []uint64 {
+	return core.RegisteredVhost{Group: h.Group, Fragments: h.Fragments}.Groups()
 }
 
 // Options configure a Broker.
@@ -145,6 +158,8 @@ type Options struct {
 	// are nil if tracing is off, and safe from any goroutine.
 	Trace     func(vhost string, group uint64, r *message.Record) []byte
 	Published func(client string, e *Event)
+	// Fragments may be nil if no vhost is fragmented.
+	Fragments Fragments
 	// Reports may be nil.
 	Reports Reports
 	// Logger receives reports of limits that refuse no client; may be nil.
@@ -171,6 +186,7 @@ type Broker struct {
 	reports Reports
 	Stats   Stats
 
+	fragments    Fragments
 	exchangeType func(vhost, exchange string) (string, bool)
 	heldFrom     func(vhost, user, owner, key string) ([]string, error)
 	newGroup     func(id uint64, s Submitter, c Contents) *group
@@ -200,6 +216,7 @@ type group struct {
 	attaching    map[uint64]*attempt
 	sessions     map[uint64]*Session
 	closing      map[uint64]chan *Error // by session, while Close waits; buffered
+	asking       map[uint64]chan Event  // by the number of a request for a core.EffectTopology; buffered
 
 	touched []*Session // scratch of Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
@@ -214,7 +231,7 @@ type attempt struct {
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere)}
 	b.level, b.trace, b.log, b.reports = o.Level, o.Trace, o.Logger, o.Reports
-	b.exchangeType, b.heldFrom, b.reach = o.ExchangeType, o.HeldFrom, o.Enter
+	b.exchangeType, b.heldFrom, b.reach, b.fragments = o.ExchangeType, o.HeldFrom, o.Enter, o.Fragments
 	b.admit, b.bounds.expiry, b.bounds.sessions = o.Admit, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
@@ -231,7 +248,7 @@ func New(o Options) *Broker {
 	b.newGroup = func(id uint64, s Submitter, c Contents) *group {
 		g := &group{
 			node: o.Node, submitter: s, contents: c, published: o.Published, withheld: o.Withheld, log: o.Logger, reason: "node is starting",
-			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{}, closing: map[uint64]chan *Error{},
+			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{}, closing: map[uint64]chan *Error{}, asking: map[uint64]chan Event{},
 			read: func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
 		}
 		g.fetcher, _ = c.(Fetcher)
@@ -268,6 +285,15 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 // refusal is an *Error.
 func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
 	home, ok := b.home(a.Vhost)
+	if ok && home.Fragments != "" {
+		var err error
+		if home.Group, err = b.fragmentFor(ctx, a, home); err != nil {
+			return nil, err
+		}
+		if a.InFragment != nil {
+			a.InFragment(home.Group)
+		}
+	}
 	g := b.group(home.Group)
 	if !ok || g == nil {
 		return nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
@@ -281,6 +307,9 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		return nil, err
 	}
 	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level, reports: b.reports}
+	if home.Fragments != "" {
+		s.fragments, s.pinned, s.topologyWait = b.fragments, a.Group != 0, a.TopologyWait
+	}
 	s.links = a.Client != nil && a.Client.Links
 	if a.Lease != nil {
 		if err := b.useLease(ctx, s, a.Lease); err != nil {
@@ -306,6 +335,9 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	}
 	if err == nil {
 		err = g.attach(ctx, &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}, s)
+	}
+	if err == nil && s.fragments != nil && !a.Own {
+		err = s.admitToFragment(ctx, a)
 	}
 	if err == nil {
 		if why := s.outlawed(); why != nil { // revoked meanwhile; Reauthorize may have missed it
@@ -501,6 +533,10 @@ func (b *Broker) Unregistered(id uint64, reason string) {
 	for _, applied := range g.closing {
 		applied <- refusal
 	}
+	for _, answer := range g.asking {
+		answer <- Event{Code: refusal.Code, Text: reason}
+	}
+	clear(g.asking)
 	clear(g.closing)
 	clear(g.sessions)
 	clear(g.attaching)
@@ -521,6 +557,9 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 		switch e.Kind {
 		case core.EffectAttached:
 			g.attached(e.Attached())
+			continue
+		case core.EffectTopology:
+			g.answered(e)
 			continue
 		case core.EffectNode, core.EffectLink:
 			continue

@@ -9,6 +9,9 @@
 // machine stores it; this package parses the request and extracts deduplication ids from publishes.
 // DESIGN.md describes the division of work.
 //
+// In a fragmented vhost a session works with one fragment, and Do blocks until all fragments have a
+// change of topology.
+//
 // Guarantees: a session's events arrive in log order. A Confirmed event means that the publish is
 // on a majority's disks and applied. No event of an attachment follows Detached. Every command is
 // checked against the user's permissions. A refusal closes the channel at the command's position in

@@ -3,6 +3,7 @@ package session
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -68,6 +69,10 @@ type Session struct {
 	level      func(group uint64) (uint64, string)          // nil means the newest feature level
 	cut        bool                                         // the endpoint is closed, but the state machine does not know yet; guarded by group.mu
 
+	fragments    Fragments // nil in an ordinary vhost; else home.Group has the session's fragment
+	pinned       bool      // Attach.Group was set
+	topologyWait time.Duration
+
 	grant     Grant
 	dedup     *recogniser // nil if the session is anonymous or deduplication is off
 	takenOver atomic.Bool // another connection has the session now
@@ -128,6 +133,9 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 		if s.external != nil {
 			s.external.note(cmd)
 		}
+	}
+	if s.fragments != nil && s.acrossFragments(cmd) {
+		return
 	}
 	if x, closes := cmd.(*entry.ChannelClose); closes {
 		s.releaseWithheld(func(channel uint16) bool { return channel == x.Channel })

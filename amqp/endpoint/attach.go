@@ -86,7 +86,8 @@ func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), c.due)
 	defer cancel()
-	s, err := c.attachTo(ctx, a, c.endpointFor(&a))
+	e := c.endpointFor(&a)
+	s, err := c.attachTo(ctx, a, e)
 	if err != nil {
 		return nil, err
 	}

@@ -69,6 +69,8 @@ type Look struct {
 	BindingsTo func(vhost, queue string) []core.BindingInfo
 	// Lineage is core.Machine.Lineage; may be nil.
 	Lineage func(vhost string, stream uint64) (core.Lineage, bool)
+	// FragmentLineage is Lineage for the queues of a vhost's fragment in a group; may be nil.
+	FragmentLineage func(vhost string, group uint64) core.Lineage
 }
 
 // Queue is what clients are told of one.

@@ -49,8 +49,13 @@ func (c *Conn) endpointFor(a *session.Attach) session.Endpoint {
 		return c
 	}
 	c.readers.lineage = func(stream uint64) (core.Lineage, bool) { return look(vhost, stream) }
-	if lineage, known := look(vhost, 0); known {
-		return originStamper{c, lineage}
+	lineage, known := look(vhost, 0)
+	if !known {
+		return c
 	}
-	return c
+	stamper := &originStamper{c, lineage}
+	if in := c.Look().FragmentLineage; in != nil {
+		a.InFragment = func(group uint64) { stamper.lineage = in(vhost, group) }
+	}
+	return stamper
 }

@@ -27,7 +27,11 @@ func listVhosts() *cobra.Command {
 			for _, s := range v.ClusterState { // the responding node's
 				state = s
 			}
-			return []any{v.Name, v.Group, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class}
+			var where any = v.Group
+			if v.Fragments > 0 {
+				where = strings.ReplaceAll(strings.Trim(fmt.Sprint(v.Groups), "[]"), " ", ",")
+			}
+			return []any{v.Name, where, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class}
 		})
 	})
 }
@@ -37,6 +41,7 @@ func addVhost() *cobra.Command {
 		v                 api.NewVhost
 		description, kind string
 		tags              []string
+		fragments         int
 	)
 	cmd := verb("add NAME", "Add a virtual host, and grant the calling user all permissions in it", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
@@ -45,10 +50,14 @@ func addVhost() *cobra.Command {
 			}
 			all := api.Tags(tags)
 			v.Description, v.Tags, v.DefaultQueueType = &description, &all, &kind
+			if fragments != 1 { // an older server is sent nothing that it does not know
+				v.Fragments = &fragments
+			}
 			return put(c, vhostPath(args[0]), v)
 		})
 	cmd.Flags().StringVar(&description, "description", "", "description of the vhost")
 	cmd.Flags().StringSliceVar(&tags, "tags", nil, "tags, separated by commas")
 	cmd.Flags().StringVar(&kind, "default-queue-type", "", "type of queues that are declared without one: classic, quorum or stream")
+	cmd.Flags().IntVar(&fragments, "fragments", 1, "spread the vhost's messages over this many Raft groups, at most 64; it cannot be changed later")
 	return cmd
 }

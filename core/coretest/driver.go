@@ -177,7 +177,7 @@ func (d *Driver) sameKept(which string, other *core.Machine) {
 // gatheredBy is what a node gathers of all effects: those of its own sessions, the refusals of its own attaches, and what is for every node.
 func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 	return slices.DeleteFunc(slices.Clone(all), func(e core.Effect) bool {
-		ones := e.Session != 0 || e.Command == entry.KindAttach
+		ones := e.Session != 0 || e.Command == entry.KindAttach || e.Kind == core.EffectTopology
 		return node != 0 && ones && e.Node != node
 	})
 }

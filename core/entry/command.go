@@ -346,6 +346,8 @@ func maker(k Kind) func() Command {
 		return sessionMakers[k-KindAnswered]
 	case KindNodeAlarm <= k && k < kindNodesEnd:
 		return nodeMakers[k-KindNodeAlarm]
+	case KindFragmentedPut <= k && k < kindFragmentsEnd:
+		return fragmentMakers[k-KindFragmentedPut]
 	case k == KindCredit:
 		return func() Command { return new(Credit) }
 	case k == KindDischarge:

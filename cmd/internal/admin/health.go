@@ -168,7 +168,11 @@ func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 		if h.o.Health.Service().Ready {
 			for _, v := range h.state(r).Vhosts() {
 				if (vhost == "" || v.Name == vhost) && v.ClusterState[h.o.Cluster.Name()] == "stopped" {
-					failed(w, api.Health{Reason: fmt.Sprintf("vhost '%s' is stopped: its Raft group %d has no leader, or does not answer", v.Name, v.Group)})
+					which := fmt.Sprint("its Raft group ", v.Group)
+					if v.Fragments > 0 {
+						which = fmt.Sprint("one of its Raft groups ", v.Groups)
+					}
+					failed(w, api.Health{Reason: fmt.Sprintf("vhost '%s' is stopped: %s has no leader, or does not answer", v.Name, which)})
 					return
 				}
 			}

@@ -57,12 +57,13 @@ type DefinedVhost struct {
 	DefaultQueueType *string   `json:"default_queue_type,omitempty"`
 	Protected        *bool     `json:"protected_from_deletion,omitempty"`
 	Tracing          *bool     `json:"tracing,omitempty"`
+	Fragments        *int      `json:"fragments,omitempty"`
 	Metadata         *NewVhost `json:"metadata,omitempty"` // says the same again
 }
 
 // New is the vhost as a call of the API would put it.
 func (v *DefinedVhost) New() NewVhost {
-	n := NewVhost{Description: v.Description, Tags: v.Tags, DefaultQueueType: v.DefaultQueueType, Protected: v.Protected}
+	n := NewVhost{Description: v.Description, Tags: v.Tags, DefaultQueueType: v.DefaultQueueType, Protected: v.Protected, Fragments: v.Fragments}
 	n.SetTracing(v.Tracing)
 	if m := v.Metadata; m != nil {
 		if n.Description == nil {
@@ -76,6 +77,9 @@ func (v *DefinedVhost) New() NewVhost {
 		}
 		if n.Protected == nil {
 			n.Protected = m.Protected
+		}
+		if n.Fragments == nil {
+			n.Fragments = m.Fragments
 		}
 	}
 	return n

@@ -6,6 +6,9 @@ type Vhost struct {
 	ID    string `json:"id"`    // another one for a vhost that was deleted and made anew
 	Group uint64 `json:"group"` // that holds it
 	Class string `json:"class"` // its group's durability class: durable, memory or single
+	// Fragments is the number of fragments of a fragmented vhost, and Groups has the group of each.
+	Fragments int      `json:"fragments,omitempty"`
+	Groups    []uint64 `json:"groups,omitempty"`
 	VhostMetadata
 	Metadata                      VhostMetadata     `json:"metadata"`
 	ClusterState                  map[string]string `json:"cluster_state"` // by node: running or stopped
@@ -34,8 +37,9 @@ type NewVhost struct {
 	Tags             *Tags   `json:"tags,omitempty"`
 	DefaultQueueType *string `json:"default_queue_type,omitempty"`
 	Protected        *bool   `json:"protected_from_deletion,omitempty"`
-	Tracing          bool    `json:"tracing,omitempty"` // turns the firehose on
-	TracingOff       bool    `json:"-"`                 // the request said "tracing": false
+	Fragments        *int    `json:"fragments,omitempty"` // of a new vhost; it never changes
+	Tracing          bool    `json:"tracing,omitempty"`   // turns the firehose on
+	TracingOff       bool    `json:"-"`                   // the request said "tracing": false
 }
 
 // SetTracing turns the firehose on or off. nil leaves it as it is.

@@ -40,6 +40,7 @@ type Vhost struct {
 	Queues    []core.QueueInfo
 	Limits    entry.VhostLimit
 	QueueType string // the default
+	Fragments int    // 0 for an ordinary vhost
 }
 
 // Plan is what a good file asks for, in the order in which it is carried out.
@@ -62,7 +63,19 @@ type Within struct {
 	Limits     map[string]int64  // max-queues, max-connections
 	Parameters []api.Parameter   // of bridges
 	queueType  string            // the default after the import
-	Present    int               // exchanges and queues of the file that are there, and not among Objects
+	fragmented bool
+	Present    int // exchanges and queues of the file that are there, and not among Objects
+}
+
+// refusal returns an error if the vhost is fragmented and does not support a command.
+func (w *Within) refusal(cmd entry.Command) error {
+	if !w.fragmented {
+		return nil
+	}
+	if text := core.FragmentRefusal(w.Vhost, cmd); text != "" {
+		return errors.New(text)
+	}
+	return nil
 }
 
 // Channel is the channel of a Plan's commands.
@@ -155,7 +168,11 @@ func (c *check) vhost(v api.DefinedVhost) {
 		c.fault("vhosts: '%s': older versions have no firehose: finalize the upgrade first (see understudy upgrade status)", v.Name)
 		v.Tracing = nil
 	}
-	if err := c.have.CheckVhost(v.Name, v.New()); err != nil {
+	err, fragmented := c.have.CheckVhost(v.Name, v.New()), v.New().Fragments != nil && *v.New().Fragments > 1
+	if err == nil && fragmented && c.have.Level < entry.LevelGuards {
+		err = errors.New("fragments: " + tooNew)
+	}
+	if err != nil {
 		c.fault("vhosts: '%s': %s", v.Name, oneLine(err))
 		if c.skip {
 			return
@@ -163,7 +180,7 @@ func (c *check) vhost(v api.DefinedVhost) {
 	}
 	if c.vhosts[v.Name] == nil {
 		have, _ := c.have.Vhost(v.Name)
-		c.vhosts[v.Name] = &Within{Vhost: v.Name, Limits: map[string]int64{}, queueType: have.QueueType}
+		c.vhosts[v.Name] = &Within{Vhost: v.Name, Limits: map[string]int64{}, queueType: have.QueueType, fragmented: have.Fragments > 0 || fragmented}
 	}
 	if kind := v.New().DefaultQueueType; kind != nil {
 		c.vhosts[v.Name].queueType = *kind
@@ -185,7 +202,7 @@ func (c *check) within(section, name, vhost string) *Within {
 		}
 		return nil
 	}
-	w := &Within{Vhost: vhost, Limits: map[string]int64{}, queueType: have.QueueType}
+	w := &Within{Vhost: vhost, Limits: map[string]int64{}, queueType: have.QueueType, fragmented: have.Fragments > 0}
 	c.vhosts[vhost] = w
 	return w
 }
@@ -295,6 +312,9 @@ func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bo
 	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
 	if err == nil && core.PolicyLevel(cmd) > c.have.Level {
 		err = errors.New(tooNew)
+	}
+	if err == nil {
+		err = w.refusal(cmd)
 	}
 	if err != nil {
 		c.fault("%s: '%s' in vhost '%s': %s", section, name, vhost, oneLine(err))

@@ -89,6 +89,9 @@ func (c *check) object(section, vhost, name string, arguments map[string]json.Ra
 		kind := strings.TrimSuffix(section, "s") // the section says it already
 		c.fault("%s: %s", section, strings.Replace(oneLine(err), kind+" name", "name", 1))
 	}
+	if err := w.refusal(cmd); err != nil && !reserved(cmd) {
+		c.fault("%s: '%s': %s", section, name, err)
+	}
 	if !c.sound(before) {
 		c.faulty[vhost+called(cmd)] = true
 		return

@@ -80,6 +80,7 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
 		return nil, err
 	}
+	a.Group, a.TopologyWait = c.fragment, controlTimeout*4/5 // so that the refusal, which names the fragment, comes first
 	s, err := c.broker.Attach(ctx, a, t)
 	if err != nil {
 		return nil, refusal(err)

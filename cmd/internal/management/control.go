@@ -26,7 +26,7 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 	if !ok {
 		return noVhost(vhost)
 	}
-	return c.controlGroup(ctx, home.Group, cmd, shows, with...)
+	return c.inAllFragments(ctx, vhost, cmd, func() error { return c.controlGroup(ctx, c.groupOf(home.Group), cmd, shows, with...) })
 }
 
 // controlGroup is control for a group.

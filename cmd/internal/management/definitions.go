@@ -67,6 +67,9 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 		if v.Protected {
 			row.Metadata.Protected = &v.Protected
 		}
+		if v.Fragments > 0 {
+			row.Fragments = &v.Fragments
+		}
 		if v.Tracing {
 			row.Tracing = &v.Tracing
 		}
@@ -148,6 +151,10 @@ func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip 
 func (c *Cluster) definitionState() definitions.State {
 	state := DefinitionRules()
 	state.Vhost = c.definedVhost
+	state.CheckVhost = func(name string, v api.NewVhost) error {
+		now, _ := c.accounts.Vhost(name)
+		return errors.Join(checkName("vhost name", name), describe(&entry.VhostPut{}, now, v))
+	}
 	checkGlobal := state.CheckGlobal
 	state.CheckGlobal = func(p api.GlobalParameter) error {
 		return cmp.Or(checkGlobal(p), c.checkGlobal(p.Name, p.Value))
@@ -176,7 +183,7 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	}
 	p := newPace()
 	home, _ := c.accounts.Vhost(name)
-	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, listQueues), Limits: *limits, QueueType: home.QueueType}, true
+	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, listQueues), Limits: *limits, QueueType: home.QueueType, Fragments: home.Fragments.Len()}, true
 }
 
 // carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is defined may be more than they let
@@ -215,7 +222,7 @@ func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions
 		return err
 	}
 	for _, v := range p.Vhosts {
-		if _, err := c.putVhost(ctx, by, owner, v.Name, v.New()); err != nil {
+		if _, err := c.putVhost(ctx, by, owner, v.Name, v.New(), true); err != nil {
 			return fmt.Errorf("vhost '%s': %w", v.Name, err)
 		}
 	}
@@ -275,6 +282,9 @@ func (c *Cluster) carryOutWithin(ctx context.Context, by string, w *definitions.
 func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []entry.Addressed) error {
 	if len(commands) == 0 {
 		return nil
+	}
+	if v, _ := c.accounts.Vhost(vhost); v.Fragments != "" {
+		return c.declareInFragments(ctx, by, v, commands)
 	}
 	t, err := c.trusted(ctx, by, vhost)
 	if err != nil {

@@ -2,6 +2,7 @@ package management
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -92,7 +93,7 @@ var groupHistory = groups.NewServedQuery[struct{}, groupReading]("group-history"
 type groupReading struct {
 	Source                counterSource
 	Ready, Unacknowledged uint64
-	ByVhost               map[string]clusterCounters // by id
+	ByVhost               map[string]clusterCounters // by id and fragment
 }
 
 // counterSource identifies a node's process.
@@ -106,6 +107,9 @@ func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (groupReading,
 	if !c.groups.TryView(r.ID, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
 			x.Ready, x.Unacknowledged = x.Ready+v.Ready, x.Unacknowledged+v.Unacknowledged
+			if v.Fragment > 0 {
+				v.ID += "/" + strconv.Itoa(v.Fragment)
+			}
 			x.ByVhost[v.ID] = sumCounters(countersOf(m, v.Name))
 		}
 	}) {

@@ -35,7 +35,8 @@ func (c *Cluster) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int,
 				x.Names = append(x.Names, refs[to].Name)
 			}
 			home, _ := c.accounts.Vhost(x.Vhost)
-			queues := look(c, p, x.Vhost, queueDetails, x)
+			queues := summed(c, x.Vhost, func(f *Cluster) []detailedQueue { return look(f, p, x.Vhost, queueDetails, x) },
+				func(q *detailedQueue) string { return q.Name }, (*detailedQueue).add)
 			for i := range queues {
 				x.HeadBytes -= queues[i].HeadBytes
 				if queues[i].Name != "" && !yield(from+i, row(home.Group, &queues[i])) {
@@ -159,7 +160,13 @@ func (c *Cluster) leaderName(group uint64) string {
 // Exchanges lists exchanges.
 func (c *Cluster) Exchanges(vhost string) []api.Exchange {
 	now := time.Now()
-	rated := func(p *pace, vhost string) []ratedExchange { return all(c, p, vhost, listExchangeRates) }
+	rated := func(p *pace, vhost string) []ratedExchange {
+		return summed(c, vhost, func(f *Cluster) []ratedExchange { return all(f, p, vhost, listExchangeRates) },
+			func(x *ratedExchange) string { return x.Name }, func(sum, x *ratedExchange) {
+				addExchange(&sum.ExchangeInfo, &x.ExchangeInfo)
+				sum.Passed = addTrends(sum.Passed, x.Passed)
+			})
+	}
 	return gather(c, vhost, rated, func(x ratedExchange) api.Exchange {
 		return api.Exchange{
 			Name: x.Name, Vhost: x.Vhost, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal,
@@ -181,7 +188,7 @@ func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Pl
 	err := c.view(r, func(m *core.Machine) { part = m.Exchanges(vhost, at, limit) })
 	rows, now := make([]ratedExchange, len(part)), time.Now()
 	for i, x := range part {
-		rows[i] = ratedExchange{x, c.rates.trends(now, api.Range{}, []subject{{"exchange", vhost, x.Name}}, 0, exchangeCounts(&x.Counters))}
+		rows[i] = ratedExchange{x, c.rates.trends(now, api.Range{}, []subject{{"exchange", vhost, x.Name, r.ID}}, 0, exchangeCounts(&x.Counters))}
 	}
 	return rows, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -34,6 +35,8 @@ type Options struct {
 	Mover    *mover.Service
 	Broker   *session.Broker
 	Clients  *amqp.Server
+
+	Fragments *fragments.Service
 
 	Bridges *bridge.Supervisor // this node's
 
@@ -85,6 +88,7 @@ type Cluster struct {
 	started  time.Time
 
 	reading    *reading // nil except in the copies that For makes
+	fragment   uint64   // 0 except in the copies that in makes
 	beforeLook func()   // set by tests
 	*shared
 }

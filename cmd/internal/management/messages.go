@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -42,6 +43,31 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 	case q.Encoding != api.EncodingAuto && q.Encoding != api.EncodingBase64:
 		return nil, fmt.Errorf("unknown encoding '%s': use auto or base64", q.Encoding)
 	}
+	all := c.fragments(vhost)
+	if len(all) == 1 {
+		return c.getMessages(ctx, user, vhost, queue, q, outcome)
+	}
+	home, _ := c.accounts.Vhost(vhost)
+	before, _ := c.o.Fragments.Queue(ctx, fragments.Of(home), queue)
+	rows, bytes, until := []api.Message{}, uint64(0), time.Now().Add(getTime)
+	for _, f := range all {
+		part, err := f.getMessages(ctx, user, vhost, queue, q, outcome)
+		if err != nil && len(rows) == 0 {
+			return nil, err
+		}
+		for _, row := range part {
+			row.MessageCount = max(uint32(max(before.Ready-len(rows)-1, 0)), row.MessageCount)
+			rows, bytes, q.Count = append(rows, row), bytes+row.PayloadBytes, q.Count-1
+		}
+		if err != nil || q.Count == 0 || bytes >= getBytesMax || len(rows) > 0 && time.Now().After(until) {
+			break // an error would hide the messages that were removed
+		}
+	}
+	return rows, nil
+}
+
+// getMessages is GetMessages in one group.
+func (c *Cluster) getMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages, outcome entry.Outcome) ([]api.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	t, err := c.adminSession(ctx, user, vhost)

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"context"
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
@@ -78,7 +79,9 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 		}
 		c.groups.TryView(s.Group, func(m *core.Machine) {
 			for _, v := range m.Vhosts() {
-				t.Queues += uint64(v.Queues)
+				if v.Fragment == 0 {
+					t.Queues += uint64(v.Queues)
+				}
 				t.Ready += v.Ready
 				t.Unacked += v.Unacknowledged
 				t.Consumers += uint64(v.Consumers)
@@ -138,20 +141,28 @@ type objects struct{ c *Cluster }
 
 func (o objects) Vhosts() []string { return o.c.VhostNames() }
 
-func (o objects) Queues(vhost string) []*core.QueueInfo { return led(o.c, vhost, o.c.queues) }
+func (o objects) Queues(vhost string) []*core.QueueInfo { return led(o.c, vhost, (*Cluster).queues) }
 
-func (o objects) Exchanges(vhost string) []core.ExchangeInfo { return led(o.c, vhost, o.c.exchanges) }
+func (o objects) Exchanges(vhost string) []core.ExchangeInfo {
+	return led(o.c, vhost, (*Cluster).exchanges)
+}
 
-func (o objects) Bindings(vhost string) []core.BindingInfo { return led(o.c, vhost, o.c.bindings) }
+func (o objects) Bindings(vhost string) []core.BindingInfo {
+	return led(o.c, vhost, (*Cluster).bindings)
+}
 
 func (o objects) Channels(vhost string) []core.ChannelInfo {
-	home, ok := o.c.accounts.Vhost(vhost)
-	status := o.c.groups.Status(home.Group)
+	return joined(o.c, vhost, func(f *Cluster) []core.ChannelInfo { return f.reportedChannels(vhost) })
+}
+
+func (c *Cluster) reportedChannels(vhost string) []core.ChannelInfo {
+	home, ok := c.accounts.Vhost(vhost)
+	status := c.groups.Status(c.groupOf(home.Group))
 	if !ok || status.Remote {
 		return nil
 	}
-	reports := o.c.reportsOn(&status)
-	return slices.DeleteFunc(o.c.channels(newPace(), vhost), func(h core.ChannelInfo) bool {
+	reports := c.reportsOn(&status)
+	return slices.DeleteFunc(c.channels(newPace(), vhost), func(h core.ChannelInfo) bool {
 		return !reports(h.Session.Node) || h.Session.Connection == adminSessionName
 	})
 }
@@ -165,17 +176,23 @@ func (o objects) Connections() []telemetry.Connection {
 	return rows
 }
 
-// led lists something of a vhost if this node leads its group.
-func led[T any](c *Cluster, vhost string, list func(*pace, string) []T) []T {
-	if home, ok := c.o.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || c.stuck(vhost) {
+// led lists something of a vhost if this node leads its first group. It lists nothing if a fragment
+// does not answer, because a sum without it would pass for a fall.
+func led[T any](c *Cluster, vhost string, list func(*Cluster, *pace, string) []T) []T {
+	stuck := func(f *Cluster) bool { return f.stuck(vhost) }
+	if home, ok := c.o.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || slices.ContainsFunc(c.fragments(vhost), stuck) {
 		return nil
 	}
-	return list(newPace(), vhost)
+	c = c.For(context.Background())
+	if rows := list(c, newPace(), vhost); c.Err() == nil {
+		return rows
+	}
+	return nil
 }
 
 // stuck reports whether the group of a vhost has a replica here that is stuck in an entry.
 func (c *Cluster) stuck(vhost string) bool {
 	home, ok := c.accounts.Vhost(vhost)
-	_, local := c.groups.Local(home.Group)
-	return ok && local && !c.groups.TryView(home.Group, func(*core.Machine) {})
+	_, local := c.groups.Local(c.groupOf(home.Group))
+	return ok && local && !c.groups.TryView(c.groupOf(home.Group), func(*core.Machine) {})
 }

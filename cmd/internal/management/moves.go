@@ -27,7 +27,9 @@ type moves struct {
 	*Cluster
 	api.Move
 	access       *auth.Access
+	began        time.Time
 	group        uint64
+	until        uint64 // the last message that moves in the group
 	vhost, queue string
 	only         map[uint64]bool // of Numbers
 	pace         *pace
@@ -54,23 +56,14 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 	if err != nil {
 		return v.out, err
 	}
-	home, _ := c.o.VhostHome(vhost)
-	v.access, v.group = access, home.Group
-	if err := v.begin(); err != nil {
-		return v.out, err
-	}
+	v.access, v.began = access, time.Now()
 	ctx, cancel := context.WithTimeout(ctx, moveTime+controlTimeout)
 	defer cancel()
-	if !dry {
-		if err := c.publishersBlocked(vhost); err != nil {
-			return v.out, err
+	for i, f := range c.fragments(vhost) {
+		if v.Cluster = f; err == nil && !v.out.More {
+			err = v.inGroup(ctx, user, i, dry)
 		}
-		if v.adminSession, err = c.adminSession(ctx, user, vhost); err != nil {
-			return v.out, err
-		}
-		defer v.adminSession.End()
 	}
-	err = v.run(ctx)
 	slices.SortStableFunc(v.out.Queues, func(a, b api.MovedTo) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Reason, b.Reason))
 	})
@@ -83,7 +76,30 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 	return v.out, err
 }
 
-// begin looks whether the queues are there, and which message is the last that moves.
+// inGroup moves the messages of one fragment, or of an ordinary vhost.
+func (v *moves) inGroup(ctx context.Context, user string, fragment int, dry bool) (err error) {
+	home, _ := v.o.VhostHome(v.vhost)
+	v.group = v.groupOf(home.Group)
+	if err := v.begin(); err != nil {
+		return err
+	}
+	if v.until = v.Until; v.until == 0 || home.Fragments != "" && core.FragmentOf(v.until) != fragment {
+		v.until = ask(v.Cluster, v.vhost, lastMessage, v.vhost)
+	}
+	v.out.Until = cmp.Or(v.Until, v.out.Until, v.until)
+	if !dry {
+		if err := v.publishersBlocked(v.vhost); err != nil {
+			return err
+		}
+		if v.adminSession, err = v.Cluster.adminSession(ctx, user, v.vhost); err != nil {
+			return err
+		}
+		defer v.adminSession.End()
+	}
+	return v.run(ctx)
+}
+
+// begin checks the queues.
 func (v *moves) begin() error {
 	if err := v.readableIn(moveLevel, v.vhost); err != nil {
 		return err
@@ -93,7 +109,7 @@ func (v *moves) begin() error {
 	} else if q.Stream != nil {
 		return fmt.Errorf("queue '%s' is a stream, which keeps its messages", v.queue)
 	}
-	if v.out.Until = cmp.Or(v.Until, ask(v.Cluster, v.vhost, lastMessage, v.vhost)); v.To == "" {
+	if v.To == "" {
 		return nil
 	}
 	if err := v.needQueue(v.vhost, v.To); err != nil {
@@ -110,14 +126,16 @@ func (v *moves) begin() error {
 
 // run goes through the queue, again and again as long as something moves: consumers may shift the places of messages meanwhile.
 func (v *moves) run(ctx context.Context) error {
-	began := time.Now()
+	earlier := slices.Clone(v.out.Queues) // the counts of the other fragments
 	for again := true; again; {
 		again = false
 		for i := range v.out.Queues {
-			v.out.Queues[i].Left = 0
+			if v.out.Queues[i].Left = 0; i < len(earlier) {
+				v.out.Queues[i].Left = earlier[i].Left
+			}
 		}
 		for place := 0; ; {
-			if time.Since(began) > moveTime {
+			if time.Since(v.began) > moveTime {
 				v.out.More = true
 				return nil
 			}
@@ -142,7 +160,7 @@ func (v *moves) run(ctx context.Context) error {
 // wants says whether a message is among those that are asked for.
 func (v *moves) wants(x *core.MessageInfo) bool {
 	died := x.Extra != nil && x.Extra.Moved
-	return x.Number <= v.out.Until && (len(v.only) == 0 || v.only[x.Number]) &&
+	return x.Number <= v.until && (len(v.only) == 0 || v.only[x.Number]) &&
 		(v.Reason == "" || died && x.Extra.FirstReason == v.Reason) && (v.From == "" || died && x.Extra.FirstQueue == v.From)
 }
 

@@ -57,6 +57,34 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 	if _, err := c.reader(ctx, user, vhost, queue); err != nil {
 		return api.Peeked{}, err
 	}
+	all := c.fragments(vhost)
+	if len(all) == 1 {
+		return c.peekMessages(vhost, queue, p)
+	}
+	out, full := api.Peeked{Messages: []api.PeekedMessage{}}, false
+	for _, f := range all { // one fragment after another
+		rest := api.Peek{From: max(p.From-out.Total, 0), Count: p.Count - len(out.Messages), Truncate: p.Truncate}
+		if full {
+			rest.Count = 0
+		}
+		part, err := f.peekMessages(vhost, queue, rest)
+		if err != nil {
+			return api.Peeked{}, err
+		}
+		for _, x := range part.Messages {
+			x.Place += out.Total
+			out.Messages = append(out.Messages, x)
+		}
+		out.Total, full = out.Total+part.Total, full || rest.From+len(part.Messages) < part.Total
+	}
+	for i, x := range out.Messages {
+		out.Messages[i].MessageCount = uint32(out.Total - x.Place - 1)
+	}
+	return out, nil
+}
+
+// peekMessages is PeekMessages in one group.
+func (c *Cluster) peekMessages(vhost, queue string, p api.Peek) (api.Peeked, error) {
 	home, _ := c.o.VhostHome(vhost)
 	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p})
 	out := found.Messages.value
@@ -70,7 +98,7 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
 	defer cancel()
-	if c.o.AwaitStandby(ctx, home.Group, vhost) != nil {
+	if c.o.AwaitStandby(ctx, c.groupOf(home.Group), vhost) != nil {
 		return api.Peeked{}, api.Unavailable{Err: fmt.Errorf(
 			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy link status", vhost, controlTimeout)}
 	}
@@ -177,7 +205,7 @@ func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
 	if !there {
 		return []api.Delivery{}
 	}
-	return c.held(s.Vhost, core.Held{Session: x.ID}, limit)
+	return c.ofSession(s.Vhost, s.ID).held(s.Vhost, core.Held{Session: x.ID}, limit)
 }
 
 func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {

@@ -18,13 +18,14 @@ var longUnacked = time.Minute // but for tests
 type numbered struct {
 	core.QueueInfo
 	rates *meter
+	group uint64
 	now   int64
 	base  int64 // the pass that rates go back to
 }
 
 // rate is that of what a queue's sample has at a place.
 func (q *numbered) rate(at int, c count) float64 {
-	return q.rates.rateOf(q.now, q.base, []subject{{"queue", q.Vhost, q.Name}}, at, c)
+	return q.rates.rateOf(q.now, q.base, []subject{{"queue", q.Vhost, q.Name, q.group}}, at, c)
 }
 
 // passed is the rate of a counter of queueCounts.
@@ -54,7 +55,7 @@ var queueFilters = map[string]func(*numbered) bool{
 	api.OnlyDeadLetters: func(q *numbered) bool { return q.LetterNext },
 	api.OnlyUnackedLong: func(*numbered) bool { return true }, // see Cluster.numbers
 	api.OnlyGrowing: func(q *numbered) bool {
-		return q.Stream == nil && q.rates.grows(q.now, subject{"queue", q.Vhost, q.Name}, uint64(q.Ready+q.Unacknowledged))
+		return q.Stream == nil && q.rates.grows(q.now, subject{"queue", q.Vhost, q.Name, q.group}, uint64(q.Ready+q.Unacknowledged))
 	},
 }
 
@@ -102,12 +103,17 @@ func (c *Cluster) numbers(pace *pace, vhost string, p api.QueuePick, visit func(
 		late = map[string]bool{}
 		c.deliveries(pace, vhost, core.Held{Before: time.Now().Add(-longUnacked).UnixMilli()}, func(x core.DeliveryInfo) { late[x.Queue] = true })
 	}
-	each(c, pace, vhost, listQueueNumbers, numbersRequest{vhost, p.By, p.Only}, rowsAtOnce, func(part []numberedQueue) {
+	take := func(part []numberedQueue) {
 		for _, q := range part {
 			q.Kept = q.Kept && (late == nil || late[q.Name])
 			visit(q)
 		}
-	})
+	}
+	if x := (numbersRequest{vhost, p.By, p.Only}); len(c.fragments(vhost)) > 1 {
+		take(c.fragmentNumbers(pace, x))
+	} else {
+		each(c, pace, vhost, listQueueNumbers, x, rowsAtOnce, take)
+	}
 }
 
 var listQueueNumbers = groups.NewServedListing[numbersRequest, numberedQueue]("queue-numbers")
@@ -128,7 +134,7 @@ func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core
 	var part []core.QueueInfo
 	err := c.view(r, func(m *core.Machine) { part = m.Queues(x.Vhost, at, limit) })
 	rows, now := make([]numberedQueue, len(part)), time.Now().UnixMilli()
-	q := numbered{rates: &c.rates, now: now, base: c.rates.baseAt(now)}
+	q := numbered{rates: &c.rates, group: r.ID, now: now, base: c.rates.baseAt(now)}
 	dropped := func(only string) bool { return queueFilters[only] != nil && !queueFilters[only](&q) }
 	for i := range part {
 		q.QueueInfo = part[i]

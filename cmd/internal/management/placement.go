@@ -86,27 +86,34 @@ func (c *Cluster) AddGroups(ctx context.Context, by string, g api.NewGroups) err
 	return c.place(ctx, by, "groups_added", text, func(ctx context.Context) error { return c.o.Mover.AddGroups(ctx, rule, g.Total) })
 }
 
-// groupFor returns the group with the fewest vhosts among those of a new vhost's rule, or 0 if the
-// system group can choose among all.
-func (c *Cluster) groupFor(ctx context.Context, vhost string) (uint64, error) {
+// groupsFor returns the groups of a new vhost's rule, the one with the fewest vhosts first, or nil if
+// the system group can choose among all.
+func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error) {
 	if err := c.o.ReadOnly(); err != nil {
-		return 0, err
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()
 	ids, err := c.o.Mover.GroupsFor(ctx, vhost)
 	if err != nil {
-		return 0, api.Unavailable{Err: err}
+		return nil, api.Unavailable{Err: err}
 	}
 	if len(ids) == 0 {
-		return 0, nil
+		return nil, nil
 	}
+	return c.byVhosts(ids), nil
+}
+
+// byVhosts returns groups in the order of their numbers of vhosts.
+func (c *Cluster) byVhosts(ids []uint64) []uint64 {
 	c.accounts.Refresh()
 	held := map[uint64]int{}
 	for _, v := range c.accounts.homes.current.Load().byName {
-		held[v.Group]++
+		for _, group := range v.Groups() {
+			held[group]++
+		}
 	}
-	return slices.MinFunc(ids, func(a, b uint64) int { return held[a] - held[b] }), nil
+	return slices.SortedStableFunc(slices.Values(ids), func(a, b uint64) int { return held[a] - held[b] })
 }
 
 // checkGlobal validates a global parameter that the cluster interprets. A nil value removes it.

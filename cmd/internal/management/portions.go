@@ -47,8 +47,8 @@ func (p *pace) breathe() {
 // each visits the portions of a listing in the group of a vhost.
 func each[A, T any](c *Cluster, p *pace, vhost string, list groups.Listing[A, T], args A, limit int, visit func([]T)) {
 	if home, ok := c.accounts.Vhost(vhost); ok {
-		c.read(vhost, home.Group, func(ctx context.Context) error {
-			return list.Each(ctx, c.groups, home.Group, args, limit, func(part []T) {
+		c.read(vhost, c.groupOf(home.Group), func(ctx context.Context) error {
+			return list.Each(ctx, c.groups, c.groupOf(home.Group), args, limit, func(part []T) {
 				visit(part)
 				c.beforePortion(p)
 			})
@@ -75,9 +75,14 @@ func (c *Cluster) queueNames(p *pace, vhost string) []string {
 	return slices.Compact(names) // a queue may have gone and come back meanwhile
 }
 
-// queues returns pointers into the portions. One allocation for 100,000 queues would overshoot the
+func (c *Cluster) queues(p *pace, vhost string) []*core.QueueInfo {
+	return summed(c, vhost, func(f *Cluster) []*core.QueueInfo { return f.ownQueues(p, vhost) },
+		func(q **core.QueueInfo) string { return (*q).Name }, func(sum, q **core.QueueInfo) { (*sum).Add(*q) })
+}
+
+// ownQueues returns pointers into the portions. One allocation for 100,000 queues would overshoot the
 // garbage collector's goal, and every goroutine that allocates then waits for the collection.
-func (c *Cluster) queues(p *pace, vhost string) (list []*core.QueueInfo) {
+func (c *Cluster) ownQueues(p *pace, vhost string) (list []*core.QueueInfo) {
 	for _, part := range portions(c, p, vhost, listQueues) {
 		for i := range part {
 			list = append(list, &part[i])
@@ -88,7 +93,8 @@ func (c *Cluster) queues(p *pace, vhost string) (list []*core.QueueInfo) {
 }
 
 func (c *Cluster) exchanges(p *pace, vhost string) []core.ExchangeInfo {
-	return all(c, p, vhost, listExchanges)
+	return summed(c, vhost, func(f *Cluster) []core.ExchangeInfo { return all(f, p, vhost, listExchanges) },
+		func(x *core.ExchangeInfo) string { return x.Name }, addExchange)
 }
 
 func (c *Cluster) bindings(p *pace, vhost string) []core.BindingInfo {
@@ -102,29 +108,33 @@ func inOrder(list []core.BindingInfo) []core.BindingInfo {
 }
 
 func (c *Cluster) consumers(p *pace, vhost string) []core.ConsumerInfo {
-	list := all(c, p, vhost, listConsumers)
+	list := joined(c, vhost, func(f *Cluster) []core.ConsumerInfo { return all(f, p, vhost, listConsumers) })
 	slices.SortStableFunc(list, func(a, b core.ConsumerInfo) int { return cmp.Compare(a.Queue, b.Queue) })
 	return list
 }
 
 func (c *Cluster) channels(p *pace, vhost string) []core.ChannelInfo {
-	if c.stuck(vhost) { // the overview and the metrics count channels, and must answer
-		return nil
-	}
-	return all(c, p, vhost, listChannels)
+	return joined(c, vhost, func(f *Cluster) []core.ChannelInfo {
+		if f.stuck(vhost) { // the overview and the metrics count channels, and must answer
+			return nil
+		}
+		return all(f, p, vhost, listChannels)
+	})
 }
 
 func (c *Cluster) sessions(p *pace, vhost string) []core.SessionInfo {
-	return all(c, p, vhost, listSessions)
+	return joined(c, vhost, func(f *Cluster) []core.SessionInfo { return all(f, p, vhost, listSessions) })
 }
 
 // deliveries visits a vhost's deliveries that await their settlement.
 func (c *Cluster) deliveries(p *pace, vhost string, of core.Held, visit func(core.DeliveryInfo)) {
-	each(c, p, vhost, listDeliveries, heldIn{vhost, of}, deliveriesAtOnce, func(part []core.DeliveryInfo) {
-		for _, x := range part {
-			visit(x)
-		}
-	})
+	for _, f := range c.fragments(vhost) {
+		each(f, p, vhost, listDeliveries, heldIn{vhost, of}, deliveriesAtOnce, func(part []core.DeliveryInfo) {
+			for _, x := range part {
+				visit(x)
+			}
+		})
+	}
 }
 
 // policies are few: they are read at once.

@@ -29,8 +29,11 @@ type meter struct {
 	series map[subject]*series
 }
 
-// subject is what counts: a vhost, or a queue or exchange of it.
-type subject struct{ kind, vhost, name string }
+// subject is what counts: a vhost, or a queue or exchange of it, in one group.
+type subject struct {
+	kind, vhost, name string
+	group             uint64
+}
 
 type series struct {
 	at     []int64  // passes
@@ -229,24 +232,31 @@ func (c *Cluster) sample(now time.Time) {
 	stamp, p := now.UnixMilli(), newPace()
 	c.rates.begin(stamp)
 	for _, vhost := range c.VhostNames() {
-		var v core.VhostInfo
-		var all core.Counters
-		home, ok := c.o.VhostHome(vhost)
-		if p.breathe(); !ok || !c.groups.View(home.Group, func(m *core.Machine) { v, _ = m.Vhost(vhost); all = countersOf(m, vhost) }) {
-			continue
-		}
-		c.rates.note(stamp, subject{"vhost", vhost, ""}, slices.Concat(totalCounts(v.Ready, v.Unacknowledged), vhostCounts(&all), churnCounts(&all)))
-		each(c, p, vhost, listQueues, vhost, rowsAtOnce, func(part []core.QueueInfo) {
-			for _, q := range part {
-				counts := queueCounts(&q.Counters)
-				c.rates.note(stamp, subject{"queue", vhost, q.Name}, append(totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
-			}
-		})
-		for _, x := range c.exchanges(p, vhost) {
-			c.rates.note(stamp, subject{"exchange", vhost, x.Name}, exchangeCounts(&x.Counters))
+		for _, f := range c.fragments(vhost) {
+			f.sampleVhost(stamp, p, vhost)
 		}
 	}
 	c.rates.end(stamp)
+}
+
+func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
+	var v core.VhostInfo
+	var all core.Counters
+	home, ok := c.o.VhostHome(vhost)
+	group := c.groupOf(home.Group)
+	if p.breathe(); !ok || !c.groups.View(group, func(m *core.Machine) { v, _ = m.Vhost(vhost); all = countersOf(m, vhost) }) {
+		return
+	}
+	c.rates.note(stamp, subject{"vhost", vhost, "", group}, slices.Concat(totalCounts(v.Ready, v.Unacknowledged), vhostCounts(&all), churnCounts(&all)))
+	each(c, p, vhost, listQueues, vhost, rowsAtOnce, func(part []core.QueueInfo) {
+		for _, q := range part {
+			counts := queueCounts(&q.Counters)
+			c.rates.note(stamp, subject{"queue", vhost, q.Name, group}, append(totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
+		}
+	})
+	for _, x := range c.exchanges(p, vhost) {
+		c.rates.note(stamp, subject{"exchange", vhost, x.Name, group}, exchangeCounts(&x.Counters))
+	}
 }
 
 func exchangeCounts(c *core.ExchangeCounters) []count {

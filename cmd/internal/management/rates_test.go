@@ -43,7 +43,7 @@ func TestTrendsOfSeveralGroupsAddUpAtTheTimesThatAllHave(t *testing.T) {
 }
 
 func TestRatesAndSamplesAreThereAtTheFirstLook(t *testing.T) {
-	m, q := &meter{series: map[subject]*series{}}, subject{"queue", "/", "q"}
+	m, q := &meter{series: map[subject]*series{}}, subject{"queue", "/", "q", 0}
 	published(m, q)
 	span := api.Range{Age: time.Minute, Step: 5 * time.Second}
 	got, _ := m.stats(time.Unix(1062, 0), span, []subject{q}, 0, []count{{name: "n", value: 620}})["n_details"].(api.Rate)
@@ -62,7 +62,7 @@ func TestRatesAndSamplesAreThereAtTheFirstLook(t *testing.T) {
 }
 
 func TestAQueueGrowsThatHasRisenForHalfAMinute(t *testing.T) {
-	q := subject{"queue", "/", "q"}
+	q := subject{"queue", "/", "q", 0}
 	for name, c := range map[string]struct {
 		depths []uint64 // each five seconds, up to now
 		want   bool
@@ -87,7 +87,7 @@ func TestAStreamIsInNoTroubleForWhatItKeeps(t *testing.T) {
 	for _, only := range []string{api.OnlyUnconsumed, api.OnlyGrowing} {
 		q := numbered{QueueInfo: core.QueueInfo{Vhost: "/", Name: "q", Ready: 90}, rates: &meter{series: map[subject]*series{}}, now: 1e9}
 		for i := range 8 {
-			q.rates.note(q.now-int64(5000*(8-i)), subject{"queue", "/", "q"}, []count{{name: "messages", value: uint64(10 * i), gauge: true}})
+			q.rates.note(q.now-int64(5000*(8-i)), subject{"queue", "/", "q", 0}, []count{{name: "messages", value: uint64(10 * i), gauge: true}})
 		}
 		if !queueFilters[only](&q) {
 			t.Errorf("%s: a queue is not", only)
@@ -117,7 +117,7 @@ func TestSamplesOfManyQueuesAreFewEach(t *testing.T) {
 	m := &meter{series: map[subject]*series{}}
 	var many []subject
 	for i := range 100_000 {
-		many = append(many, subject{"queue", "/", fmt.Sprint(i)})
+		many = append(many, subject{"queue", "/", fmt.Sprint(i), 0})
 	}
 	published(m, many...)
 	all := 0
@@ -132,7 +132,7 @@ func TestSamplesOfManyQueuesAreFewEach(t *testing.T) {
 // Passes come late, are skipped, and are forgotten early where there are many queues. None of that
 // may show as a dip or a spike in a steady rate.
 func TestASteadyRateHasSteadySamplesHoweverThePassesFall(t *testing.T) {
-	q := subject{"queue", "/", "q"}
+	q := subject{"queue", "/", "q", 0}
 	for seed := range uint64(20) {
 		m, rng, now := &meter{series: map[subject]*series{}}, rand.New(rand.NewPCG(seed, 0)), int64(1e9)
 		for i := range seed % 2 * 20_000 {

@@ -112,8 +112,8 @@ func ask[A, R any](c *Cluster, vhost string, q *groups.Query[A, R], args A) (res
 
 // askGroup is ask for a vhost that may have been deleted.
 func askGroup[A, R any](c *Cluster, v core.RegisteredVhost, q *groups.Query[A, R], args A) (result R) {
-	c.read(v.Name, v.Group, func(ctx context.Context) (err error) {
-		result, err = q.Ask(ctx, c.groups, v.Group, args)
+	c.read(v.Name, c.groupOf(v.Group), func(ctx context.Context) (err error) {
+		result, err = q.Ask(ctx, c.groups, c.groupOf(v.Group), args)
 		return err
 	})
 	return result

@@ -29,7 +29,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 }
 
 func (c *Cluster) session(s api.Session) (core.SessionInfo, bool) {
-	x := ask(c, s.Vhost, sessionOf, sessionName{s.Vhost, s.User, s.Owner, s.ID})
+	x := ask(c.ofSession(s.Vhost, s.ID), s.Vhost, sessionOf, sessionName{s.Vhost, s.User, s.Owner, s.ID})
 	return x.Value, x.OK
 }
 
@@ -44,7 +44,7 @@ func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) er
 	}
 	cmd := &entry.SessionClose{Session: found.ID, Text: "session closed by user '" + by + "'"}
 	what := audit.Event{Event: "session_closed", By: by, Vhost: s.Vhost, User: s.User, Text: s.ID}
-	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+	return c.ofSession(s.Vhost, s.ID).recorded(ctx, what, cmd, func(c *Cluster) bool {
 		x, there := c.session(s)
 		return !there || x.ID != found.ID
 	})

@@ -54,8 +54,11 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		var ready, unacknowledged uint64
 		var sum core.Counters
 		for _, v := range part {
+			if v.Fragment > 0 { // the first fragment counts them
+				v.Queues, v.Exchanges = 0, 0
+			}
 			row.Queues, row.Exchanges, row.Consumers = row.Queues+v.Queues, row.Exchanges+v.Exchanges, row.Consumers+v.Consumers
-			whose, ready, unacknowledged = append(whose, subject{"vhost", v.Name, ""}), ready+v.Ready, unacknowledged+v.Unacknowledged
+			whose, ready, unacknowledged = append(whose, subject{"vhost", v.Name, "", r.ID}), ready+v.Ready, unacknowledged+v.Unacknowledged
 			sum.Add(&v.counters)
 		}
 		row.Depths = c.rates.trends(now, x.Spans.Lengths, whose, 0, totalCounts(ready, unacknowledged))
@@ -82,7 +85,9 @@ func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
 	byGroup := map[uint64][]string{}
 	for _, name := range vhosts {
 		if v, ok := c.accounts.Vhost(name); ok {
-			x.IDs[v.ID], byGroup[v.Group] = true, append(byGroup[v.Group], name)
+			for _, group := range v.Groups() {
+				x.IDs[v.ID], byGroup[group] = true, append(byGroup[group], name)
+			}
 		}
 	}
 	c.reading.mu.Lock()
@@ -105,10 +110,14 @@ func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
 
 func (c *Cluster) sumOf(vhosts []string, spans api.Ranges) (sum totals) {
 	for _, x := range c.totalsOf(vhosts, totalsRequest{Spans: spans}) {
-		sum.Queues, sum.Exchanges, sum.Consumers = sum.Queues+x.Queues, sum.Exchanges+x.Exchanges, sum.Consumers+x.Consumers
-		sum.Depths, sum.Passed, sum.Churn = addTrends(sum.Depths, x.Depths), addTrends(sum.Passed, x.Passed), addTrends(sum.Churn, x.Churn)
+		sum.add(&x)
 	}
 	return sum
+}
+
+func (t *totals) add(x *totals) {
+	t.Queues, t.Exchanges, t.Consumers = t.Queues+x.Queues, t.Exchanges+x.Exchanges, t.Consumers+x.Consumers
+	t.Depths, t.Passed, t.Churn = addTrends(t.Depths, x.Depths), addTrends(t.Passed, x.Passed), addTrends(t.Churn, x.Churn)
 }
 
 // ObjectTotals counts the objects of some vhosts, without connections and channels.

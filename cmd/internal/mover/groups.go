@@ -79,6 +79,13 @@ func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error)
 	return ids, nil
 }
 
+// RuleOf returns the rule of a new vhost, and the number of its groups.
+func (s *Service) RuleOf(vhost string) (rule string, groups int) {
+	v := s.read()
+	rule = v.rules.For(vhost).Name
+	return rule, len(v.ofRule(rule))
+}
+
 // serves reports whether a group is open on this node, and no longer being founded.
 func (s *Service) serves(v *view, id uint64) bool {
 	return id <= min(v.groups(), uint64(len(s.set.Data()))) && !v.founds(id) && (v.added[id] == "" || id <= v.Founded)

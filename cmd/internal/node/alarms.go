@@ -121,8 +121,10 @@ func (a *alarms) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, b
 	byVhost = map[string]string{}
 	a.groups.View(groups.System, func(m *core.Machine) {
 		for _, v := range m.RegisteredVhosts() {
-			if reason := byGroup[v.Group]; reason != "" && !v.Buried {
-				byVhost[v.Name] = reason
+			for _, group := range v.Groups() {
+				if reason := byGroup[group]; reason != "" && !v.Buried {
+					byVhost[v.Name] = reason
+				}
 			}
 		}
 	})

@@ -106,11 +106,12 @@ func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 	}
 }
 
-// listening returns the vhosts of a group that have a binding to one of hostExchanges.
+// listening returns the vhosts of a group that have a binding to one of hostExchanges. The first
+// fragment speaks for a fragmented vhost.
 func (a *announcer) listening(group uint64) (names []string) {
 	a.groups.View(group, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
-			if slices.ContainsFunc(hostExchanges, func(exchange string) bool { return m.HasBindings(v.Name, exchange) }) {
+			if v.Fragment == 0 && slices.ContainsFunc(hostExchanges, func(exchange string) bool { return m.HasBindings(v.Name, exchange) }) {
 				names = append(names, v.Name)
 			}
 		}

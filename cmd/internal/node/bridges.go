@@ -7,6 +7,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
@@ -23,7 +24,7 @@ func (n *Node) openBridges() error {
 		return err // config.Validate has checked the list
 	}
 	n.bridges = bridge.New(bridge.Options{
-		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(vhostReader{n.groups, n.vhostHome}), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
+		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
 		Positions: bridge.Positions{
 			Load: func(ctx context.Context, b bridge.Bridge) (string, error) { return n.management.BridgePosition(ctx, b) },
 			Store: func(ctx context.Context, b bridge.Bridge, value string) error {
@@ -163,14 +164,23 @@ var (
 		}
 		return found
 	})
+	demandOf = groups.NewQuery("queue-demand", func(m *core.Machine, x groups.Object) (d bridge.Demand) {
+		d.Ready, d.Consumers, d.Waiting = m.QueueDemand(x.Vhost, x.Name)
+		return d
+	})
 	bindingsBy = groups.NewQuery("bindings-by", func(m *core.Machine, x groups.Object) []core.BindingInfo { return m.BindingsBy(x.Vhost, x.Name) })
 )
 
 // bridgesLook returns the queries that bridges make. A bridge may outlast its replica by a second.
-func bridgesLook(v vhostReader) bridge.Look {
+func bridgesLook(v vhostReader, all *fragments.Service) bridge.Look {
 	return bridge.Look{
 		Queue: func(vhost, name string) (d bridge.Demand) { // without a replica there is no demand here
-			if home, ok := v.home(vhost); ok {
+			if home, ok := v.home(vhost); ok && home.Fragments != "" {
+				whole := session.Fragmented{Name: vhost, ID: home.ID, Fragments: home.Fragments}
+				for _, x := range fragments.Ask(context.Background(), all, whole, demandOf, groups.Object{Vhost: vhost, Name: name}) {
+					d.Ready, d.Consumers, d.Waiting = d.Ready+x.Ready, d.Consumers+x.Consumers, d.Waiting+x.Waiting
+				}
+			} else if ok {
 				v.groups.View(home.Group, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
 			}
 			return d

@@ -85,5 +85,5 @@ func (n *Node) serveClients() {
 // vhostHome answers where a vhost is.
 func (n *Node) vhostHome(name string) (session.Home, bool) {
 	v, ok := n.accounts.Vhost(name)
-	return session.Home{ID: v.ID, Group: v.Group}, ok && (n.formed.Load() || n.groups.IsStandby())
+	return session.Home{ID: v.ID, Group: v.Group, Fragments: v.Fragments}, ok && (n.formed.Load() || n.groups.IsStandby())
 }

@@ -62,6 +62,7 @@ var (
 // looker makes the lookups of one connection.
 type looker struct {
 	vhostReader
+	fragments    session.Fragments
 	exchangeType func(vhost, exchange string) (kind string, known bool) // it has a cache
 	failed       func(error)
 }
@@ -76,12 +77,17 @@ func lookUp[A, R any](l *looker, vhost string, q *groups.Query[A, R], args A) R 
 
 // look implements endpoint.Options.LookFor.
 func (n *Node) look(failed func(error)) endpoint.Look {
-	l := &looker{vhostReader{n.groups, n.vhostHome}, n.lookups.exchangeType, failed}
+	l := &looker{vhostReader{n.groups, n.readableHome}, n.fragments, n.lookups.exchangeType, failed}
 	return endpoint.Look{
 		Queue: l.queue, Exchange: l.exchange,
 		Lineage: func(vhost string, stream uint64) (core.Lineage, bool) {
 			x := lookUp(l, vhost, lineageOf, streamName{vhost, stream})
 			return x.Value, x.OK
+		},
+		FragmentLineage: func(vhost string, group uint64) core.Lineage {
+			own := *l
+			own.home = func(string) (session.Home, bool) { return session.Home{Group: group}, true }
+			return lookUp(&own, vhost, lineageOf, streamName{vhost, 0}).Value
 		},
 		Bindings: func(vhost, source, destination string, toQueue bool) []core.BindingInfo {
 			return lookUp(l, vhost, bindingsBetween, bindingEnds{vhost, source, destination, toQueue})
@@ -101,6 +107,11 @@ func (l *looker) queue(vhost, name string) (endpoint.Queue, bool) {
 		return endpoint.Queue{}, false
 	}
 	home, _ := l.home(vhost)
+	if home.Fragments != "" {
+		if sum, ok := l.fragments.Queue(context.Background(), session.Fragmented{Name: vhost, ID: home.ID, Fragments: home.Fragments}, name); ok {
+			x.Value = sum
+		}
+	}
 	status := l.groups.Status(home.Group)
 	q := endpoint.Queue{QueueInfo: x.Value, Type: core.QueueType(x.Value.Arguments), Leader: api.NodeName(status.Leader)}
 	for _, id := range status.Voters {

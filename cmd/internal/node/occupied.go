@@ -37,7 +37,7 @@ type occupancy struct {
 // this node does not count: its end precedes this node's later declarations in the log.
 func (o *occupancy) occupant(vhost, queue string) (at uint64, s management.SessionRef, ok bool) {
 	home, ok := o.vhostHome(vhost)
-	if queue == "" || !ok {
+	if queue == "" || !ok || home.Fragments != "" {
 		return 0, s, false
 	}
 	return o.holder(home.Group, occupantOf, groups.Object{Vhost: vhost, Name: queue})
@@ -107,7 +107,12 @@ func (o *occupancy) awaitClientID(ctx context.Context, vhost, digest string) {
 		if !ok {
 			return 0, s, false
 		}
-		return o.holder(home.Group, soleClientOf, groups.Object{Vhost: vhost, Name: digest})
+		for _, group := range home.Groups() {
+			if at, s, ok = o.holder(group, soleClientOf, groups.Object{Vhost: vhost, Name: digest}); ok {
+				break
+			}
+		}
+		return at, s, ok
 	}
 	if at, s, ok := holder(); ok {
 		o.roll.await(ctx, at, s, holder)

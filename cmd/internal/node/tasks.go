@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/encryption"
+	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -15,6 +16,7 @@ type tasks struct {
 	announcer  *announcer
 	backedUp   *lastBackup
 	encryption *encryption.Service
+	fragments  *fragments.Service
 	letters    *letterReader
 	levels     *leveler
 	mover      *mover.Service
@@ -29,6 +31,7 @@ func (n *Node) newTasks() {
 		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, configured: n.cfg.Alarms(), events: n.reports.Hub},
 		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
 		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
+		fragments:  n.newFragments(),
 		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
 		mover:      n.newMover(),
 		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
@@ -50,7 +53,7 @@ func (n *Node) runTasks(ctx context.Context) {
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
 		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.holding.pinHeld,
-		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run,
+		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run, n.reconcileFragments,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}

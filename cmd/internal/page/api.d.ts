@@ -501,6 +501,7 @@ declare namespace api {
     default_queue_type?: string;
     protected_from_deletion?: boolean;
     tracing?: boolean;
+    fragments?: number;
     metadata?: NewVhost;
   }
   interface Parameter {
@@ -1163,6 +1164,8 @@ declare namespace api {
     id: string;
     group: number;
     class: string;
+    fragments?: number;
+    groups?: number[];
     metadata: VhostMetadata;
     cluster_state: Record<string, string>;
     tracing: boolean;
@@ -1186,6 +1189,7 @@ declare namespace api {
     tags?: Tags;
     default_queue_type?: string;
     protected_from_deletion?: boolean;
+    fragments?: number;
     tracing?: boolean;
   }
   interface Problem {

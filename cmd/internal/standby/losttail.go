@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/session"
 )
 
 // HasPublish implements admin.Link.
@@ -11,6 +12,12 @@ func (s *Site) HasPublish(p api.LostPublish) string {
 	home, ok := s.o.VhostHome(p.Vhost)
 	if !ok {
 		return api.Unknown
+	}
+	if home.Fragments != "" {
+		if p.Key == "" { // the id of an anonymous session does not say which fragment had it
+			return api.Unknown
+		}
+		home.Group = session.FragmentOfSession(home.Fragments, p.Key)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
 	defer cancel()

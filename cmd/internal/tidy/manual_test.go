@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/manual"
 )
 
-const manualBytesMax = 157_000
+const manualBytesMax = 161_000
 
 func TestTheManualStaysShort(t *testing.T) {
 	size := 0

@@ -22,34 +22,54 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 	for _, v := range known {
 		byID[v.ID] = v
 	}
-	as := make(map[string]core.HeldVhost) // what is held by the group that it is registered in
+	type place struct {
+		id    string
+		group uint64
+	}
+	as := make(map[place]core.HeldVhost)
 	for _, group := range slices.Sorted(maps.Keys(held)) {
 		for _, h := range held[group] {
 			v, ok := byID[h.ID]
 			switch {
 			case !ok:
-				steps = append(steps, Step{system, &entry.VhostFound{ID: h.ID, Name: h.Name, QueueType: h.QueueType, Group: group}})
+				steps = append(steps, Step{system, found(h, group)})
 			case v.Buried:
 				steps = append(steps, Step{group, &entry.VhostDelete{ID: h.ID}})
-			case v.Group == group:
-				as[h.ID] = h
+			default:
+				as[place{h.ID, group}] = h
 			}
 		}
 	}
 	for _, v := range known {
-		if _, is := held[v.Group]; is && !v.Buried && as[v.ID] != Held(v) {
-			steps = append(steps, Step{v.Group, Create(v)})
+		for _, group := range v.Groups() {
+			if _, is := held[group]; is && !v.Buried && as[place{v.ID, group}] != Held(v) {
+				steps = append(steps, Step{group, Create(v)})
+			}
 		}
 	}
 	return steps
 }
 
+// found returns the command that registers a vhost, or all its fragments, of which a group has one.
+func found(h core.HeldVhost, group uint64) entry.Command {
+	cmd := entry.VhostFound{ID: h.ID, Name: h.Name, QueueType: h.QueueType, Group: group}
+	if h.Fragments == "" {
+		return &cmd
+	}
+	cmd.Group = h.Fragments.Groups()[0]
+	return &entry.FragmentedFound{VhostFound: cmd, Fragments: h.Fragments}
+}
+
 // Held is how a registered vhost's group is to hold it.
 func Held(v core.RegisteredVhost) core.HeldVhost {
-	return core.HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
+	return core.HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments}
 }
 
 // Create has a registered vhost's group hold it.
 func Create(v core.RegisteredVhost) entry.Command {
-	return &entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
+	cmd := entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
+	if v.Fragments != "" {
+		return &entry.FragmentCreate{VhostCreate: cmd, Fragments: v.Fragments}
+	}
+	return &cmd
 }

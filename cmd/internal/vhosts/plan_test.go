@@ -69,12 +69,14 @@ func (w *world) agreed(what string) string {
 	var registered, held []string
 	for _, v := range w.machines[0].RegisteredVhosts() {
 		if !v.Buried {
-			registered = append(registered, fmt.Sprint(v.Group, Held(v)))
+			for _, group := range v.Groups() {
+				registered = append(registered, describe(group, Held(v)))
+			}
 		}
 	}
 	for g := range uint64(dataGroups) {
 		for _, h := range w.machines[g+1].HeldVhosts() {
-			held = append(held, fmt.Sprint(g+1, h))
+			held = append(held, describe(g+1, h))
 		}
 	}
 	slices.Sort(registered)
@@ -83,6 +85,33 @@ func (w *world) agreed(what string) string {
 		w.t.Fatalf("%s: registered %v, held %v", what, registered, held)
 	}
 	return strings.Join(held, " ")
+}
+
+func describe(group uint64, h core.HeldVhost) string {
+	text := fmt.Sprintf("%d {%s %s %s}", group, h.ID, h.Name, h.QueueType)
+	if h.Fragments != "" {
+		text += fmt.Sprint(h.Fragments.Groups())
+	}
+	return text
+}
+
+func TestAllFragmentsAreCreatedFoundAndDeleted(t *testing.T) {
+	fragments := entry.FragmentsIn(2, 1)
+	for name, only := range map[string]Step{
+		"registered": {0, &entry.FragmentedPut{VhostPut: entry.VhostPut{ID: "id", Name: "a", Group: 2}, Fragments: fragments}},
+		"held":       {1, &entry.FragmentCreate{VhostCreate: entry.VhostCreate{ID: "id", Name: "a"}, Fragments: fragments}},
+	} {
+		w := newWorld(t)
+		w.apply(only)
+		w.settle()
+		if v, _ := w.machines[0].RegisteredVhost("a"); w.agreed(name) != "1 {id a }[2 1] 2 {id a }[2 1]" || v.Group != 2 {
+			t.Errorf("only %s: %s, %+v", name, w.agreed(name), v)
+		}
+		w.apply(Step{0, &entry.VhostBury{ID: "id"}})
+		if w.settle(); w.agreed(name) != "" {
+			t.Errorf("left after the deletion: %s", w.agreed(name))
+		}
+	}
 }
 
 // life is the steps of a node that makes and deletes vhosts; a is made anew under its name.

@@ -64,7 +64,11 @@ type Router struct {
 	readers   int              // exchanges and bindings that may go by a property
 	cache     cache
 	walk      walk
+	place     func(queue uint32) uint64 // nil: hashing exchanges place a queue by its id
 }
+
+// PlaceQueues has hashing exchanges place each queue that is bound from now on by a function.
+func (r *Router) PlaceQueues(point func(queue uint32) uint64) { r.place = point }
 
 // name is a queue's binding to the default exchange.
 type name struct {
@@ -177,7 +181,9 @@ func (r *Router) Bind(source string, d Dest, key string, args message.Table) err
 		}
 		b.weight = weight
 	}
-	b.point = pointOf(d)
+	if b.point = pointOf(d); r.place != nil && d.Exchange == "" {
+		b.point = r.place(d.Queue)
+	}
 	if x.bind(ident{d, key, Identity(args)}, b) {
 		r.cache.drop()
 	}

@@ -40,10 +40,14 @@ func (r *rehearsal) eachVhost(visit func(*core.Machine, core.VhostInfo)) {
 
 func (r *rehearsal) count() {
 	r.outcome.Vhosts = []api.DrillVhost{}
+	places := map[string]int{} // the fragments of a vhost share a row
 	r.eachVhost(func(_ *core.Machine, v core.VhostInfo) {
-		r.outcome.Vhosts = append(r.outcome.Vhosts, api.DrillVhost{
-			Name: v.Name, Queues: v.Queues, Ready: v.Ready, Unacknowledged: v.Unacknowledged, Sessions: v.Named,
-		})
+		if _, listed := places[v.ID]; !listed {
+			places[v.ID] = len(r.outcome.Vhosts)
+			r.outcome.Vhosts = append(r.outcome.Vhosts, api.DrillVhost{Name: v.Name, Queues: v.Queues})
+		}
+		row := &r.outcome.Vhosts[places[v.ID]]
+		row.Ready, row.Unacknowledged, row.Sessions = row.Ready+v.Ready, row.Unacknowledged+v.Unacknowledged, row.Sessions+v.Named
 	})
 	slices.SortFunc(r.outcome.Vhosts, func(a, b api.DrillVhost) int { return cmp.Compare(a.Name, b.Name) })
 }
@@ -109,7 +113,11 @@ func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("add a user: %w", err)
 	}
 	var vhosts, full []string
+	fragmented := map[string]bool{}
 	r.eachVhost(func(_ *core.Machine, v core.VhostInfo) {
+		if fragmented[v.Name] = v.Fragments != ""; v.Fragment > 0 {
+			return
+		}
 		if v.MaxQueues >= 0 && int64(v.Queues) >= v.MaxQueues || v.MaxConnections >= 0 && int64(v.Sessions) >= v.MaxConnections {
 			full = append(full, v.Name)
 		} else {
@@ -119,7 +127,7 @@ func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 	for _, vhost := range vhosts {
 		err := accounts.SetPermission(ctx, user, api.Permission{User: user, Vhost: vhost, Configure: ".*", Write: ".*", Read: ".*"})
 		if err == nil {
-			err = roundTrip(ctx, r.outcome.AMQP, amqp.Config{Vhost: vhost, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}})
+			err = roundTrip(ctx, r.outcome.AMQP, amqp.Config{Vhost: vhost, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}}, fragmented[vhost])
 		}
 		if err != nil {
 			return "", fmt.Errorf("vhost %q: %w", vhost, err)
@@ -135,7 +143,7 @@ func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 	return detail, nil
 }
 
-func roundTrip(ctx context.Context, address string, c amqp.Config) error {
+func roundTrip(ctx context.Context, address string, c amqp.Config, fragmented bool) error {
 	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
 	conn, err := amqp.DialConfig("amqp://"+address, c)
@@ -148,7 +156,11 @@ func roundTrip(ctx context.Context, address string, c amqp.Config) error {
 	if err != nil {
 		return err
 	}
-	q, err := ch.QueueDeclare("", false, true, true, false, amqp.Table{"x-queue-type": "classic"})
+	name := ""
+	if fragmented { // it has no exclusive queues; the declare reaches every fragment
+		name = "drill-" + rand.Text()
+	}
+	q, err := ch.QueueDeclare(name, false, !fragmented, !fragmented, false, amqp.Table{"x-queue-type": "classic"})
 	if err != nil {
 		return err
 	}

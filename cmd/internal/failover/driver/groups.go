@@ -73,7 +73,7 @@ func (d *Driver) readPolicies(ctx context.Context, s *failover.Site) {
 func vhostsOf(set *groups.Set, group uint64) (names []string) {
 	set.TryView(groups.System, func(m *core.Machine) {
 		for _, v := range m.RegisteredVhosts() {
-			if v.Group == group {
+			if slices.Contains(v.Groups(), group) {
 				names = append(names, v.Name)
 			}
 		}

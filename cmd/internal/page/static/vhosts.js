@@ -12,8 +12,10 @@ import { Durability } from "./placement.js";
 /** @type {import("./actions.js").Submit} */
 async function addVhost(form) {
   const path = apiPath("vhosts", text(form, "name"));
+  const fragments = Number(text(form, "fragments") || 1);
+  if (!Number.isInteger(fragments)) throw new Error("Fragments must be a whole number.");
   await requireAbsent(path, "A vhost with this name");
-  return send("PUT", path, { description: text(form, "description"), default_queue_type: text(form, "type") });
+  return send("PUT", path, { description: text(form, "description"), default_queue_type: text(form, "type"), fragments });
 }
 
 /** @param {string} name @returns {import("./actions.js").Submit} */
@@ -26,7 +28,7 @@ const deleteVhost = (name) => async (form) => {
 const columns = [
   { title: "Vhost", cell: (v) => html`<a class="row" href=${href(["queues", v.name])}><${Name} of=${v.name} /></a>` },
   { title: "Description", long: true, minor: true, cell: (v) => html`<${Name} of=${v.description} none="" />` },
-  { title: "Raft group", number: true, minor: true, cell: (v) => v.group },
+  { title: "Raft group", number: true, minor: true, cell: (v) => (v.groups ? `${v.groups.join(", ")} (${v.fragments} fragments)` : v.group) },
   { title: "Durability", minor: true, cell: (v) => html`<${Durability} of=${v.class} />` },
   { title: "Messages", number: true, cell: (v) => count(v.messages) },
   { title: "", cell: (v) => (v.protected_from_deletion ? html`<span class="quiet">protected</span>` : html`
@@ -42,5 +44,6 @@ export const Vhosts = ({ route }) => html`
     <span class="actions end"><${Action} title="Add vhost" run=${addVhost} notice="Vhost added.">
       <${Field} title="Name" name="name" /><${Field} title="Description" name="description" optional />
       <${Select} title="Default queue type" name="type" options=${["classic", "quorum", "stream"]} />
+      <${Field} title="Fragments" name="fragments" optional />
     </${Action}></span>
   </${List}>`;

@@ -1,0 +1,176 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// A fragmented vhost is a vhost of the same name and id in each of several groups. The fragments
+// have the same topology, and each has its own sessions and messages. See
+// cmd/internal/fragments/DESIGN.md.
+
+// FragmentsMax is the most fragments of a vhost.
+const FragmentsMax = 64
+
+// fragmentShift is the lowest bit of a message's number that names its fragment.
+const fragmentShift = 46
+
+// FragmentOf returns the fragment that has the message with a number.
+func FragmentOf(number uint64) int { return int(number >> fragmentShift % FragmentsMax) }
+
+// fragmentRow is the part of a vhost's row that only a fragment has.
+type fragmentRow struct {
+	Fragments entry.Fragments
+	Topology  entry.Topology
+}
+
+func (f *fragmentRow) code(c *rowCoder) {
+	c.str((*string)(&f.Fragments))
+	c.u64(&f.Topology.Version)
+	c.u64(&f.Topology.Step)
+}
+
+// milestones are the topology versions at which a queue of a fragmented vhost was created and last
+// purged. They are equal in all fragments.
+type milestones struct{ Created, Purged uint64 }
+
+func (v *vhost) fragmented() bool { return v.Fragments != "" }
+
+// openFragment sets the derived fields of a vhost in a group.
+func (v *vhost) openFragment(group uint64) {
+	if !v.fragmented() {
+		return
+	}
+	v.fragment = max(v.Fragments.Index(group), 0)
+	// Queue ids differ between fragments, and a hashing exchange must choose the same queue in each.
+	v.router.PlaceQueues(func(id uint32) uint64 { return xxhash.Sum64String(v.queue[id].Name) })
+}
+
+// share returns this fragment's part of a length limit. The parts add up to the limit, except that
+// none is 0 unless the limit is.
+func (v *vhost) share(limit int64) int64 {
+	n := int64(v.Fragments.Len())
+	if n == 0 || limit <= 0 {
+		return limit
+	}
+	return max((limit-int64(v.fragment)+n-1)/n, 1)
+}
+
+// FragmentRefusal returns why a fragmented vhost refuses a command with CodeNotImplemented, or "".
+func FragmentRefusal(vhost string, cmd entry.Command) string {
+	feature, reason := unfragmentable(cmd)
+	if feature == "" {
+		return ""
+	}
+	return fmt.Sprintf("vhost '%s' is fragmented and does not support %s: %s", vhost, feature, reason)
+}
+
+const (
+	oneFragment  = "a fragment knows only its own clients; use an ordinary vhost"
+	useOrdinary  = "use an ordinary vhost"
+	notAtomic    = "the fragments cannot be checked at one moment; delete without the condition"
+	notInOrder   = "the fragments have no common order; use an ordinary vhost"
+	reportsApart = "the event and log exchanges"
+)
+
+func unfragmentable(cmd entry.Command) (feature, reason string) {
+	switch x := cmd.(type) {
+	case *entry.QueueDeclare:
+		return unfragmentableQueue(x)
+	case *entry.QueueDelete:
+		if x.IfEmpty || x.IfUnused {
+			return "if-empty and if-unused for queues", notAtomic
+		}
+	case *entry.Consume:
+		if x.Exclusive {
+			return "exclusive consumers", oneFragment
+		}
+	case *entry.Browse:
+		return "browsing a queue", notInOrder
+	case *entry.ExchangeDeclare:
+		return unfragmentableExchange(x.Name)
+	case *entry.QueueBind:
+		return unfragmentableExchange(x.Source)
+	case *entry.ExchangeBind:
+		return unfragmentableExchange(x.Source)
+	case *entry.PolicySet:
+		if _, expires := tableOf(x.Definition).Get("expires"); expires {
+			return "the policy key expires", oneFragment
+		}
+	}
+	return "", ""
+}
+
+func unfragmentableExchange(name string) (feature, reason string) {
+	if name == ExchangeEvent || name == ExchangeLog {
+		return reportsApart, useOrdinary
+	}
+	return "", ""
+}
+
+func unfragmentableQueue(x *entry.QueueDeclare) (feature, reason string) {
+	arguments := tableOf(x.Arguments)
+	_, expires := arguments.Get("x-expires")
+	single, _ := arguments.Get("x-single-active-consumer")
+	switch {
+	case isReplies(x.Name):
+		return "direct reply-to", oneFragment
+	case x.Passive:
+	case x.Exclusive:
+		return "exclusive queues", oneFragment
+	case x.AutoDelete:
+		return "auto-delete queues", oneFragment
+	case x.Generated:
+		return "server-named queues", "give the queue a name"
+	case expires:
+		return "x-expires", oneFragment
+	case single == true:
+		return "single active consumer", oneFragment
+	case typeOf(arguments) == stream:
+		return "streams", notInOrder
+	}
+	return "", ""
+}
+
+// FragmentUse describes the clients of one fragment.
+type FragmentUse struct {
+	Sessions       int
+	MaxConnections int64 // of the whole vhost, -1 for no limit
+	// Connections have the client id that was asked for, and Sole says that one has it to itself.
+	Connections int
+	Sole        bool
+}
+
+// FragmentUse returns the use of a vhost in this group. clientID is a digest, or "".
+func (m *Machine) FragmentUse(vhost, clientID string) FragmentUse {
+	v := m.vhost[vhost]
+	if v == nil {
+		return FragmentUse{MaxConnections: none}
+	}
+	use := v.clients[clientID]
+	return FragmentUse{Sessions: v.sessions.len() - v.reporting, MaxConnections: v.MaxConnections, Connections: use.connections, Sole: use.sole != nil}
+}
+
+// Add adds the numbers of the same queue in another fragment.
+func (q *QueueInfo) Add(x *QueueInfo) {
+	q.Ready += x.Ready
+	q.Unacknowledged += x.Unacknowledged
+	q.ReadyBytes += x.ReadyBytes
+	q.UnacknowledgedBytes += x.UnacknowledgedBytes
+	q.Waiting += x.Waiting
+	q.MemoryBytes += x.MemoryBytes
+	q.Consumers += x.Consumers
+	q.LetterNext = q.LetterNext || x.LetterNext
+	a, b := &q.Counters, &x.Counters
+	a.Published += b.Published
+	a.Delivered += b.Delivered
+	a.DeliveredNoAck += b.DeliveredNoAck
+	a.Redelivered += b.Redelivered
+	a.Got += b.Got
+	a.GotNoAck += b.GotNoAck
+	a.GotEmpty += b.GotEmpty
+	a.Acknowledged += b.Acknowledged
+}
