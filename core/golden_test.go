@@ -20,10 +20,13 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
 	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
-	".Fragments", ".Topology.Version", ".Topology.Step", ".Created", ".Purged"}
+	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged"}
 
 // sessionOwner stands for the field Owner of a session. That of a queue is no tail.
 const sessionOwner = ".Session.Owner"
+
+// queueCreated stands for the field Created of a queue. That of a user is no tail.
+const queueCreated = ".Queue.Created"
 
 // taskFields are the fields of a backlog row that TestTasksLookAsTheirFormatSays covers.
 var taskFields = []string{".Kind", ".Subject", ".Channel", ".Cursor", ".Begun"}
@@ -69,6 +72,9 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		for i, x := range fields {
 			if table == byte(tableSession) && x.name == ".Owner" {
 				fields[i].name = sessionOwner
+			}
+			if table == byte(tableQueue) && x.name == ".Created" {
+				fields[i].name = queueCreated
 			}
 		}
 		slices.SortStableFunc(fields, func(a, b rowField) int { return slices.Index(tails, a.name) - slices.Index(tails, b.name) })
