@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // topologyWaitMax is how long a command waits for the fragments of its vhost.
@@ -125,6 +126,7 @@ func (s *Session) encode(cmd entry.Command) {
 func (s *Session) waiting() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(s.topologyWait, topologyWaitMax))
 	go func() {
+		defer panics.Recover(s.group.log, panics.Task, nil)
 		defer cancel()
 		for ctx.Err() == nil && !s.endpoint.Ending() {
 			select {
@@ -140,6 +142,9 @@ func (s *Session) waiting() (context.Context, context.CancelFunc) {
 func (s *Session) changeFragments(cmd entry.Addressed) error {
 	ctx, cancel := s.waiting()
 	defer cancel()
+	if err := s.Flush(); err != nil { // the earlier commands need not wait
+		return err
+	}
 	v := s.fragmented()
 	version, err := s.fragments.CatchUp(ctx, v, 0) // or the probe could find a queue that was deleted
 	if err != nil {

@@ -60,8 +60,8 @@ func (s *Service) Choose(ctx context.Context, v session.Fragmented) uint64 {
 // least loaded one. Without that bound, clients that all connect to one node would use one fragment.
 func choose(candidates []uint64, sessions map[uint64]int, leads func(group uint64) bool) uint64 {
 	byLoad := slices.SortedStableFunc(slices.Values(candidates), func(a, b uint64) int { return sessions[a] - sessions[b] })
-	least := sessions[byLoad[0]]
-	if at := slices.IndexFunc(byLoad, leads); at >= 0 && sessions[byLoad[at]] <= least+least/8 {
+	fewest := sessions[byLoad[0]]
+	if at := slices.IndexFunc(byLoad, leads); at >= 0 && sessions[byLoad[at]] <= fewest+fewest/8 {
 		return byLoad[at]
 	}
 	return byLoad[0]

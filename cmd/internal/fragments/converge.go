@@ -187,8 +187,8 @@ func (s *Service) commit(ctx context.Context, v session.Fragmented, group uint64
 }
 
 // Run completes interrupted changes, until ctx is done. The leader of a vhost's first available
-// fragment does that. vhosts lists the fragmented vhosts.
-func (s *Service) Run(ctx context.Context, vhosts func() []session.Fragmented) {
+// fragment does that.
+func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()
 	for watched := (map[string]stalled{}); ; {
@@ -197,9 +197,10 @@ func (s *Service) Run(ctx context.Context, vhosts func() []session.Fragmented) {
 			return
 		case <-tick.C:
 		}
-		list, next := vhosts(), map[string]stalled{}
+		list, next := s.o.Vhosts(), map[string]stalled{}
 		s.forgetLoads(list)
-		for _, v := range list {
+		for _, registered := range list {
+			v := Of(registered)
 			if ids := s.available(v, 0); len(ids) > 0 && s.set.Leads(ids[0]) && !s.set.IsStandby() && !s.set.Link(ids[0]).Fence.Fenced {
 				next[v.ID] = s.reconcile(ctx, v, watched[v.ID])
 			}
@@ -208,11 +209,11 @@ func (s *Service) Run(ctx context.Context, vhosts func() []session.Fragmented) {
 	}
 }
 
-func (s *Service) forgetLoads(except []session.Fragmented) {
+func (s *Service) forgetLoads(except []core.RegisteredVhost) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.loads, func(id string, _ *load) bool {
-		return !slices.ContainsFunc(except, func(v session.Fragmented) bool { return v.ID == id })
+		return !slices.ContainsFunc(except, func(v core.RegisteredVhost) bool { return v.ID == id })
 	})
 }
 

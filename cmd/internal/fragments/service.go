@@ -27,6 +27,9 @@ const (
 type Options struct {
 	Groups *groups.Set
 	Logger *slog.Logger
+	// Vhosts lists the fragmented vhosts, and Home looks up any vhost.
+	Vhosts func() []core.RegisteredVhost
+	Home   func(vhost string) (session.Home, bool)
 	// Request is session.Broker.RequestTopology.
 	Request func(ctx context.Context, v session.Fragmented, user string, commands []entry.Addressed) ([]session.Event, error)
 	// AwaitStandby returns once the standby has a group's present state, if the vhost's policy asks
@@ -77,20 +80,20 @@ func (s *Service) available(v session.Fragmented, grace time.Duration) []uint64 
 	return slices.DeleteFunc(v.Fragments.Groups(), func(group uint64) bool { return s.downFor(group) > grace })
 }
 
-// Readable returns a group from which to read a vhost's topology: an available one, and if possible
-// one with a replica on this node.
-func (s *Service) Readable(home session.Home) uint64 {
-	best := home.Group
+// Readable is Options.Home for reads of the topology. Of a fragmented vhost it returns a fragment
+// that is available, and if possible one with a replica on this node.
+func (s *Service) Readable(vhost string) (session.Home, bool) {
+	home, ok := s.o.Home(vhost)
 	for _, group := range slices.Backward(home.Fragments.Groups()) {
 		if s.set.Status(group).Leader == 0 {
 			continue
 		}
 		_, local := s.set.Local(group)
-		if _, bestLocal := s.set.Local(best); local || !bestLocal || s.set.Status(best).Leader == 0 {
-			best = group
+		if _, chosenLocal := s.set.Local(home.Group); local || !chosenLocal || s.set.Status(home.Group).Leader == 0 {
+			home.Group = group
 		}
 	}
-	return best
+	return home, ok
 }
 
 // Ask returns the answers of a vhost's available fragments, by group.

@@ -481,3 +481,24 @@ func TestAPromotedStandbyHasAllFragments(t *testing.T) {
 		t.Errorf("deleted %d messages: %v", n, err)
 	}
 }
+
+// After a promotion or a restore, the second fragment may have changes that the first has lost, or
+// be in the middle of a repair towards them.
+func TestTheNewestTopologyWinsOverTheFirstFragments(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	v := addJobs(t, n)
+	first, second := v.Fragments.Groups()[0], v.Fragments.Groups()[1]
+	for step, queue := range []string{"complete", "orphaned"} {
+		var from entry.Topology
+		n.groups.View(second, func(m *core.Machine) { from = m.FragmentState(v.ID).Topology })
+		to := entry.Topology{Version: from.Version + 5, Step: uint64(step)}
+		cmd := &entry.TopologyCopy{VhostID: v.ID, From: from, To: to, Created: to.Version, Command: entry.Append(nil, &entry.QueueDeclare{Name: queue})}
+		succeed(t, n.groups.Commit(t.Context(), second, entry.Append(nil, cmd), func() bool { return strings.Contains(topologyIn(n, second), queue) }))
+		succeed(t, channelOfJobs(t, n).QueueBind(queue, "", "amq.fanout", false, nil))
+		if a, b := topologyIn(n, first), topologyIn(n, second); a != b {
+			t.Fatalf("the fragments have\n%s\nand\n%s", a, b)
+		}
+	}
+}

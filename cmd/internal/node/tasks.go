@@ -31,7 +31,7 @@ func (n *Node) newTasks() {
 		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, configured: n.cfg.Alarms(), events: n.reports.Hub},
 		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
 		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
-		fragments:  n.newFragments(),
+		fragments:  newFragments(n),
 		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
 		mover:      n.newMover(),
 		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
@@ -53,7 +53,7 @@ func (n *Node) runTasks(ctx context.Context) {
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
 		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.holding.pinHeld,
-		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run, n.reconcileFragments,
+		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run, n.fragments.Run,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}
