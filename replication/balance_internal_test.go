@@ -1,7 +1,11 @@
 package replication
 
 import (
+	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -35,6 +39,49 @@ func TestTheGroupIsHandedOverThatOwnClientsHaveLatelySentLeastTo(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Each node has the system group and one of its own, so the system group has nowhere better to go.
+func TestTheLeadersOfRemoteGroupsCountInTheBalance(t *testing.T) {
+	n := &Node{opts: Options{NodeID: 1}}
+	n.groups.Store(&groupTable{})
+	for id, s := range []Status{
+		{Leader: 1, Voters: []uint64{1, 2, 3}}, {Leader: 1, Voters: []uint64{1, 2, 3}},
+		{Leader: 2, Voters: []uint64{2}, Remote: true}, {Leader: 3, Voters: []uint64{3}, Remote: true},
+	} {
+		g, _ := bare(1)
+		g.id, g.log, g.status = uint64(id), emptyLog{}, s
+		g.hasReplica.Store(!s.Remote)
+		n.addGroups(g)
+	}
+	n.balance()
+	for _, g := range n.all() {
+		if events, _ := g.in.take(nil); len(events) > 0 {
+			t.Errorf("group %d is asked to hand over", g.id)
+		}
+	}
+}
+
+func TestAVoterIsReportedAsEmptiedOnlyIfItsHandshakesKeepSayingSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := Options{NodeID: 1}
+		o.EnsureDefaults()
+		n := newNode(o)
+		defer n.cancel()
+		for i, x := range []struct {
+			after   time.Duration
+			emptied bool
+			want    string
+		}{
+			{0, true, "outdated"}, {0, true, "outdated"}, {time.Minute, false, "<nil>"},
+			{time.Minute, true, "outdated"}, {time.Minute, true, lostData},
+		} {
+			time.Sleep(x.after)
+			if got := fmt.Sprint(n.admitData(2, x.emptied)); !strings.Contains(got, x.want) {
+				t.Errorf("handshake %d: got %q, want %q", i, got, x.want)
+			}
+		}
+	})
 }
 
 // A transfer would end the snapshot's stream, and the next leader would start it again.

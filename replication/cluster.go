@@ -238,10 +238,25 @@ func (n *Node) admit(h transport.Hello) error {
 	if !member {
 		return fmt.Errorf("node %d is not a member of this cluster", h.From)
 	}
-	if h.Fresh && voter && (n.wasRegistered(h.From) || n.opts.Known != nil && n.opts.Known(h.From)) {
-		return fmt.Errorf("node %d %s: remove it, and add it under a new id", h.From, lostData)
+	return n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || n.opts.Known != nil && n.opts.Known(h.From)))
+}
+
+// admitData keeps out a voter whose handshake says that it has no data. A first member may have got
+// its data since it sent that handshake, so the loss is reported only once it has lasted for T.
+func (n *Node) admitData(peer uint64, emptied bool) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	since, suspected := n.emptiedAt[peer]
+	switch {
+	case !emptied:
+		delete(n.emptiedAt, peer)
+		return nil
+	case !suspected:
+		n.emptiedAt[peer] = n.mono()
+	case n.mono()-since >= time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval:
+		return fmt.Errorf("node %d %s: remove it, and add it under a new id", peer, lostData)
 	}
-	return nil
+	return transport.ErrUndecided
 }
 
 func (n *Node) wasRegistered(id uint64) bool {
@@ -274,16 +289,18 @@ func (n *Node) HandOver(ctx context.Context) {
 	}
 }
 
-// balance hands one group over where this node leads more than its share: the one that its own clients have lately sent least to,
-// for all of that has to go to another node from then on.
+// balance hands one group over if this node leads more than its share: the one that its own clients
+// have lately used least. Remote groups count too, or two nodes would each take the other for idle.
 func (n *Node) balance() {
 	loads, mine, sent := map[uint64]int{}, []*Group{}, map[*Group]int64{}
-	voters, groups := []uint64{}, n.replicas()
+	voters, groups := map[uint64]bool{}, n.all()
 	for _, g := range groups {
 		s := g.Status()
 		loads[s.Leader]++
 		sent[g] = g.submits.landed.Swap(0)
-		voters = s.Voters
+		for _, id := range s.Voters {
+			voters[id] = true
+		}
 		if s.Leader == n.opts.NodeID {
 			mine = append(mine, g)
 		}

@@ -49,13 +49,14 @@ type Node struct {
 	opened      chan struct{} // closed once the groups, and with them the members, are known
 	letGoAtOnce bool          // removed members are disconnected without delay
 
-	mu      sync.Mutex
-	conf    map[uint64]membership    // by group
-	heardAt map[uint64]*atomic.Int64 // by peer, on mono's scale
-	pins    map[*pinned]struct{}
-	calls   map[uint64]chan response
-	asked   map[uint64]asking
-	number  uint64
+	mu        sync.Mutex
+	conf      map[uint64]membership    // by group
+	heardAt   map[uint64]*atomic.Int64 // by peer, on mono's scale
+	emptiedAt map[uint64]time.Duration // by voter: its first handshake without data; see admitData
+	pins      map[*pinned]struct{}
+	calls     map[uint64]chan response
+	asked     map[uint64]asking
+	number    uint64
 
 	answering   chan struct{} // holds what is answered at once
 	waitingAsks atomic.Int64
@@ -101,7 +102,7 @@ func Start(o Options) (*Node, error) {
 func newNode(o Options) *Node {
 	n := &Node{
 		opts: o, logger: o.Logger, holds: newHolds(&o), images: newImages(&o), start: time.Now(),
-		conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{},
+		conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{}, emptiedAt: map[uint64]time.Duration{},
 		pins: map[*pinned]struct{}{}, calls: map[uint64]chan response{},
 		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}

@@ -11,9 +11,7 @@ import (
 
 // vacate discards a replica that the group has retired. The term and the vote stay.
 func (g *Group) vacate(b *bulletin) {
-	last, _ := g.log.LastIndex()
-	term, _ := g.log.Term(last)
-	if g.apply.feed.feeder == nil || b.term < term || b.term == term && b.index < last {
+	if g.apply.feed.feeder == nil || (logEnd{b.term, b.index}).before(g.logEnd()) {
 		return // the bulletin is older than this replica
 	}
 	if g.discard(b.index, b.term, b) {

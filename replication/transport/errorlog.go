@@ -42,7 +42,7 @@ func (x *errorLog) tell(err error, now time.Time) (unsaid int, say bool) {
 	defer x.mu.Unlock()
 	maps.DeleteFunc(x.told, func(_ string, at time.Time) bool { return now.Sub(at) >= tellEvery })
 	c := cause(err)
-	if _, ok := x.told[c]; ok || len(x.told) == causesMax || x.starting(err, now) {
+	if _, ok := x.told[c]; ok || len(x.told) == causesMax || x.starting(err, now) || errors.Is(err, ErrUndecided) {
 		x.unsaid++
 		return 0, false
 	}

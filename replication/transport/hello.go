@@ -41,6 +41,9 @@ type Hello struct {
 // ErrRefused is what a refusal at the hello wraps.
 var ErrRefused = errors.New("refused")
 
+// ErrUndecided from Options.Admit closes a connection without a refusal. The dialler tries again.
+var ErrUndecided = errors.New("the handshake may be outdated")
+
 // otherCluster ends the refusal of another cluster's node. The peer receives it as text.
 const otherCluster = "this is normal for a moment during a rejoin; otherwise check the members' addresses"
 
@@ -93,6 +96,9 @@ func (t *Transport) validate(h *Hello) error {
 		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s: %s", ErrRefused, h.From, h.Cluster, own, otherCluster)
 	}
 	if err := t.opts.Admit(*h); err != nil {
+		if errors.Is(err, ErrUndecided) {
+			return err
+		}
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	return nil
@@ -166,7 +172,9 @@ func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 		err = t.validate(&h)
 	}
 	if err != nil {
-		_ = writeFrame(conn, Frame{Kind: kindRefusal, Payload: []byte(err.Error())})
+		if !errors.Is(err, ErrUndecided) {
+			_ = writeFrame(conn, Frame{Kind: kindRefusal, Payload: []byte(err.Error())})
+		}
 		return h, nil, err
 	}
 	fr.limit = frameBytesMax
