@@ -29,14 +29,14 @@ type view struct {
 }
 
 type groupView struct {
-	known     []sighting // indexes beyond the position, and when each was first seen; ascending
-	proofs    []sighting // indexes beyond it, and when each was the committed index; ascending
-	limit     uint64     // the highest index seen
-	contact   time.Time  // when the newest answer was requested
-	proven    time.Time  // when the newest proof was requested
-	prover    int        // index of the address that is asked for proofs
-	caughtUp  time.Time  // the recovery point; zero if none is known
-	byAddress map[int]sighting
+	known     []sighting     // indexes beyond the position, and when each was first seen; ascending
+	proofs    []sighting     // indexes beyond it, and when each was the committed index; ascending
+	limit     uint64         // the highest index seen
+	contact   time.Time      // when the newest answer was requested
+	proven    time.Time      // when the newest proof was requested
+	prover    int            // index of the address that is asked for proofs
+	caughtUp  time.Time      // the recovery point; zero if none is known
+	byAddress map[int]uint64 // the highest index that each node has applied
 	// direct has, by address, when the node last said that it has a replica, and the zero time if it
 	// has said otherwise since.
 	direct map[int]time.Time
@@ -49,7 +49,7 @@ func newView(now func() time.Time) *view {
 func (v *view) group(id uint64) *groupView {
 	g := v.groups[id]
 	if g == nil {
-		g = &groupView{byAddress: map[int]sighting{}, direct: map[int]time.Time{}}
+		g = &groupView{byAddress: map[int]uint64{}, direct: map[int]time.Time{}}
 		v.groups[id] = g
 	}
 	return g
@@ -62,9 +62,7 @@ func (v *view) contact(group uint64, i int, index uint64, asked time.Time) {
 	defer v.mu.Unlock()
 	g, now := v.group(group), v.now()
 	g.contact = later(g.contact, asked)
-	if s := g.byAddress[i]; index > s.index {
-		g.byAddress[i] = sighting{index, now}
-	}
+	g.byAddress[i] = max(g.byAddress[i], index)
 	if index > g.limit {
 		g.limit = index
 		g.known = thinned(append(g.known, sighting{index, now}))
@@ -120,7 +118,7 @@ func (v *view) nearer(group uint64, i int) (best int, found bool) {
 		return 0, false
 	}
 	for address, at := range g.direct {
-		if v.now().Sub(at) < silentBefore && (!found || g.byAddress[address].index > g.byAddress[best].index) {
+		if v.now().Sub(at) < silentBefore && (!found || g.byAddress[address] > g.byAddress[best]) {
 			best, found = address, true
 		}
 	}
@@ -188,18 +186,19 @@ func (v *view) behindFor(group, position uint64) time.Duration {
 	return max(v.now().Sub(g.known[0].at), 0)
 }
 
-// better returns the address of a node that has been beyond the position for silentBefore, if the
-// node at address i is not beyond it.
+// better returns the address of the most advanced node if the primary has been beyond the position
+// for silentBefore, and the node at address i is not beyond it.
 func (v *view) better(group uint64, i int, position uint64) (int, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	g := v.group(group)
-	if g.byAddress[i].index > position {
+	next := slices.IndexFunc(g.known, func(s sighting) bool { return s.index > position })
+	if g.byAddress[i] > position || next < 0 || v.now().Sub(g.known[next].at) < silentBefore {
 		return 0, false
 	}
 	best, found := 0, false
-	for at, s := range g.byAddress {
-		if s.index > position && v.now().Sub(s.at) >= silentBefore && (!found || s.index > g.byAddress[best].index) {
+	for at, index := range g.byAddress {
+		if index > position && (!found || index > g.byAddress[best]) {
 			best, found = at, true
 		}
 	}

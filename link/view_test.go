@@ -156,3 +156,17 @@ func TestSightingsAreBoundedAndKeepTheNewest(t *testing.T) {
 		}
 	}
 }
+
+// The node that is read from has a hung disk, or is cut off, and the others continue under load.
+func TestAReaderLeavesAStuckNodeWhileTheOthersKeepAdvancing(t *testing.T) {
+	now := time.Unix(1000, 0)
+	v := newView(func() time.Time { return now })
+	for beat := range uint64(4) {
+		v.contact(1, 0, 10, now)
+		v.contact(1, 1, 11+beat, now)
+		if to, found := v.better(1, 0, 10); found != (time.Duration(beat)*beatInterval >= silentBefore) || found && to != 1 {
+			t.Errorf("at beat %d: node %d, %v", beat, to, found)
+		}
+		now = now.Add(beatInterval)
+	}
+}
