@@ -27,7 +27,8 @@ type readingKey struct{}
 type reading struct {
 	Options
 	reader  Reader
-	partial bool // the answer names the vhosts that it lacks
+	partial bool  // the answer names the vhosts that it lacks
+	broken  error // why the body is incomplete
 }
 
 // reading gives each request its own Reader.
@@ -46,6 +47,9 @@ func (h *Handler) reading(next http.Handler) http.Handler {
 			return x.reader.Err()
 		}}
 		next.ServeHTTP(completeAnswer{w, x}, r.WithContext(context.WithValue(r.Context(), readingKey{}, x)))
+		if x.broken != nil {
+			breakOff(w, x.broken)
+		}
 	})
 }
 
@@ -61,20 +65,23 @@ func (a completeAnswer) Write(b []byte) (int, error) {
 	held := a.ResponseWriter.(*heldAnswer)
 	if held.status == http.StatusOK && !a.reading.partial {
 		if err := a.reading.reader.Err(); err != nil {
-			breakOff(held, err)
+			a.reading.broken = err
 			return 0, err
 		}
 	}
 	return held.Write(b)
 }
 
-// breakOff tells Relay that a body is incomplete. An HTTP client sees that it is not valid JSON.
+// breakOff tells the caller that a body is incomplete: Relay by the error, and an HTTP client by
+// aborting the transfer.
 func breakOff(w http.ResponseWriter, err error) {
 	switch w := w.(type) {
-	case *heldAnswer:
-		breakOff(w.ResponseWriter, err)
+	case interface{ Unwrap() http.ResponseWriter }:
+		breakOff(w.Unwrap(), err)
 	case *recorder:
 		w.err = err
+	default:
+		panic(http.ErrAbortHandler)
 	}
 }
 

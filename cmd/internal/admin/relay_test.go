@@ -1,8 +1,12 @@
 package admin
 
 import (
+	"context"
+	"errors"
+	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 )
 
@@ -19,5 +23,35 @@ func TestRelayRefusesBridgesAndLongResponses(t *testing.T) {
 		if status, _ := Relay(t.Context(), handler, Relayed{Peer: c.peer, Method: "GET", Path: "/api/x"}); status != c.want {
 			t.Errorf("%s: %d, want %d", name, status, c.want)
 		}
+	}
+}
+
+// failingReader is a Reader whose groups answer until err is set.
+type failingReader struct {
+	Reader
+	err error
+}
+
+func (r *failingReader) Err() error { return r.err }
+
+func TestAListingWhoseGroupFailsHalfWayIsAnErrorAtEveryEntrance(t *testing.T) {
+	h := &Handler{o: Options{Reader: func(context.Context) Reader { return &failingReader{} }}}
+	handler := h.reading(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write(make([]byte, answerBytes))
+		h.on(r).State.(*failingReader).err = errors.New("no quorum")
+		_, _ = w.Write([]byte("]"))
+	}))
+	if status, _ := Relay(t.Context(), handler, Relayed{Peer: &net.TCPAddr{}, Method: "GET", Path: "/api/x"}); status != http.StatusServiceUnavailable {
+		t.Errorf("relayed: %d", status)
+	}
+	server := httptest.NewServer(handler)
+	defer server.Close()
+	response, err := server.Client().Get(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if _, err := io.ReadAll(response.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("over HTTP: %v", err)
 	}
 }
