@@ -9,7 +9,7 @@ import (
 // Bounds of a group's registers. A command that exceeds them does nothing.
 const (
 	registersMax     = 8
-	registerBytesMax = 64 << 10
+	registerBytesMax = 256 << 10
 )
 
 // failoverRow is the optional end of the link's row. A group that has never seen automatic

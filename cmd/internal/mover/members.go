@@ -24,7 +24,8 @@ func (s *Service) Planned() bool {
 func (s *Service) IsProxy(id uint64) bool { return s.read().Nodes[id].Proxy }
 
 // AddMember adds a node as a learner of the system group. Where every voter has every group and the
-// planner is not in charge, a node that is no proxy becomes a learner of all groups.
+// planner is not in charge, a node that is no proxy becomes a learner of all groups. With balancing
+// on, only the first three nodes do.
 func (s *Service) AddMember(ctx context.Context, id uint64, address string, proxy bool) error {
 	v, err := s.current(ctx)
 	if err != nil {
@@ -38,7 +39,7 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 		return errLevel
 	case proxy && slices.Contains(system.Voters, id):
 		return fmt.Errorf("node %d is already a voter: choose another id for the proxy", id)
-	case v.level < entry.LevelGuards, !proxy && !v.Nodes[id].Proxy && !s.Planned() && s.uniform(v):
+	case v.level < entry.LevelGuards, !proxy && !v.Nodes[id].Proxy && !s.Planned() && s.uniform(v) && !s.enoughWithout(v, id):
 		return node.AddMember(ctx, id, address)
 	}
 	if err := node.Change(ctx, groups.System, replication.Add, id, address); err != nil || !proxy {
@@ -50,6 +51,14 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 		v.Nodes[id] = m
 		return nil
 	})
+}
+
+// enoughWithout reports whether balancing is on, and the planner takes over once the other nodes
+// that have the data groups are promoted. Until then a node can still get them by PromoteMember.
+func (s *Service) enoughWithout(v *view, id uint64) bool {
+	g := s.set.Status(s.set.Data()[0])
+	balancing := v.balancing() || v.Balance == nil && s.o.Dir.Identity().Balance // see announce
+	return balancing && !isMember(g, id) && len(g.Voters)+len(g.Learners) >= smallCluster
 }
 
 // PromoteMember makes a node a voter of the system group, of each group in which it is a learner,

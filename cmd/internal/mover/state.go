@@ -16,7 +16,7 @@ import (
 
 const (
 	register = "placement"
-	// stateBytes is what a register of the system group holds, less its name.
+	// stateBytes bounds the state, which every move writes whole.
 	stateBytes = 63 << 10
 )
 

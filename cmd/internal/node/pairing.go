@@ -58,6 +58,9 @@ func adoptPair(ctx context.Context, n *Node, j *joining) error {
 func newPairing(n *Node) *pairing.Service {
 	return pairing.New(pairing.Options{
 		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: func(e audit.Event) { n.audit.Keep(e) },
+		AddMember: func(ctx context.Context, id uint64, address string) error {
+			return n.mover.AddMember(ctx, id, address, false)
+		},
 		Serve: func(l net.Listener, h http.Handler, secure *tls.Config) *http.Server {
 			return n.serveOn([]port{{l, protocolLink}}, protocolLink, h, secure, n.shares.Link)
 		},

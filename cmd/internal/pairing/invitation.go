@@ -17,7 +17,7 @@ import (
 const (
 	invitationPrefix   = "understudy-invitation."
 	invitationFormat   = "1"
-	invitationBytesMax = 64 << 10
+	invitationBytesMax = 256 << 10
 	inviteAgain        = "run `understudy link invite` on the primary for a new one"
 )
 

@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -105,7 +106,7 @@ func isLoopback(address string) bool {
 // redeem pins the key of a node that presents a valid invitation.
 func (s *Service) redeem(w http.ResponseWriter, r *http.Request) {
 	var q redemption
-	if wire.ReadJSON(r.Body, &q) != nil || !slices.Contains(q.Members, q.Node) || len(q.Members) > siteNodesMax ||
+	if wire.ReadJSON(r.Body, &q) != nil || !slices.Contains(q.Members, q.Node) || len(q.Members) > placement.NodesMax ||
 		q.Cluster == "" || max(len(q.Address), len(q.Cluster)) > nameBytesMax {
 		reply(w, nil, refuse("the request is malformed"))
 		return

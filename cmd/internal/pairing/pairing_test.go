@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
@@ -57,6 +59,27 @@ func TestViewsOfAPairConvergeInAnyOrder(t *testing.T) {
 		if !bytes.Equal(encode(x), encode(y)) {
 			t.Fatalf("%s\n%s", encode(x), encode(y))
 		}
+	}
+}
+
+func TestTwoSitesOfTheLargestSizeFitTheRegisterAndAnInvitation(t *testing.T) {
+	var all, nodes []api.PairNode
+	for id := range uint64(3 * placement.NodesMax) {
+		n := api.PairNode{ID: id + 1, Version: 1}
+		if id%3 == 0 { // the others were removed
+			n.Key, n.Address = digest(encode(id)), strings.Repeat("h", nameBytesMax-len(digest(nil)))
+			nodes = append(nodes, n)
+		}
+		all = append(all, n)
+	}
+	all = mergeNodes(all, nil)
+	if i := slices.IndexFunc(nodes, func(n api.PairNode) bool { return !pinned(all, n.Key) }); i >= 0 {
+		t.Errorf("node %d is not pinned", nodes[i].ID)
+	}
+	r := register{Pair: api.Pair{Nodes: all, Other: api.PairSite{Nodes: all}}}
+	r.Invitations = slices.Repeat([]issued{{ID: digest(nil), Members: slices.Repeat([]uint64{1000}, len(nodes))}}, invitationsMax)
+	if size, text := len(encode(r)), (invitation{Nodes: nodes}).text(); size > registerBytes || len(text) > invitationBytesMax {
+		t.Errorf("the register has %d bytes, and the invitation %d", size, len(text))
 	}
 }
 

@@ -5,10 +5,12 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
 )
 
-// siteNodesMax limits the nodes of a site that are listed, removed ones included.
-const siteNodesMax = 64
+// siteNodesMax limits the nodes of a site that are listed: all that a cluster may have, and as many
+// removed ones.
+const siteNodesMax = 2 * placement.NodesMax
 
 // merge combines two views of a pair. The order of merges does not matter, so the register, each
 // node's file and the other site converge.

@@ -29,6 +29,8 @@ const (
 	syncInterval     = 500 * time.Millisecond // between comparisons of the keyring and the register
 	exchangeInterval = 2 * time.Second        // between exchanges with the other site
 	commitTimeout    = 4 * time.Second
+	// registerBytes is what a register of the system group holds, less its name.
+	registerBytes = 255 << 10
 )
 
 // register is the cluster's copy of the pair, in a register of the system group.
@@ -46,6 +48,8 @@ type Options struct {
 	Groups *groups.Set
 	Logger *slog.Logger
 	Audit  func(audit.Event)
+	// AddMember adds a node to this cluster. It can be repeated.
+	AddMember func(ctx context.Context, id uint64, address string) error
 	// Serve serves a listener with TLS.
 	Serve func(net.Listener, http.Handler, *tls.Config) *http.Server
 }
@@ -146,6 +150,9 @@ func (s *Service) change(ctx context.Context, edit func(*register) error) error 
 		if bytes.Equal(before, encode(r)) {
 			return s.adopt()
 		}
+		if len(encode(r)) > registerBytes {
+			return refuse("the list of both sites' nodes would exceed %d bytes: shorten their link addresses", registerBytes)
+		}
 		swap := &entry.LinkRegister{Cluster: s.set.ClusterID(), Name: registerName, Revision: r.revision + 1, Value: encode(r)}
 		if s.set.CommitLocal(ctx, groups.System, swap, func() bool { return s.read().revision > r.revision }) != nil {
 			return errNoQuorum
@@ -236,7 +243,7 @@ func (s *Service) addMembers(ctx context.Context) error {
 		if slices.Contains(s.set.Status(groups.System).Removed, id) {
 			continue
 		}
-		if err := s.set.Node().AddMember(ctx, id, pending[id]); err != nil {
+		if err := s.o.AddMember(ctx, id, pending[id]); err != nil {
 			return fmt.Errorf("add node %d: %w", id, err)
 		}
 	}
