@@ -51,10 +51,10 @@ type Cluster interface {
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
 	// LoginAttempts are those at the node of that name. Errors: NotFound, Unavailable.
 	LoginAttempts(ctx context.Context, node string) ([]api.LoginAttempts, error)
-	AddMember(ctx context.Context, m api.NewMember) error
-	PromoteMember(ctx context.Context, id uint64) error
-	RemoveMember(ctx context.Context, id uint64, force bool) error
-	TransferLeader(ctx context.Context, group, id uint64) error
+	AddMember(ctx context.Context, by string, m api.NewMember) error
+	PromoteMember(ctx context.Context, by string, id uint64) error
+	RemoveMember(ctx context.Context, by string, id uint64, force bool) error
+	TransferLeader(ctx context.Context, by string, group, id uint64) error
 }
 
 // Login answers who a caller is. An Unavailable error says that this cannot be judged now, and is told; any other one's text goes

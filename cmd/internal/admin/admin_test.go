@@ -115,18 +115,20 @@ func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempt
 	}
 	return []api.LoginAttempts{{Protocol: "http", All: 3, Failed: 1, Succeeded: 2}}, nil
 }
-func (f *fake) AddMember(_ context.Context, m api.NewMember) error {
+func (f *fake) AddMember(_ context.Context, _ string, m api.NewMember) error {
 	id, address := m.ID, m.Address
 	return f.called("add %d=%s", id, address)
 }
-func (f *fake) PromoteMember(_ context.Context, id uint64) error { return f.called("promote %d", id) }
-func (f *fake) RemoveMember(_ context.Context, id uint64, force bool) error {
+func (f *fake) PromoteMember(_ context.Context, _ string, id uint64) error {
+	return f.called("promote %d", id)
+}
+func (f *fake) RemoveMember(_ context.Context, _ string, id uint64, force bool) error {
 	if force {
 		return f.called("remove %d by force", id)
 	}
 	return f.called("remove %d", id)
 }
-func (f *fake) TransferLeader(_ context.Context, group, id uint64) error {
+func (f *fake) TransferLeader(_ context.Context, _ string, group, id uint64) error {
 	return f.called("transfer %d to %d", group, id)
 }
 func (f *fake) Nodes(context.Context) []api.Node {

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,32 +88,35 @@ func orEmpty[T any](list []T) []T {
 }
 
 // AddMember adds a node as a learner.
-func (c *Cluster) AddMember(ctx context.Context, m api.NewMember) error {
+func (c *Cluster) AddMember(ctx context.Context, by string, m api.NewMember) error {
 	if m.Role != "" && m.Role != config.RoleReplica && m.Role != config.RoleProxy {
 		return fmt.Errorf("%.40q is not a role: expected %s or %s", m.Role, config.RoleReplica, config.RoleProxy)
 	}
-	return c.change(ctx, func(ctx context.Context) error {
+	text := fmt.Sprintf("%s at %s, role: %s", api.NodeName(m.ID), m.Address, cmp.Or(m.Role, config.RoleReplica))
+	return c.place(ctx, by, "member_added", text, func(ctx context.Context) error {
 		return c.o.Mover.AddMember(ctx, m.ID, m.Address, m.Role == config.RoleProxy)
 	})
 }
 
 // PromoteMember makes a learner a voter.
-func (c *Cluster) PromoteMember(ctx context.Context, id uint64) error {
-	return c.change(ctx, func(ctx context.Context) error { return c.o.Mover.PromoteMember(ctx, id) })
+func (c *Cluster) PromoteMember(ctx context.Context, by string, id uint64) error {
+	return c.place(ctx, by, "member_promoted", api.NodeName(id), func(ctx context.Context) error { return c.o.Mover.PromoteMember(ctx, id) })
 }
 
 // RemoveMember takes a node out of the cluster, with force also one that alone has messages of a stream.
-func (c *Cluster) RemoveMember(ctx context.Context, id uint64, force bool) error {
+func (c *Cluster) RemoveMember(ctx context.Context, by string, id uint64, force bool) error {
 	if !force && c.alone(ctx, id) {
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
 			" if it is permanently lost, --force (?force=true) removes it, and those messages are lost", id)}
 	}
-	return c.change(ctx, func(ctx context.Context) error { return c.o.Mover.RemoveMember(ctx, id, force) })
+	text := fmt.Sprintf("%s, forced: %v", api.NodeName(id), force)
+	return c.place(ctx, by, "member_removed", text, func(ctx context.Context) error { return c.o.Mover.RemoveMember(ctx, id, force) })
 }
 
 // TransferLeader makes a node the leader of a group.
-func (c *Cluster) TransferLeader(ctx context.Context, group, id uint64) error {
-	return c.change(ctx, func(ctx context.Context) error { return c.raft.TransferLeader(ctx, group, id) })
+func (c *Cluster) TransferLeader(ctx context.Context, by string, group, id uint64) error {
+	text := fmt.Sprintf("group: %d, to: %d", group, id)
+	return c.place(ctx, by, "leader_transferred", text, func(ctx context.Context) error { return c.raft.TransferLeader(ctx, group, id) })
 }
 
 // change bounds a change in time and classes its error: not now (unavailable) or not at all (conflict).

@@ -42,7 +42,7 @@ func (c *Cluster) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 	return d, nil
 }
 
-// place makes a change of placement, and audits it.
+// place makes a change of members or of placement, and audits it.
 func (c *Cluster) place(ctx context.Context, by, event, text string, do func(context.Context) error) error {
 	err := c.change(ctx, do)
 	if err == nil {

@@ -52,10 +52,10 @@ func TestAProxyServesClientsAndNeverGetsAReplicaOrAVote(t *testing.T) {
 	ready(t, first)
 	proxy, m, ctx := joined(t, first, 2, config.RoleProxy), first.management, t.Context()
 	numbering(t, proxy)()
-	isRefused(t, m.PromoteMember(ctx, 2), "is a proxy")
+	isRefused(t, m.PromoteMember(ctx, "", 2), "is a proxy")
 	isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
 	isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
-	isRefused(t, m.RemoveMember(ctx, 1, true), "last voter")
+	isRefused(t, m.RemoveMember(ctx, "", 1, true), "last voter")
 	succeeds(t, proxy.management.AddGroups(ctx, "", api.NewGroups{Total: 3}))
 	if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 || len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
 		t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
@@ -150,7 +150,7 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 	moves(api.NewMove{Group: kept, To: 2})
 	stop(t, second)
 	eventually(t, "node 2 is down", func() bool { return first.management.Down(2) > 0 })
-	isRefused(t, first.management.RemoveMember(ctx, 2, false), "no quorum")
+	isRefused(t, first.management.RemoveMember(ctx, "", 2, false), "no quorum")
 	stop(t, first)
 
 	_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept)
@@ -162,7 +162,7 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 	again := start(t, first.cfg)
 	ready(t, again)
 	send(t, dial(t, again), "q", "later")
-	succeeds(t, again.management.RemoveMember(ctx, 2, false))
+	succeeds(t, again.management.RemoveMember(ctx, "", 2, false))
 	if again.ClusterID() != first.ClusterID() {
 		t.Error("the cluster has another id")
 	}
@@ -182,4 +182,42 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 	if q, _ := alone.management.Queue("/", "q", api.Ranges{}); q.Messages != 1 || nodetest.VhostOf(t, alone, "new").Group == kept {
 		t.Errorf("the queue has %d messages, or the new vhost is not in the empty group", q.Messages)
 	}
+}
+
+func TestChangesOfMembersAreAudited(t *testing.T) {
+	t.Parallel()
+	first := start(t, settings(t, 1))
+	ready(t, first)
+	joined(t, first, 2, config.RoleReplica)
+	eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(t.Context(), "guest", 2) == nil })
+	nodetest.Call(t, first, "POST", "/api/cluster/transfer-leader", `{"group":1,"id":1}`, 204)
+	nodetest.Call(t, first, "DELETE", "/api/cluster/members/2", "", 204)
+	lines := first.management.Audit(t.Context(), api.AuditAsk{Count: 100, Changes: true})
+	for _, event := range []string{"member_added", "member_promoted", "leader_transferred", "member_removed"} {
+		if !slices.ContainsFunc(lines, func(l api.AuditLine) bool { return l.Event == event && l.By == "guest" }) {
+			t.Errorf("%s is missing from %+v", event, lines)
+		}
+	}
+}
+
+func TestThePlannerKnowsTheSizeOfARemoteGroup(t *testing.T) {
+	t.Parallel()
+	replica, other := withProxy(t, settings(t, 1))
+	send(t, dial(t, replica), "work", strings.Repeat("x", 100_000))
+	eventually(t, "the size is known", func() bool {
+		other.management.Placement(t.Context())
+		return other.mover.Cluster().Groups[home(other)].Bytes >= 100_000
+	})
+}
+
+// A paired standby adds all its nodes at once, while its first node is the only voter.
+func TestOnlyTheFirstThreeNodesOfABalancedClusterGetEveryGroup(t *testing.T) {
+	t.Parallel()
+	first := start(t, settings(t, 1))
+	ready(t, first)
+	eventually(t, "balancing is on", first.mover.Balancing)
+	for id := uint64(2); id <= 5; id++ {
+		succeeds(t, first.mover.AddMember(t.Context(), id, settings(t, id).Peer, false))
+	}
+	eventually(t, "nodes 2 and 3 are the learners", func() bool { return slices.Equal(first.groups.Status(1).Learners, []uint64{2, 3}) })
 }
