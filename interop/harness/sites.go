@@ -16,7 +16,8 @@ import (
 )
 
 // StartWitness runs etcd until the test ends, and returns the arguments of serve that name it.
-func StartWitness(t testing.TB) []string {
+// kill ends it earlier.
+func StartWitness(t testing.TB) (args []string, kill func()) {
 	t.Helper()
 	addresses := loopback.Addresses(t, 2)
 	url, peer := "http://"+addresses[0], "http://"+addresses[1]
@@ -26,8 +27,9 @@ func StartWitness(t testing.TB) []string {
 	if err := etcd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = etcd.Process.Kill(); _ = etcd.Wait() })
-	return []string{"--witness", "etcd+" + url + "/mq"}
+	kill = func() { _ = etcd.Process.Kill(); _ = etcd.Wait() }
+	t.Cleanup(kill)
+	return []string{"--witness", "etcd+" + url + "/mq"}, kill
 }
 
 // Command runs a subcommand against the node's admin port, and returns its output.

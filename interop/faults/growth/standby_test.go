@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -25,8 +26,9 @@ import (
 func TestGrowthCase06AStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) {
 	const nodes, groups = 7, 3
 	ctx := t.Context()
+	witness, _ := harness.StartWitness(t)
 	p := harness.StartPair(t, harness.PairOptions{
-		Nodes: nodes, StandbyNodes: 3, Direct: true, Args: append(harness.StartWitness(t), "--groups", fmt.Sprint(groups)),
+		Nodes: nodes, StandbyNodes: 3, Direct: true, Args: append(witness, "--groups", fmt.Sprint(groups)),
 	})
 	primary, place := p.Source, t.TempDir()
 	must(t, errors.Join(primary.StopBalancing(ctx), p.Protect(25*time.Second)))
@@ -159,4 +161,19 @@ func replaceReplicas(t *testing.T, c *harness.Cluster, group uint64) (index uint
 		must(t, harness.Await(harness.Patience, func(context.Context) error { return c.Move(ctx, group, from, others[i].ID) }))
 	}
 	return index
+}
+
+func TestAnInvitedStandbyOfFiveNodesHasThreeReplicasOfEachGroup(t *testing.T) {
+	o := harness.Options{Direct: true, Args: []string{"--groups", "5"}, NodeArgs: func(n *harness.Node) []string { return []string{"--link", n.Link} }}
+	primary, file := harness.Start(t, o), filepath.Join(t.TempDir(), "invitation")
+	must(t, os.WriteFile(file, []byte(operator{t, primary.Node(1)}.run("link invite")), 0o600))
+	o.Nodes, o.Args = 5, []string{"--pair-file", file}
+	standby := harness.Start(t, o)
+	operator{t, standby.Node(5)}.settle(harness.Patience, func(groups []harness.Group) error {
+		if !slices.ContainsFunc(groups, func(g harness.Group) bool { return slices.Contains(g.Voters, 5) }) {
+			return errors.New("node 5 has no replica")
+		}
+		return threeAmong(1, 2, 3, 4, 5)(groups)
+	})
+	must(t, (&harness.Pair{Source: primary, Standby: standby}).WaitCaughtUp(harness.Patience))
 }

@@ -63,6 +63,7 @@ type Driver struct {
 	witnessErr string
 	echoes     map[string]stamp         // the last acknowledged answer, by the primary node's address
 	members    map[uint64]failover.Time // when each follower that has a witness last called this node
+	lent       map[uint64]failover.Time // the leases that borrow has found, by node; the newest are asked first
 	race       race
 	policies   policies
 	history    history
@@ -94,7 +95,7 @@ func New(o Options) *Driver {
 	progressQuery.Serve(o.Groups, progressOf)
 	return &Driver{
 		o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{},
-		groupPolicies: map[uint64]groupPolicies{},
+		lent: map[uint64]failover.Time{}, groupPolicies: map[uint64]groupPolicies{},
 	}
 }
 
@@ -130,6 +131,7 @@ func (d *Driver) Run(ctx context.Context) {
 		{d.poll, readInterval, true},
 		{d.prove, shareInterval, false},
 		{d.share, shareInterval, false},
+		{d.borrow, shareInterval, false},
 		{d.readPolicies, time.Second, false},
 	} {
 		tasks.Go(func() {

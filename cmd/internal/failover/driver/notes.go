@@ -2,12 +2,17 @@ package driver
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // envelope is what a beat or its answer carries.
@@ -93,7 +98,8 @@ func (d *Driver) Answer() []byte {
 // digestPrefix begins the question of a follower. The other questions between nodes begin otherwise.
 const digestPrefix = "\x00failover"
 
-// digest is what a follower and the leader of the system group tell each other. Times are ages.
+// digest is what two nodes of a site tell each other, usually a follower and the leader.
+// Times are ages.
 type digest struct {
 	HasWitness bool            `json:"has_witness"`
 	Known      failover.Record `json:"known"`
@@ -101,9 +107,10 @@ type digest struct {
 	PeerAge    time.Duration   `json:"peer_age"`
 	HeardAge   time.Duration   `json:"heard_age"`
 
+	LeaseAge time.Duration `json:"lease_age"` // counts only in an answer
+
 	// The remaining fields count only in the leader's answer.
 
-	LeaseAge   time.Duration  `json:"lease_age"`
 	ContactAge time.Duration  `json:"contact_age"`
 	Fault      failover.Fault `json:"fault"`
 	Error      string         `json:"error,omitempty"`
@@ -145,8 +152,7 @@ func (d *Driver) merge(g *digest, at failover.Time) {
 	}
 }
 
-// share exchanges digests with the leader. Ages count from the time of the question, so a shared
-// lease never ends later than the leader's.
+// share exchanges digests with the leader.
 func (d *Driver) share(ctx context.Context, s *failover.Site) {
 	leader := d.o.Groups.Status(groups.System).Leader
 	if leader == 0 || leader == d.o.Groups.Self() {
@@ -154,18 +160,60 @@ func (d *Driver) share(ctx context.Context, s *failover.Site) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/2)
 	defer cancel()
+	if g, asked, ok := d.exchange(ctx, leader); ok {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.node.Contact, d.node.Fault, d.witnessErr = max(d.node.Contact, before(asked, g.ContactAge)), g.Fault, g.Error
+	}
+}
+
+// lenders is how many nodes borrow asks at a time.
+const lenders = 3
+
+// borrow asks other nodes for their lease when this node's is getting old. The standby may not call
+// this node, which is usual for a proxy, and the leader may be down or not be called either.
+func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
+	timeout := s.State.Settings.Timeout()
+	if _, n := d.snapshot(); s.Standby || s.Stopped || !s.Guards[0].Holds() || d.now()-n.Lease < timeout/3 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout/12)
+	defer cancel()
+	set := d.o.Groups
+	others := slices.DeleteFunc(set.Members(), func(id uint64) bool { return id == set.Self() })
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	d.mu.Lock()
+	slices.SortStableFunc(others, func(a, b uint64) int { return cmp.Compare(d.lent[b], d.lent[a]) })
+	d.mu.Unlock()
+	var asking sync.WaitGroup
+	for _, id := range others[:min(lenders, len(others))] {
+		asking.Go(func() {
+			defer panics.Recover(d.o.Logger, panics.Link, nil)
+			g, asked, ok := d.exchange(ctx, id)
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			if delete(d.lent, id); ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
+				d.lent[id] = before(asked, g.LeaseAge)
+			}
+		})
+	}
+	asking.Wait()
+}
+
+// exchange exchanges digests with a node, and takes over its lease. Ages count from the time of the
+// question, so a shared lease never ends later than the other node's.
+func (d *Driver) exchange(ctx context.Context, node uint64) (g digest, asked failover.Time, ok bool) {
 	d.mu.Lock()
 	question, asked := append([]byte(digestPrefix), d.digest()...), d.now()
 	d.mu.Unlock()
-	var g digest
-	if answer, err := d.o.Groups.Node().Ask(ctx, leader, question); err != nil || json.Unmarshal(answer, &g) != nil {
-		return
+	if answer, err := d.o.Groups.Node().Ask(ctx, node, question); err != nil || json.Unmarshal(answer, &g) != nil {
+		return g, asked, false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.merge(&g, asked)
 	d.node.Extend(before(asked, g.LeaseAge))
-	d.node.Contact, d.node.Fault, d.witnessErr = max(d.node.Contact, before(asked, g.ContactAge)), g.Fault, g.Error
+	return g, asked, true
 }
 
 // AnswerPeer answers the digest of another node, and reports whether the question was one.
