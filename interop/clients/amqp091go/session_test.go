@@ -8,14 +8,21 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
+// built builds one of the programs.
+func built(t *testing.T, name string) programs.Client {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), name)
+	if err := programs.Run(".", "go", "build", "-o", binary, "./programs/"+name); err != nil {
+		t.Fatal(err)
+	}
+	return func(_ string, args ...string) *exec.Cmd { return exec.Command(binary, args...) }
+}
+
 // sessionProgram builds programs/session; who is the one that reconnects.
 func sessionProgram(t *testing.T, who string) programs.Client {
 	t.Helper()
-	binary := filepath.Join(t.TempDir(), "session")
-	if err := programs.Run(".", "go", "build", "-o", binary, "./programs/session"); err != nil {
-		t.Fatal(err)
-	}
-	return func(string, ...string) *exec.Cmd { return exec.Command(binary, who) }
+	session := built(t, "session")
+	return func(program string, _ ...string) *exec.Cmd { return session(program, who) }
 }
 
 func TestSessionOutlivesTwoNodesUnderTheApplicationsOwnLoop(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -68,9 +69,10 @@ var (
 
 // startGrown starts the grown topology, and waits until it is protected.
 func startGrown(t testing.TB) *harness.Pair {
+	witness, _ := harness.StartWitness(t)
 	p := harness.StartPair(t, harness.PairOptions{
 		Nodes: grownNodes, SourceSpare: grownProxies, StandbyNodes: 3, Fronts: true,
-		Args: append(harness.StartWitness(t), "--groups", fmt.Sprint(grownGroups)),
+		Args: append(witness, "--groups", fmt.Sprint(grownGroups)),
 	})
 	err := p.Source.StopBalancing(t.Context())
 	for id := grownNodes + 1; id <= grownNodes+grownProxies && err == nil; id++ {
@@ -97,7 +99,7 @@ func urls(c *harness.Cluster) (list []string) {
 type moving struct {
 	cancel func()
 	ended  sync.WaitGroup
-	moves  int // that were seen to finish
+	moves  atomic.Int64 // that were seen to finish
 }
 
 // startMoving moves the busy group, and every third time another.
@@ -111,7 +113,7 @@ func startMoving(c *harness.Cluster, busy, seed uint64) *moving {
 				group = 1 + rng.Uint64N(grownGroups)
 			}
 			if moveOnce(ctx, c, group, rng) == nil {
-				m.moves++
+				m.moves.Add(1)
 			} else {
 				time.Sleep(time.Second / 2) // the fault may forbid the move
 			}
@@ -134,6 +136,17 @@ func moveOnce(ctx context.Context, c *harness.Cluster, group uint64, rng *rand.R
 	return errors.Join(err, errors.New("the group's voters are not known"))
 }
 
+// awaitNext waits until a further move has finished.
+func (m *moving) awaitNext() error {
+	before := m.moves.Load()
+	return harness.Await(harness.Patience, func(context.Context) error {
+		if m.moves.Load() == before {
+			return errors.New("no group moves")
+		}
+		return nil
+	})
+}
+
 // stop returns the number of finished moves. m may be nil.
 func (m *moving) stop() int {
 	if m == nil {
@@ -141,17 +154,12 @@ func (m *moving) stop() int {
 	}
 	m.cancel()
 	m.ended.Wait()
-	return m.moves
+	return int(m.moves.Load())
 }
 
-// evaluateSites checks that groups have moved, and that the standby is an equal, protected copy.
-func (r *round) evaluateSites(res *result) error {
-	switch {
-	case r.sites == nil:
-		return nil
-	case res.moves == 0:
-		return errors.New("no group has moved")
-	case r.fault.sites:
+// evaluateSites checks that the standby is an equal, protected copy.
+func (r *round) evaluateSites() error {
+	if r.sites == nil || r.fault.sites {
 		return nil
 	}
 	return errors.Join(r.sites.WaitEqual(harness.Patience), r.sites.WaitProtected(3*harness.Patience))

@@ -92,9 +92,10 @@ func (r *round) run(ctx context.Context, res *result) error {
 	if r.sites != nil {
 		moves = startMoving(r.cluster, r.group, r.seed)
 		defer moves.stop()
-		if err := r.progress(harness.Patience, steadyMin); err != nil { // so that the fault meets a move
-			return err
+		if err := moves.awaitNext(); err != nil {
+			return fmt.Errorf("before the fault: %w", err)
 		}
+		r.hold(ctx, r.upTo(time.Second)) // so that the fault meets any step of the next move
 		if err := r.findLeader(); err != nil {
 			return err
 		}
@@ -111,6 +112,11 @@ func (r *round) run(ctx context.Context, res *result) error {
 		return err
 	}
 	r.watch.stop()
+	if moves != nil && !r.fault.sites {
+		if err := moves.awaitNext(); err != nil {
+			return fmt.Errorf("after the fault: %w", err)
+		}
+	}
 	res.moves = moves.stop()
 	settled := r.settle(ctx)
 	res.report = checker.Check(r.load.History, r.load.Single)
@@ -119,7 +125,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 	res.confirm, res.delivery = r.firstAfter(victim)
 	res.pause = r.longestPause(victim)
 	res.bite = r.bites(victim)
-	return errors.Join(settled, r.evaluate(res), r.evaluateSites(res))
+	return errors.Join(settled, r.evaluate(res), r.evaluateSites())
 }
 
 // evaluate says what is wrong with a round that ran to its end.
