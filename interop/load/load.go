@@ -37,6 +37,8 @@ type Options struct {
 	Rules *checker.Rules
 	// BothProtocols has half of the clients speak AMQP 1.0, by the seed; but for those with transactions.
 	BothProtocols bool
+	// Offset shifts the URLs at which the clients begin: each takes the next, from URLs[Offset+1] on.
+	Offset int
 }
 
 // Load is a running load.
@@ -60,7 +62,7 @@ func Start(ctx context.Context, o Options) (*Load, error) {
 	var producers, consumers context.Context
 	producers, l.stopProducers = context.WithCancel(context.Background())
 	consumers, l.stopConsume = context.WithCancel(context.Background())
-	n := 0
+	n := o.Offset
 	for _, q := range o.Queues {
 		for range q.Consumers {
 			n++

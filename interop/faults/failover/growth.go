@@ -34,8 +34,11 @@ func grownFaults() []fault {
 var (
 	killProxy = fault{name: "kill-proxy", do: func(ctx context.Context, r *round) (int, string, error) {
 		victim := grownNodes + 1 + r.rng.IntN(grownProxies)
-		r.noticed = "the proxy was down"
-		return victim, fmt.Sprintf("kill -9 of proxy %d", victim), killAndRestart(ctx, r, victim, 3*time.Second)
+		err := killAndRestart(ctx, r, victim, 3*time.Second)
+		if err == nil && r.load.Breaks() == r.beganBreaks {
+			err = errors.New("the proxy had no client")
+		}
+		return victim, fmt.Sprintf("kill -9 of proxy %d", victim), err
 	}}
 	killStandby = fault{name: "kill-standby", do: func(ctx context.Context, r *round) (int, string, error) {
 		leader, _, err := r.sites.Standby.WaitLeader(r.group, harness.Patience)

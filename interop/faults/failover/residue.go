@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -13,7 +14,9 @@ import (
 // connection to each node. Fingerprints are compared with it in place, since states that differed while there were
 // messages may be equal again once all queues are empty.
 type residue struct {
-	queue   string
+	queue string
+
+	mu      sync.Mutex // held while messages are left
 	sent    int
 	holders []*amqp.Connection
 }
@@ -23,10 +26,17 @@ const residueEach = 20
 
 func leaveResidue(urls []string, queue string) (*residue, error) {
 	r := &residue{queue: queue}
-	for _, url := range urls {
-		if err := r.leave(url); err != nil {
-			return nil, errors.Join(fmt.Errorf("leaving messages behind at %s: %w", url, err), r.letGo())
-		}
+	errs := make([]error, len(urls))
+	var all sync.WaitGroup
+	for i, url := range urls { // at once, because each step may wait for a standby
+		all.Go(func() {
+			if err := r.leave(url); err != nil {
+				errs[i] = fmt.Errorf("leaving messages behind at %s: %w", url, err)
+			}
+		})
+	}
+	if all.Wait(); errors.Join(errs...) != nil {
+		return nil, errors.Join(append(errs, r.letGo())...)
 	}
 	return r, nil
 }
@@ -36,7 +46,9 @@ func (r *residue) leave(url string) error {
 	if err != nil {
 		return err
 	}
+	r.mu.Lock()
 	r.holders = append(r.holders, conn)
+	r.mu.Unlock()
 	ch, err := conn.Channel()
 	if err != nil {
 		return err
@@ -44,25 +56,34 @@ func (r *residue) leave(url string) error {
 	if _, err := ch.QueueDeclare(r.queue, true, false, false, false, nil); err != nil {
 		return err
 	}
-	if err := ch.Confirm(false); err != nil {
+	if err := errors.Join(ch.Confirm(false), r.publish(ch)); err != nil {
 		return err
 	}
+	for range residueEach / 2 {
+		if _, ok, err := ch.Get(r.queue, false); err != nil || !ok {
+			return fmt.Errorf("get: found %v, %w", ok, err)
+		}
+	}
+	return nil
+}
+
+// publish sends the next residueEach messages, and waits for their confirms.
+func (r *residue) publish(ch *amqp.Channel) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var confirms []*amqp.DeferredConfirmation
 	for range residueEach {
 		c, err := ch.PublishWithDeferredConfirm("", r.queue, false, false, amqp.Publishing{Body: fmt.Append(nil, r.sent)})
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		ok, err := c.WaitContext(ctx)
-		cancel()
-		if err != nil || !ok {
-			return fmt.Errorf("publish: acked %v, %w", ok, err)
-		}
-		r.sent++
+		confirms, r.sent = append(confirms, c), r.sent+1
 	}
-	for range residueEach / 2 {
-		if _, ok, err := ch.Get(r.queue, false); err != nil || !ok {
-			return fmt.Errorf("get: found %v, %w", ok, err)
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for _, c := range confirms {
+		if ok, err := c.WaitContext(ctx); err != nil || !ok {
+			return fmt.Errorf("publish: acked %v, %w", ok, err)
 		}
 	}
 	return nil

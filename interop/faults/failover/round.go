@@ -186,15 +186,15 @@ func (r *round) prepare(ctx context.Context) error {
 	defer cancel()
 	var err error
 	both := !r.fault.released // which knows AMQP 0-9-1 alone
-	addresses, share := urls(r.cluster), 1
+	addresses, share, offset := urls(r.cluster), 1, 0
 	if r.sites != nil { // twelve processes share the host
-		share = 6
+		share, offset = 6, 1+r.rng.IntN(6) // both proxies get some of the seven clients
 	}
 	if r.fault.sites {
 		addresses = append(addresses, r.sites.Standby.URLs()...)
 	}
 	r.load, err = load.Start(ctx, load.Options{
-		URLs: addresses, Rate: 400 / share, Seed: r.seed, BothProtocols: both,
+		URLs: addresses, Rate: 400 / share, Seed: r.seed, BothProtocols: both, Offset: offset,
 		Queues: []load.Queue{
 			{Name: fmt.Sprintf("ordered-%d", r.seed), Producers: 2, Consumers: 1},
 			{Name: fmt.Sprintf("shared-%d", r.seed), Producers: 2, Consumers: 2},
