@@ -26,7 +26,7 @@ const (
 	// reconcileTimeout covers the comparison of two large topologies.
 	reconcileTimeout = 2 * time.Minute
 	// orphanedAfter is the time after which a repair whose source is gone counts as finished.
-	orphanedAfter = 10 * time.Second
+	orphanedAfter = 5 * time.Second
 )
 
 type since struct {

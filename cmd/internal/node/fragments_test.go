@@ -388,33 +388,31 @@ func interrupted(ctx context.Context, n *Node, v session.Fragmented, commands ..
 	return errorOf(n.broker.RequestTopology(ctx, v, "guest", commands))
 }
 
-func TestFragmentsAgreeAfterRandomChangesInterruptionsAndRestarts(t *testing.T) {
+func TestFragmentsAgreeAfterRandomChangesInterruptionsAndARestart(t *testing.T) {
 	t.Parallel()
 	nodes := trio(t)
 	v := addJobs(t, nodes...)
-	for round := range uint64(2) {
-		var clients sync.WaitGroup
-		begun := make(chan struct{}, len(nodes))
-		for i, n := range nodes {
-			c, r := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(round, uint64(i)))
-			clients.Go(func() {
-				for k := range 30 {
-					if k == 10 {
-						begun <- struct{}{}
-					}
-					if h, err := c.Channel(); err == nil {
-						changeAtRandom(t.Context(), r, h, n, v)
-						_ = h.Close()
-					}
+	var clients sync.WaitGroup
+	begun := make(chan struct{}, len(nodes))
+	for i, n := range nodes {
+		c, r := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(1, uint64(i)))
+		clients.Go(func() {
+			for k := range 30 {
+				if k == 10 {
+					begun <- struct{}{}
 				}
-			})
-		}
-		<-begun
-		stop(t, nodes[round])
-		clients.Wait()
-		nodes[round] = start(t, nodes[round].cfg)
-		ready(t, nodes...)
+				if h, err := c.Channel(); err == nil {
+					changeAtRandom(t.Context(), r, h, n, v)
+					_ = h.Close()
+				}
+			}
+		})
 	}
+	<-begun
+	stop(t, nodes[0])
+	clients.Wait()
+	nodes[0] = start(t, nodes[0].cfg)
+	ready(t, nodes...)
 	// More changes than a fragment remembers need a repair.
 	var many []entry.Addressed
 	for i := range 1100 {

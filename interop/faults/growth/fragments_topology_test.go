@@ -18,11 +18,10 @@ import (
 
 // Nodes are killed while a client declares and binds queues. Every queue that exists afterwards must
 // get a message from every fragment, also in a restored backup.
-func TestFragmentsKeepOneTopologyOverKillsAndARestore(t *testing.T) {
+func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 	const fragments = 4
 	ctx := t.Context()
-	p := harness.NewPair(t, harness.PairOptions{Nodes: 3, StandbyNodes: 1, Direct: true})
-	must(t, p.StartSource())
+	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, StandbyNodes: 1, Direct: true})
 	c := p.Source
 	o := operator{t, c.Node(1)}
 	o.isRefused("vhosts add jobs --fragments 5", "understudy groups add 1")
@@ -73,6 +72,10 @@ func TestFragmentsKeepOneTopologyOverKillsAndARestore(t *testing.T) {
 		}))
 	}
 	publish(c.Node(1), 1)
+	must(t, p.WaitCaughtUp(harness.Patience))
+	if report := (operator{t, p.Standby.Node(1)}).run("link drill"); !strings.Contains(report, "in 2 of 2 vhosts") {
+		t.Errorf("the drill:\n%s", report)
+	}
 
 	place, target := t.TempDir(), harness.New(t, harness.Options{}).Node(1)
 	for _, command := range []string{
