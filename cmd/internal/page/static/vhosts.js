@@ -2,7 +2,7 @@
 
 import { html } from "./vendor.js";
 import { count, counted } from "./format.js";
-import { apiPath, requireAbsent, send } from "./http.js";
+import { apiPath, RequestError, requireAbsent, send } from "./http.js";
 import { href } from "./router.js";
 import { Name } from "./components.js";
 import { List } from "./list.js";
@@ -13,7 +13,7 @@ import { Durability } from "./placement.js";
 async function addVhost(form) {
   const path = apiPath("vhosts", text(form, "name"));
   const fragments = Number(text(form, "fragments") || 1);
-  if (!Number.isInteger(fragments)) throw new Error("Fragments must be a whole number.");
+  if (!Number.isInteger(fragments)) throw new RequestError("Fragments must be a whole number.");
   await requireAbsent(path, "A vhost with this name");
   return send("PUT", path, { description: text(form, "description"), default_queue_type: text(form, "type"), fragments });
 }
