@@ -32,10 +32,11 @@ const (
 // The judgement is ledger.faults. In `make interop` the program then runs against proxies too.
 func (c Client) Failover(t *testing.T) {
 	t.Helper()
-	cluster := harness.Start(t, harness.Options{Nodes: 3})
-	c.failover(t, cluster, newLedger(failoverCount), Addresses(t, cluster), func() { KillAttached(t, cluster) })
+	t.Run("three nodes", func(t *testing.T) {
+		cluster := harness.Start(t, harness.Options{Nodes: 3})
+		c.failover(t, cluster, newLedger(failoverCount), Addresses(t, cluster), func() { KillAttached(t, cluster) })
+	})
 	if withProxies {
-		cluster.Stop()
 		t.Run("proxies", func(t *testing.T) { c.failoverAtProxies(t, false) })
 	}
 }
