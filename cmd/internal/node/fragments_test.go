@@ -15,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core"
@@ -498,5 +499,36 @@ func TestTheNewestTopologyWinsOverTheFirstFragments(t *testing.T) {
 		if a, b := topologyIn(n, first), topologyIn(n, second); a != b {
 			t.Fatalf("the fragments have\n%s\nand\n%s", a, b)
 		}
+	}
+}
+
+func TestFragmentsAreRefusedUntilTheUpgradeIsFinished(t *testing.T) {
+	t.Parallel()
+	c := settings(t, 1)
+	dir, err := datadir.Open(nil, c.Data, datadir.Program{Level: 2})
+	succeed(t, err)
+	succeeds(t, dir.Claim(datadir.Identity{NodeID: c.NodeID, Groups: c.Groups}), dir.Close())
+	n := start(t, c)
+	ready(t, n)
+	talk(t, n, []exchange{
+		{"PUT", "/api/vhosts/jobs", `{"fragments":2}`, 409, "finalize the upgrade"},
+		{"POST", "/api/definitions", `{"vhosts":[{"name":"jobs","fragments":2}]}`, 400, "finalize the upgrade"},
+		{"PUT", "/api/vhosts/jobs", `{"fragments":1}`, 201, ""},
+	})
+}
+
+func TestAChangeOfAllFragmentsIsOneEvent(t *testing.T) {
+	t.Parallel()
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	v := addJobs(t, n)
+	l := listenTo(t, dial(t, n), core.ExchangeEvent, "queue.*")
+	eventually(t, "the node knows the binding", n.reports.WantsEvents)
+	_, h := dialJobs(t, n, sessionIn(v, 1, "s"))
+	for _, name := range []string{"a", "b"} { // a duplicate would arrive before the next event
+		declareDurable(t, h, name, nil)
+		l.expect("queue.created vhost=jobs user_who_performed_action=guest name=" + name)
+		succeed(t, errorOf(h.QueueDelete(name, false, false, false)))
+		l.expect("queue.deleted vhost=jobs name=" + name)
 	}
 }
