@@ -19,7 +19,7 @@ const (
 	// nothing.
 	electionGrace = 3 * time.Second
 	// queryTimeout bounds a read that can do without a fragment.
-	queryTimeout = 2 * time.Second
+	queryTimeout = 5 * time.Second
 	retryPause   = 20 * time.Millisecond
 )
 

@@ -253,7 +253,10 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 		succeed(t, err)
 		responses, err := s.NewReceiver(ctx, "/management", &amqp10.ReceiverOptions{Name: "pair", RequestedSenderSettleMode: &settled})
 		succeed(t, err)
-		succeed(t, requests.Send(ctx, &amqp10.Message{Value: body, Properties: &amqp10.MessageProperties{MessageID: "id", To: new("/queues/" + name), Subject: new("PUT")}}, nil))
+		request := &amqp10.Message{Value: body, Properties: &amqp10.MessageProperties{MessageID: "id", To: new("/queues/" + name), Subject: new("PUT")}}
+		if err := requests.Send(ctx, request, nil); err != nil {
+			return err // the refusal may arrive first
+		}
 		m, err := responses.Receive(ctx, nil)
 		if err == nil && *m.Properties.Subject >= "300" {
 			err = fmt.Errorf("%s %v", *m.Properties.Subject, m.Value)
@@ -396,14 +399,14 @@ func TestFragmentsAgreeAfterRandomChangesInterruptionsAndARestart(t *testing.T) 
 	var clients sync.WaitGroup
 	begun := make(chan struct{}, len(nodes))
 	for i, n := range nodes {
-		c, r := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(1, uint64(i)))
+		c, r, staying := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(1, uint64(i))), nodes[1+i%2]
 		clients.Go(func() {
 			for k := range 30 {
 				if k == 10 {
 					begun <- struct{}{}
 				}
 				if h, err := c.Channel(); err == nil {
-					changeAtRandom(t.Context(), r, h, n, v)
+					changeAtRandom(t.Context(), r, h, staying, v)
 					_ = h.Close()
 				}
 			}
@@ -448,13 +451,9 @@ func changeAtRandom(ctx context.Context, r *rand.Rand, h *amqp.Channel, n *Node,
 	case 7:
 		_, _ = h.QueuePurge(queue, false)
 	case 8:
-		if !n.draining.Load() {
-			_ = n.management.SetPolicy(ctx, "guest", false, "jobs", "p", api.NewPolicy{Pattern: &queue, Definition: map[string]json.RawMessage{"max-length": []byte("9")}})
-		}
+		_ = n.management.SetPolicy(ctx, "guest", false, "jobs", "p", api.NewPolicy{Pattern: &queue, Definition: map[string]json.RawMessage{"max-length": []byte("9")}})
 	default:
-		if !n.draining.Load() {
-			_ = interrupted(ctx, n, v, &entry.QueueDelete{Name: queue}, &entry.QueueDeclare{Name: queue, Durable: true})
-		}
+		_ = interrupted(ctx, n, v, &entry.QueueDelete{Name: queue}, &entry.QueueDeclare{Name: queue, Durable: true})
 	}
 }
 
