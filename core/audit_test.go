@@ -170,7 +170,7 @@ func (a *audit) vhost(v *vhost) {
 		if x.Number != 0 {
 			r := x.ref()
 			h.hold(&r, x.Queue)
-			a.must(v.queue[x.Queue] != nil || x.Died != 0, "delayed %d has lost its queue", x.ID)
+			a.must(v.queue[x.Queue] != nil || x.Died != 0 || x.To != 0, "delayed %d has lost its queue", x.ID)
 		}
 		a.must(!x.isUnread() || slices.Contains(v.unread, x), "dead letter %d is to be read, and nobody knows", x.ID)
 	})
@@ -309,7 +309,7 @@ func (a *audit) sessionsOf(v *vhost) {
 }
 
 func (a *audit) queue(q *queue, h *holders) {
-	n, bytes, bodies := 0, uint64(0), uint64(0)
+	n, pulled, bytes, bodies := 0, 0, uint64(0), uint64(0)
 	for i := range len(q.ready.more) + 1 {
 		lane, last := q.ready.lane(i), uint64(0)
 		lane.Each(func(r ready.Ref) {
@@ -317,7 +317,11 @@ func (a *audit) queue(q *queue, h *holders) {
 			last = r.Number
 			n++
 			bytes += q.vhost.sizeOf(&r)
-			bodies += q.bodyOf(&r)
+			if q.vhost.isPulled(&r) {
+				pulled++
+			} else {
+				bodies += q.bodyOf(&r)
+			}
 		})
 		if q.ready.more != nil {
 			same(a, q.ready.used[i>>6]>>(i&63)&1 == 1, lane.Len() > 0, "queue %s: lane %d is in use", q.Name, i)
@@ -338,12 +342,19 @@ func (a *audit) queue(q *queue, h *holders) {
 	})
 	a.must(notes == len(h.noted[q.ID]) || q.vhost.tearingDown(), "queue %s: notes are missing", q.Name)
 	same(a, q.notes.Len(), notes, "number of notes of %s", q.Name)
-	unread := 0
+	same(a, int(q.pulled), pulled, "pulled messages of %s", q.Name)
+	if p := q.vhost.pulls; p != nil {
+		same(a, int(q.stockedAt), slices.Index(p.stocked, q)+1, "place of %s among the stocked queues", q.Name)
+		same(a, q.stockedAt != 0, n > 0, "%s is stocked", q.Name)
+	}
+	unread, inTransit := 0, 0
 	for i, x := range q.delayed {
 		unread += count(x.isUnread())
+		inTransit += count(x.To != 0)
 		a.must(x.atQueue == i && x.Queue == q.ID && !x.gone, "queue %s: delayed %d is not in its place", q.Name, x.ID)
 	}
 	same(a, q.unread, unread, "dead letters to be read in %s", q.Name)
+	same(a, int(q.inTransit), inTransit, "messages of %s in transit", q.Name)
 	a.ring(q)
 	a.service(q)
 	a.stream(q)

@@ -29,6 +29,7 @@ type delayedRow struct {
 	Annotations annotationsRow // key, copies, headers, priority
 	letterRow
 	tracing // of one that an exchange holds back
+	transit // of one that another fragment pulls
 }
 
 type delayed struct {
@@ -57,14 +58,16 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	if c.encoding && x.letterRow == (letterRow{}) && x.tracing == (tracing{}) || !c.encoding && len(c.buf) == 0 {
-		return
+	pulled, traced := x.transit != transit{}, x.tracing != tracing{}
+	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
+		x.letterRow.code(c)
 	}
-	x.letterRow.code(c)
-	if c.encoding && x.tracing == (tracing{}) || !c.encoding && len(c.buf) == 0 {
-		return
+	if c.tail(traced || pulled) {
+		x.tracing.code(c)
 	}
-	x.tracing.code(c)
+	if c.tail(pulled) {
+		x.transit.code(c)
+	}
 }
 
 func (x *delayedRow) visit(visit func(message.Loc, uint32)) {
@@ -81,6 +84,10 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 	if q := v.queue[row.Queue]; q != nil {
 		x.atQueue = len(q.delayed)
 		q.delayed = append(q.delayed, x)
+		q.inTransit += x.inTransit()
+	}
+	if peer := v.fragmentIndex(row.To); peer >= 0 {
+		v.pulls.outgoing[peer] = append(v.pulls.outgoing[peer], x)
 	}
 	v.countUnread(x, 1)
 	return x
@@ -103,6 +110,7 @@ func (m *Machine) endDelay(x *delayed) {
 		if y := take(&q.delayed, x.atQueue); y != nil {
 			y.atQueue = x.atQueue
 		}
+		q.inTransit -= x.inTransit()
 	}
 	x.gone = true
 	x.vhost.delayed.tidy()
@@ -111,7 +119,7 @@ func (m *Machine) endDelay(x *delayed) {
 
 func (x *delayed) timing() *timer { return &x.timer }
 func (x *delayed) deadline() int64 {
-	if x.isUnread() {
+	if x.isUnread() || x.To != 0 {
 		return 0
 	}
 	return max(x.Until, 1)
@@ -251,7 +259,7 @@ func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
 }
 
 // dropDelayed drops the delayed messages of a purged or deleted queue, and returns their number. It
-// keeps dead letters that only wait to be read.
+// keeps dead letters that only wait to be read, and messages in transit to another fragment.
 func (m *Machine) dropDelayed(q *queue) (n int) {
 	for left := 0; len(q.delayed) > left; {
 		x := q.delayed[left]
@@ -265,7 +273,7 @@ func (m *Machine) dropDelayed(q *queue) (n int) {
 	return n
 }
 
-func (x *delayed) droppable() bool { return !x.isUnread() || x.vhost.Deleted }
+func (x *delayed) droppable() bool { return !x.isUnread() && x.To == 0 || x.vhost.Deleted }
 
 func (m *Machine) dropOneDelayed(q *queue, x *delayed) {
 	m.endDelay(x)

@@ -41,6 +41,7 @@
 //	node         registrations, addresses and alarms of nodes
 //	policy       policies
 //	publish      the path of a published message
+//	pull         moving messages between the fragments of a vhost
 //	query        read-only queries and listings
 //	queue        queues, priorities, expiry, purges and moves
 //	route        routing by selectors, CC keys and properties

@@ -97,6 +97,13 @@ func (m *Machine) settleRows() {
 			if !x.plain || x.Used != 0 || x.timer.place != 0 || x.notes.Len() > 0 || x.Behind {
 				m.schedule(x)
 			}
+			if p := x.vhost.pulls; p != nil {
+				p.restock(x)
+			}
+		case *vhost:
+			if x.pulls != nil {
+				m.noteArrivals(x)
+			}
 		case *channel:
 			if len(x.Runs) > 0 || x.timer.place != 0 {
 				m.schedule(x)
@@ -163,6 +170,9 @@ func (m *Machine) each(visit func(object)) {
 	}
 	for _, v := range m.vhosts {
 		visit(v)
+		if v.pulls != nil {
+			visit(v.pulls)
+		}
 		visitAll(v.exchanges, visit)
 		visitAll(v.queues, visit)
 		for _, q := range v.queues {

@@ -78,6 +78,7 @@ func populated(t *testing.T) *Machine {
 		apply(1, 1, seq, &entry.Publish{Ref: ref, Record: append(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("s"), BodySize: 1}), 'x')})
 		now += 1000 // a small segment ends no sooner
 	}
+	apply(0, 0, 0, &entry.FragmentCreate{VhostCreate: entry.VhostCreate{ID: "f", Name: "f"}, Fragments: entry.FragmentsIn(1, 2)})
 	m.budget.free, m.budget.burst = 0, stepsPerMicro // the last command waits
 	apply(0, 0, 0, &entry.VhostCreate{ID: "busy", Name: "busy"}, &entry.PolicySet{Vhost: "busy", Name: "p", ApplyTo: "all"}, &entry.PolicyDelete{Vhost: "busy", Name: "p"})
 	m.budget = ourBudget
@@ -93,40 +94,50 @@ func delayedRecord() []byte {
 var derived = map[string]string{
 	"Machine.config": "by field", "Machine.agenda": "by field", "Machine.current": "by field", "Machine.scratch": "by field",
 
-	"queue.chosen":          "found among the vhost's policies by the names in the row, or by their patterns",
-	"exchange.chosen":       "likewise",
-	"vhost.ranking":         "the policies in another order",
-	"vhost.operatorRanking": "the policies in another order",
-	"vhost.change":          "made of the first command in the backlog",
-	"vhost.backlog":         "the objects themselves are rows",
-	"vhost.fragment":        "the place of the group in the row",
-	"vhost.journal":         "cache that no command reads",
-	"current.standIn":       "of the command at hand",
-	"vhost.unbinding":       "cache of the order of bindings",
-	"vhost.argumentBytes":   "counted from the queues",
-	"backlogged.vhost":      "pointer to what the row names",
-	"backlogged.backlogRow": "the row",
-	"backlogRow.Loc":        "local knowledge",
-	"policy.ofVhost":        "matched from the rows",
-	"policy.users":          "compiled from the row",
-	"policy.arguments":      "parsed from the row",
-	"channel.byTag":         "index of the consumers",
-	"channel.resentTimes":   "index of Resent",
-	"channel.gathered":      "summary of Pending and Settled",
-	"config.budget":         "constant",
-	"session.holdings":      "counts over the channels",
-	"agenda.timerHolds":     "count over the backlogs",
-	"agenda.behind":         "the vhosts that have a backlog",
-	"agenda.busy":           "the latest of the vhosts' Busy",
-	"Machine.work":          "counters of this process",
-	"current.steps":         "of the command at hand",
-	"current.deliveries":    "of the command at hand",
-	"current.payer":         "of the command at hand",
-	"current.wary":          "of the entry at hand",
-	"current.resumed":       "of the command at hand",
-	"current.unfinished":    "of the command at hand",
-	"current.reading":       "of the entry at hand",
-	"vhost.sieve":           "counts of vhost.traced", "vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
+	"queue.chosen":             "found among the vhost's policies by the names in the row, or by their patterns",
+	"exchange.chosen":          "likewise",
+	"vhost.ranking":            "the policies in another order",
+	"vhost.operatorRanking":    "the policies in another order",
+	"vhost.change":             "made of the first command in the backlog",
+	"vhost.backlog":            "the objects themselves are rows",
+	"vhost.pulls":              "the object itself is a row",
+	"vhost.pulledBelow":        "from the row",
+	"pulls.outgoing":           "index of the delayed",
+	"pulls.stocked":            "index of the queues",
+	"pullsRow.OwnTimes":        "no command reads it",
+	"pullsRow.PulledTimes":     "no command reads it",
+	"pullsRow.Peers.Parts.Loc": "a location is local knowledge",
+	"queue.pulled":             "count over the lanes",
+	"queue.inTransit":          "count over the delayed",
+	"queue.stockedAt":          "place in a list without order",
+	"vhost.fragment":           "the place of the group in the row",
+	"vhost.journal":            "cache that no command reads",
+	"current.standIn":          "of the command at hand",
+	"vhost.unbinding":          "cache of the order of bindings",
+	"vhost.argumentBytes":      "counted from the queues",
+	"backlogged.vhost":         "pointer to what the row names",
+	"backlogged.backlogRow":    "the row",
+	"backlogRow.Loc":           "local knowledge",
+	"policy.ofVhost":           "matched from the rows",
+	"policy.users":             "compiled from the row",
+	"policy.arguments":         "parsed from the row",
+	"channel.byTag":            "index of the consumers",
+	"channel.resentTimes":      "index of Resent",
+	"channel.gathered":         "summary of Pending and Settled",
+	"config.budget":            "constant",
+	"session.holdings":         "counts over the channels",
+	"agenda.timerHolds":        "count over the backlogs",
+	"agenda.behind":            "the vhosts that have a backlog",
+	"agenda.busy":              "the latest of the vhosts' Busy",
+	"Machine.work":             "counters of this process",
+	"current.steps":            "of the command at hand",
+	"current.deliveries":       "of the command at hand",
+	"current.payer":            "of the command at hand",
+	"current.wary":             "of the entry at hand",
+	"current.resumed":          "of the command at hand",
+	"current.unfinished":       "of the command at hand",
+	"current.reading":          "of the entry at hand",
+	"vhost.sieve":              "counts of vhost.traced", "vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
 	"current.replayed": "of the entry at hand", "current.cause": "of the command at hand", "current.multiple": "of the command at hand",
 
 	"vhost.sharing": "memory", "vhost.settings": "memory",
@@ -415,14 +426,14 @@ func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {
 			f.Set(old)
 		}
 	})
-	if len(seen) != 30 {
+	if len(seen) != 31 {
 		t.Errorf("only %d kinds of rows were there: %v", len(seen), seen)
 	}
 }
 
 func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
 	for _, x := range []any{header{}, local{}, link{}, node{}, vhost{}, exchange{}, binding{}, queue{}, consumer{}, session{}, channel{},
-		content{}, annotations{}, remarks{}, traced{}, policy{}, delayed{}, backlogged{}, streamState{}, closedSegment{}, window{}, publisher{}, accessVersion{}, vhostRegistry{}, registered{}, user{}, permission{}, topicPermission{}, Machine{},
+		content{}, annotations{}, remarks{}, traced{}, policy{}, delayed{}, backlogged{}, pulls{}, streamState{}, closedSegment{}, window{}, publisher{}, accessVersion{}, vhostRegistry{}, registered{}, user{}, permission{}, topicPermission{}, Machine{},
 		config{}, agenda{}, current{}, scratch{}} {
 		typ := reflect.TypeOf(x)
 		for i := range typ.NumField() {

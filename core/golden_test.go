@@ -20,7 +20,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
 	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
-	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged"}
+	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue"}
 
 // sessionOwner stands for the field Owner of a session. That of a queue is no tail.
 const sessionOwner = ".Session.Owner"

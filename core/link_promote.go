@@ -75,6 +75,10 @@ func (m *Machine) jump() {
 		v.Queues += gapNarrow
 		v.Consumers += gapNarrow
 		m.touch(v)
+		if p := v.pulls; p != nil && p.Pulled+2*gapWide < v.pulledBelow { // they must stay below the fragment's own
+			p.Pulled += gapWide
+			m.touch(p)
+		}
 		for _, q := range v.queues {
 			if q.stream != nil {
 				m.jumpStream(q.stream)

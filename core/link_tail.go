@@ -30,6 +30,19 @@ func (m *Machine) DeliveryQueue(session uint64, channel uint16, tag uint64) stri
 	return ""
 }
 
+// PullDestination returns the vhost and the queue that x names, each "" if it is gone.
+func (m *Machine) PullDestination(x *entry.PullAccept) (vhost, queue string) {
+	at, ok := searchVhost(m.vhosts, x.Vhost)
+	if !ok {
+		return "", ""
+	}
+	v := m.vhosts[at]
+	if q := v.queue[x.Queue]; q != nil {
+		return v.Name, q.Name
+	}
+	return v.Name, ""
+}
+
 // EachQueued visits every message that is ready in a queue or in flight from one, in no order. Its
 // work is not bounded, so it is for a machine that serves no clients.
 func (m *Machine) EachQueued(visit func(queue string, record message.Loc)) {

@@ -138,6 +138,9 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 		}
 		v.delayed.each(func(x *delayed) { x.visit(visit) })
 		v.eachBacklogged(func(x *backlogged) { x.visit(visit) })
+		if v.pulls != nil {
+			v.pulls.visit(visit)
+		}
 		for _, t := range v.contents.list {
 			parts(t.Parts)
 		}

@@ -279,14 +279,19 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if x, ok := cmd.(*entry.Fragment); ok {
+	switch x := cmd.(type) {
+	case *entry.Fragment:
 		m.applyFragment(x, m.locOf(rest, len(x.Piece)))
-		return rest, nil
+	case *entry.PullPart:
+		m.applyPullPart(x, m.locOf(rest, len(x.Piece)))
+	case *entry.PullAccept:
+		m.applyPullAccept(x, m.locOf(rest, len(x.Record)))
+	default:
+		m.steps += stepsDecode + stepsByte*min(len(b)-len(rest), argumentsMax)
+		m.noteActor(cmd)
+		m.apply(cmd)
+		m.actor = ""
 	}
-	m.steps += stepsDecode + stepsByte*min(len(b)-len(rest), argumentsMax)
-	m.noteActor(cmd)
-	m.apply(cmd)
-	m.actor = ""
 	return rest, nil
 }
 
@@ -346,6 +351,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyNodeAddress(x)
 	case *entry.LetterRead:
 		m.applyLetterRead(x)
+	case *entry.PullOffer:
+		m.applyPullOffer(x)
 	case *entry.SessionClose:
 		m.applySessionClose(x)
 	default:

@@ -381,7 +381,11 @@ func (v *vhost) configure(q *queue) bool {
 	if s.maxBytes == none {
 		q.bodies = 0
 	} else if !counted {
-		q.ready.each(func(r ready.Ref) { q.bodies += q.bodyOf(&r) })
+		q.ready.each(func(r ready.Ref) {
+			if !v.isPulled(&r) {
+				q.bodies += q.bodyOf(&r)
+			}
+		})
 	}
 	v.countQueue(q, 1)
 	return true

@@ -277,7 +277,9 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	m.steps += stepsCopy
 	m.fingerprint += readyHash(q, &r)
 	q.bytes += q.vhost.sizeOf(&r)
-	if q.set.maxBytes != none {
+	if q.vhost.isPulled(&r) {
+		q.pulled++
+	} else if q.set.maxBytes != none {
 		q.bodies += q.bodyOf(&r)
 	}
 	m.touch(q)

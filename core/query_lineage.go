@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
 // unknownHistory begins the history of a message that is older than the generations a group knows.
@@ -16,6 +17,7 @@ const unknownHistory = "?"
 type Lineage struct {
 	name              string
 	next              uint64
+	nextPulled        uint64 // of a fragment; 0 otherwise
 	present, previous entry.Generation
 }
 
@@ -26,7 +28,10 @@ func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	if v == nil {
 		return Lineage{}, false
 	}
-	l := Lineage{v.ID + "/" + strconv.FormatUint(stream, 36), v.Messages + 1, m.link.Generation, m.link.SourceGeneration}
+	l := Lineage{v.ID + "/" + strconv.FormatUint(stream, 36), v.Messages + 1, 0, m.link.Generation, m.link.SourceGeneration}
+	if v.pulls != nil {
+		l.nextPulled = v.pulls.Pulled + 1
+	}
 	if stream == 0 {
 		return l, true
 	}
@@ -42,8 +47,11 @@ func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
 // history has that name. A promotion keeps it, unless the message was stored in a promoted cluster
 // and has outlived a promotion already.
 func (l Lineage) Origin(number uint64) string {
-	history := ""
-	switch age := (l.next - min(number, l.next)) / gapWide; age {
+	history, next := "", l.next
+	if l.nextPulled != 0 && number < ready.High {
+		next = l.nextPulled
+	}
+	switch age := (next - min(number, next)) / gapWide; age {
 	case l.present.Number: // of the first generation
 	case 0:
 		history = l.present.Cluster

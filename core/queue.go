@@ -50,6 +50,9 @@ type queue struct {
 	flying    uint64      // of those in flight that Unacked counts
 	bodies    uint64      // of their bodies, where the queue has a limit of bytes
 	unread    int         // dead letters that wait for a reader
+	pulled    int32       // ready messages that came from another fragment; bodies leaves them out
+	inTransit int32       // of delayed, those that another fragment pulls
+	stockedAt int32       // in pulls.stocked, from 1; 0 for none
 	consumers []*consumer // by number
 	first     *consumer   // the service ring: who gets the next message
 	last      *consumer

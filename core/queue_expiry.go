@@ -71,15 +71,20 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 		if ttl != none {
 			note.Expires = max(m.header.Stamp+ttl, 1)
 		}
-		r.Flags |= flagNoted
-		m.steps += stepsVisit
-		q.notes.Add(&m.queuePool, note)
-		m.fingerprint += noteHash(q, &note)
+		m.addNote(q, &r, note)
 	}
 	m.enqueue(q, r)
 	if ttl == 0 {
 		m.await(q) // to be delivered at once or not at all
 	}
+}
+
+// addNote attaches a note to a message that is about to enter a queue.
+func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
+	r.Flags |= flagNoted
+	m.steps += stepsVisit
+	q.notes.Add(&m.queuePool, note)
+	m.fingerprint += noteHash(q, &note)
 }
 
 // dispose ends one reference to a message: the queue forgets it, and its content loses a holder. q is nil where the queue
@@ -160,17 +165,21 @@ func (m *Machine) expire(q *queue) {
 	}
 }
 
+// ownReady counts the ready messages that did not come from another fragment. Limits apply to these
+// alone, so that a pull never costs a message.
+func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
+
 // over says whether the queue holds more than it may.
 func (q *queue) over() bool {
-	return q.set.maxLength != none && int64(q.ready.len()) > q.set.maxLength ||
+	return q.set.maxLength != none && int64(q.ownReady()) > q.set.maxLength ||
 		q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes)
 }
 
 // trim drops the oldest messages of the lowest priority until the queue is within its limits. It mostly drops as many as
 // were let in, but a limit may be new.
 func (m *Machine) trim(q *queue) {
-	for old := 0; old < m.bounds.trims && q.over() && q.ready.len() > 0 && !m.sliceSpent(); {
-		r := m.takeFrom(q, q.ready.bottom())
+	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && !m.sliceSpent(); {
+		r := m.takeOldestOwn(q)
 		if !m.isFresh(q.vhost, &r) {
 			old++
 		}
@@ -185,7 +194,7 @@ func (q *queue) refuses(body uint64) bool {
 
 // full says whether a queue has no room for one more message.
 func (q *queue) full(body uint64) bool {
-	return q.set.maxLength != none && int64(q.ready.len()) >= q.set.maxLength ||
+	return q.set.maxLength != none && int64(q.ownReady()) >= q.set.maxLength ||
 		q.set.maxBytes != none && q.bodies+body > uint64(q.set.maxBytes)
 }
 

@@ -61,7 +61,7 @@ func (m *Machine) clearQueue(q *queue) {
 		})
 		q.ready.clear(&m.queuePool)
 	}
-	q.bytes, q.bodies = 0, 0
+	q.bytes, q.bodies, q.pulled = 0, 0, 0
 	m.touch(q)
 }
 
@@ -151,6 +151,7 @@ func (m *Machine) takeApart(v *vhost) bool {
 	v.ranking, v.operatorRanking = nil, nil
 	v.policies = withdraw(m, v.policies, func(*policy) bool { return true })
 	v.parameters = withdraw(m, v.parameters, func(*vhostParameter) bool { return true })
+	m.endPulls(v)
 	at, _ := searchVhost(m.vhosts, v.Vhost)
 	m.vhosts = slices.Delete(m.vhosts, at, at+1)
 	v.gone = true

@@ -88,6 +88,8 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 		m.loadDelayed(c)
 	case tableBacklog:
 		m.loadBacklogged(c)
+	case tablePulls:
+		m.loadPulls(c)
 	case tablePolicy:
 		m.loadPolicy(c)
 	case tableVhostParameter:
@@ -267,7 +269,7 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 	if v == nil {
 		return
 	}
-	if q := v.queue[row.Queue]; row.Queue != 0 && (q == nil && row.Died == 0 || q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))) {
+	if q := v.queue[row.Queue]; row.Queue != 0 && (q == nil && row.Died == 0 && row.To == 0 || q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))) {
 		c.fail("a delayed message's queue is missing, or does not support its priority")
 		return
 	}
@@ -394,10 +396,15 @@ func (m *Machine) linkQueue(q *queue) error {
 	q.bodies = 0
 	q.ready.each(func(r ready.Ref) {
 		q.bytes += q.vhost.sizeOf(&r)
-		if q.set.maxBytes != none {
+		if q.vhost.isPulled(&r) {
+			q.pulled++
+		} else if q.set.maxBytes != none {
 			q.bodies += q.bodyOf(&r)
 		}
 	})
+	if p := q.vhost.pulls; p != nil {
+		p.restock(q)
+	}
 	ring := slices.Clone(q.consumers)
 	slices.SortFunc(ring, func(a, b *consumer) int { return compare(a.Turn, b.Turn) })
 	for _, c := range ring {

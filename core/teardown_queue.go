@@ -13,7 +13,7 @@ func (q *queue) droppable() int {
 	if q.vhost.Deleted {
 		return len(q.delayed)
 	}
-	return len(q.delayed) - q.unread
+	return len(q.delayed) - q.unread - int(q.inTransit)
 }
 
 // deleteQueueLater leaves a queue's deletion to a task if it is over budget, and reports whether

@@ -70,6 +70,8 @@ type vhost struct {
 	arrived                  uint64 // dead letters that came to a queue
 	fresh                    uint64 // number of the newest message from before the command that freshIn tells
 	freshIn                  uint64 // Machine.commands when fresh was set
+	pulls                    *pulls // nil unless it is a fragment
+	pulledBelow              uint64 // messages with lower numbers came from another fragment
 	ready                    uint64 // messages in the queues
 	unacked                  uint64 // deliveries in flight that await a settlement
 	sessions                 series[*session]
@@ -145,6 +147,7 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragmen
 	v.Fragments = fragments
 	m.addVhost(v)
 	v.Messages = uint64(v.fragment) << fragmentShift
+	m.beginPulls(v)
 	m.touch(v)
 	for _, row := range predeclared {
 		row.Vhost, row.Durable = v.Vhost, true
@@ -178,6 +181,7 @@ func (m *Machine) addVhost(v *vhost) {
 	v.header, v.reached = &m.header, &m.work.Limits
 	v.router.Limit(m.messageSteps())
 	v.openFragment(m.group)
+	v.openPulls()
 	m.vhosts = append(m.vhosts, v)
 	if !v.Deleted {
 		m.vhost[v.Name] = v

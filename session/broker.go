@@ -160,6 +160,9 @@ type Options struct {
 	Published func(client string, e *Event)
 	// Fragments may be nil if no vhost is fragmented.
 	Fragments Fragments
+	// Pull moves the messages that a get or a drain will take into the session's fragment, and blocks
+	// meanwhile. May be nil. Safe from any goroutine.
+	Pull func(cmd entry.Command, v core.Fragment, group uint64)
 	// Reports may be nil.
 	Reports Reports
 	// Logger receives reports of limits that refuse no client; may be nil.
@@ -187,6 +190,7 @@ type Broker struct {
 	Stats   Stats
 
 	fragments    Fragments
+	pull         func(entry.Command, core.Fragment, uint64)
 	exchangeType func(vhost, exchange string) (string, bool)
 	heldFrom     func(vhost, user, owner, key string) ([]string, error)
 	newGroup     func(id uint64, s Submitter, c Contents) *group
@@ -230,7 +234,7 @@ type attempt struct {
 // New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere)}
-	b.level, b.trace, b.log, b.reports = o.Level, o.Trace, o.Logger, o.Reports
+	b.level, b.trace, b.log, b.reports, b.pull = o.Level, o.Trace, o.Logger, o.Reports, o.Pull
 	b.exchangeType, b.heldFrom, b.reach, b.fragments = o.ExchangeType, o.HeldFrom, o.Enter, o.Fragments
 	b.admit, b.bounds.expiry, b.bounds.sessions = o.Admit, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
@@ -308,7 +312,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	}
 	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level, reports: b.reports}
 	if home.Fragments != "" {
-		s.fragments, s.pinned, s.topologyWait = b.fragments, a.Group != 0, a.TopologyWait
+		s.fragments, s.pinned, s.topologyWait, s.pull = b.fragments, a.Group != 0, a.TopologyWait, b.pull
 	}
 	s.links = a.Client != nil && a.Client.Links
 	if a.Lease != nil {

@@ -72,6 +72,7 @@ type Session struct {
 	fragments    Fragments // nil in an ordinary vhost; else home.Group has the session's fragment
 	pinned       bool      // Attach.Group was set
 	topologyWait time.Duration
+	pull         func(entry.Command, core.Fragment, uint64) // nil in an ordinary vhost
 
 	grant     Grant
 	dedup     *recogniser // nil if the session is anonymous or deduplication is off
@@ -140,7 +141,9 @@ func (s *Session) DoValidated(cmd entry.Addressed) {
 	if x, closes := cmd.(*entry.ChannelClose); closes {
 		s.releaseWithheld(func(channel uint16) bool { return channel == x.Channel })
 	}
-	cmd.Address(s.id, s.epoch)
+	if cmd.Address(s.id, s.epoch); s.pull != nil {
+		s.pullFor(cmd)
+	}
 	s.buf = entry.Append(s.buf, cmd)
 	s.encoded()
 }

@@ -99,6 +99,9 @@ func (c *client) promote(path string, body any) error {
 
 func (c *client) promotionTable(p api.Promotion) error {
 	fmt.Fprintf(c.out, "cluster %s was promoted (%s), generation %d; its primary was %s\n", p.Cluster, p.Kind, p.Generation, p.Source)
+	if warning := p.PullWarning(); warning != "" {
+		defer fmt.Fprintf(c.out, "\n%s\n", warning)
+	}
 	fmt.Fprintf(c.out, "sessions attached at the promotion: %d\n\n", p.SessionsLive)
 	rows := make([][]any, len(p.Groups))
 	for i, g := range p.Groups {

@@ -38,7 +38,8 @@ replica of some groups, the command names them and fails after printing the othe
 Each publish says whether it was "consumed" on the former primary (per queue in "queues") and whether
 the "surviving" cluster has or had it: yes, no or unknown. "repeats" marks a duplicate with the same
 dedup ID or sequence. "missing" is true unless one of these shows that no replay is needed. Rejected
-messages and those of uncommitted transactions count as missing.
+messages and those of uncommitted transactions count as missing. In a fragmented vhost, a message that
+was pulled to another fragment is also listed there, as a PullAccept.
 
 With --into VHOST, the missing messages (with --all, all messages) are published to that vhost of the
 new primary (--amqp-url) instead. The vhost is created if necessary, and must not be used for anything
@@ -207,12 +208,22 @@ func tellLost(out *json.Encoder, r *log.Record, outcomes map[tailKey]*tailOutcom
 	return eachCommand(r, func(stamp int64, node uint64, cmd entry.Command) error {
 		l := lostCommand{Group: r.Group, Index: r.Index, Term: r.Term, Stamp: stamp, Node: node}
 		l.describe(cmd)
-		if cmd.Kind() == entry.KindPublish {
+		if publishOf(cmd) != nil {
 			l.lostVerdict = verdictOf(outcomes[key])
 			key.number++
 		}
 		return out.Encode(l)
 	})
+}
+
+// publishOf returns the publish that a command is, or nil. A message that arrives from another
+// fragment counts as one: its origin may have released it before the failover.
+func publishOf(cmd entry.Command) *entry.Publish {
+	if x, ok := cmd.(*entry.PullAccept); ok {
+		return &entry.Publish{Record: x.Record, Fragmented: x.Parts > 0}
+	}
+	x, _ := cmd.(*entry.Publish)
+	return x
 }
 
 // verdictOf describes a fate; nil is one that could not be studied.
@@ -226,9 +237,9 @@ func verdictOf(f *tailOutcome) *lostVerdict {
 // describe fills in what a command says; a publish is taken apart.
 func (l *lostCommand) describe(cmd entry.Command) {
 	l.Command = strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*entry.")
-	x, ok := cmd.(*entry.Publish)
+	x := publishOf(cmd)
 	var m message.Record
-	if !ok || message.ParseRecord(x.Record, &m) != nil {
+	if x == nil || message.ParseRecord(x.Record, &m) != nil {
 		l.Fields = cmd
 		return
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -88,6 +89,11 @@ func (s *tailStudy) entry(r *log.Record) error {
 				s.outcomes[tailKey{r.Group, r.Index, len(publishes)}] = s.begin(r, x)
 				publishes = append(publishes, x)
 			}
+		case *entry.PullAccept:
+			if r.Index > s.cut {
+				s.outcomes[tailKey{r.Group, r.Index, len(publishes)}] = s.beginPulled(r, x)
+				publishes = append(publishes, nil)
+			}
 		case *entry.Settle:
 			s.settle(x)
 		case *entry.Written:
@@ -102,7 +108,9 @@ func (s *tailStudy) entry(r *log.Record) error {
 		err = s.apply(r)
 	}
 	for i, x := range publishes { // afterwards: the entry may have declared their queues
-		s.route(s.outcomes[tailKey{r.Group, r.Index, i}], x)
+		if x != nil {
+			s.route(s.outcomes[tailKey{r.Group, r.Index, i}], x)
+		}
 	}
 	return err
 }
@@ -126,6 +134,16 @@ func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 		DedupID: append([]byte(nil), x.DedupID...), Publisher: append([]byte(nil), x.Publisher...), Sequence: x.Sequence,
 	}
 	id := fmt.Sprintf("%d %q %q %d", x.Session, x.DedupID, x.Publisher, x.Sequence)
+	f.repeats, s.identities[id] = s.identities[id], true
+	return f
+}
+
+// beginPulled is begin and route for a message from another fragment.
+func (s *tailStudy) beginPulled(r *log.Record, x *entry.PullAccept) *tailOutcome {
+	f := s.begin(r, publishOf(x))
+	vhost, queue := s.m.PullDestination(x)
+	f.vhost, f.copies = vhost, []queued{{Queue: cmp.Or(queue, unplaced)}}
+	id := fmt.Sprint("pulled ", x.Vhost, x.From, x.Sequence)
 	f.repeats, s.identities[id] = s.identities[id], true
 	return f
 }
@@ -203,7 +221,10 @@ func (s *tailStudy) eachFlying(ref entry.Ref, first, last uint64, visit func(tai
 // conclude decides, at the end of the log, which messages of a group were consumed. An
 // acknowledgement counts only if the message is gone: its transaction may have been rolled back.
 func (s *tailStudy) conclude(group uint64) {
-	remaining := map[tailCopy]bool{}
+	remaining, fragmented := map[tailCopy]bool{}, map[string]bool{}
+	for _, v := range s.m.Fragments() {
+		fragmented[v.Name] = true
+	}
 	s.m.EachQueued(func(queue string, loc message.Loc) {
 		if loc.Index() > s.cut {
 			remaining[tailCopy{queue, loc}] = true
@@ -224,7 +245,7 @@ func (s *tailStudy) conclude(group uint64) {
 				c.Consumed = api.No
 			case s.acked[at]:
 				c.Consumed = api.Yes
-			case key.index <= s.base || s.unsure[f.loc]:
+			case key.index <= s.base || s.unsure[f.loc] || fragmented[f.vhost]: // another fragment may have it
 				c.Consumed = api.Unknown
 			default:
 				c.Consumed = api.No

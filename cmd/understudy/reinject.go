@@ -50,7 +50,7 @@ type reinjector struct {
 	tail        *tail
 	outcomes    map[tailKey]*tailOutcome
 	all         bool
-	pieces      map[entry.Ref][]byte
+	pieces      map[largeKey][][]byte
 	piecesBytes int
 	to          *quarantine
 
@@ -59,7 +59,7 @@ type reinjector struct {
 
 // reinject puts the tail's publishes into a quarantine.
 func (c *client) reinject(t *tail, outcomes map[tailKey]*tailOutcome, source string, to replay) error {
-	x := reinjector{outcomes: outcomes, all: to.all, pieces: map[entry.Ref][]byte{}}
+	x := reinjector{outcomes: outcomes, all: to.all, pieces: map[largeKey][][]byte{}}
 	if err := c.quarantineVhost(source, to); err != nil {
 		return err
 	}
@@ -125,11 +125,15 @@ func (x *reinjector) entry(r *log.Record) error {
 	return commandsOf(r, func(cmd entry.Command) error {
 		switch cmd := cmd.(type) {
 		case *entry.Fragment:
-			return x.piece(cmd)
-		case *entry.Publish:
+			return x.piece(largeKey{group: r.Group, channel: cmd.Ref}, cmd.Piece)
+		case *entry.PullPart:
+			if of := (largeKey{group: r.Group, pull: cmd.Pulled}); int(cmd.Index) == len(x.pieces[of]) { // else it is a repeat
+				return x.piece(of, cmd.Piece)
+			}
+		case *entry.Publish, *entry.PullAccept:
 			f := x.outcomes[key]
 			if f == nil { // it is before the cut
-				x.takePieces(cmd)
+				x.takePieces(r.Group, cmd)
 				return nil
 			}
 			p := lostPublish{group: r.Group, index: r.Index, place: place, vhost: f.vhost, surviving: f.surviving}
@@ -153,14 +157,18 @@ func commandsOf(r *log.Record, visit func(entry.Command) error) error {
 }
 
 // publish puts a publish into the quarantine, once for each queue that misses it.
-func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, f *tailOutcome) error {
-	if err := message.ParseRecord(cmd.Record, &p.Record); err != nil {
+func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) error {
+	if err := message.ParseRecord(publishOf(cmd).Record, &p.Record); err != nil {
 		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
 	}
-	p.Body = append(x.takePieces(cmd), p.Body...)
+	start, complete := x.takePieces(p.group, cmd)
+	if !complete && !f.repeats {
+		return fmt.Errorf("group %d entry %d: this log lacks the beginning of a large message: use another node's data directory", p.group, p.index)
+	}
+	p.Body = append(start, p.Body...)
 	first := p.place
 	for i, c := range f.copies {
-		if !f.missing(c) && !x.all {
+		if !f.missing(c) && !x.all || !complete {
 			x.leftOut++
 			continue
 		}
@@ -175,24 +183,38 @@ func (x *reinjector) publish(p *lostPublish, cmd *entry.Publish, f *tailOutcome)
 	return nil
 }
 
+// largeKey identifies the large message that a piece belongs to: by its channel, or else by its pull.
+type largeKey struct {
+	group   uint64
+	channel entry.Ref
+	pull    entry.Pulled
+}
+
 // piece keeps a piece of a large message until its publish comes.
-func (x *reinjector) piece(f *entry.Fragment) error {
-	if x.piecesBytes += len(f.Piece); x.piecesBytes > piecesBytesMax {
+func (x *reinjector) piece(of largeKey, piece []byte) error {
+	if x.piecesBytes += len(piece); x.piecesBytes > piecesBytesMax {
 		return fmt.Errorf("the unreplicated log has more than %d bytes of incomplete large messages: run without --into and recover them manually", piecesBytesMax)
 	}
-	x.pieces[f.Ref] = append(x.pieces[f.Ref], f.Piece...)
+	x.pieces[of] = append(x.pieces[of], slices.Clone(piece))
 	return nil
 }
 
-// takePieces is the body up to what is in the publish itself.
-func (x *reinjector) takePieces(cmd *entry.Publish) []byte {
-	if !cmd.Fragmented {
-		return nil
+// takePieces returns the body of a message up to the part that is in its publish. complete is false
+// if a pulled message lacks pieces.
+func (x *reinjector) takePieces(group uint64, cmd entry.Command) (body []byte, complete bool) {
+	key, publish := largeKey{group: group}, publishOf(cmd)
+	if !publish.Fragmented {
+		return nil, true
 	}
-	b := x.pieces[cmd.Ref]
-	delete(x.pieces, cmd.Ref)
-	x.piecesBytes -= len(b)
-	return b
+	pulled, isPulled := cmd.(*entry.PullAccept)
+	if key.channel = publish.Ref; isPulled {
+		key.pull = pulled.Pulled
+	}
+	pieces := x.pieces[key]
+	delete(x.pieces, key)
+	body = slices.Concat(pieces...)
+	x.piecesBytes -= len(body)
+	return body, !isPulled || len(pieces) == int(pulled.Parts)
 }
 
 // quarantine is the vhost that the tail goes to, under a named session which remembers what it has had.

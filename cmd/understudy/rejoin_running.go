@@ -68,7 +68,7 @@ func exportLostTail(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) (
 	publishes := false
 	err = t.each(t.cuts, func(r *log.Record) error {
 		return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error {
-			publishes = publishes || cmd.Kind() == entry.KindPublish
+			publishes = publishes || publishOf(cmd) != nil
 			return nil
 		})
 	})

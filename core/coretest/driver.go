@@ -48,6 +48,11 @@ type Driver struct {
 	// Interrupt, if it is set, is called before every entry of a script.
 	Interrupt func()
 
+	// RequestsTopology makes Batch change the topology of a fragment as a node would.
+	RequestsTopology bool
+
+	carried []entry.Command // by the last pull-accept of a script
+
 	homes map[uint64]home // of sessions
 	make  func(group uint64) *core.Machine
 }
@@ -90,7 +95,7 @@ func (d *Driver) Control(cmds ...entry.Command) []core.Effect {
 // Batch applies commands as the next batch of a registered node.
 func (d *Driver) Batch(node uint64, cmds ...entry.Command) []core.Effect {
 	incarnation, _, seq := d.Machine.Incarnation(node)
-	return d.Apply(Entry(d.Stamp, entry.Batch{Node: node, Incarnation: incarnation, Seq: seq + 1, Commands: encode(cmds)}))
+	return d.Apply(Entry(d.Stamp, entry.Batch{Node: node, Incarnation: incarnation, Seq: seq + 1, Commands: encode(d.requested(cmds))}))
 }
 
 func encode(cmds []entry.Command) []byte {

@@ -30,7 +30,7 @@ func (d *Driver) Moves(vhost, from, to string, choose func(*core.MessageInfo) bo
 		}
 		var head []byte
 		if x.GoesAsPublished(to) {
-			head = core.HeadOf(d.entries[x.Loc.Index()][x.Loc.Offset():][:x.Size])
+			head = core.HeadOf(d.Content(x.Loc, x.Size))
 		}
 		run = entry.AppendMoved(run, x.Number, head)
 	}

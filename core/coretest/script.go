@@ -17,7 +17,8 @@ import (
 //	run         each line is an entry of its own; dead letters that wait for a reader are read after each
 //	batch       all lines are one batch of one entry (of the node that holds the first one's session)
 //	setup       node 1, vhost / and a session per argument: setup 2 attaches s1 and s2, with channel 1 open; setup 2 released
-//	            begins with the first release's feature level, setup 2 streams with the one that has streams
+//	            begins with the first release's feature level, setup 2 streams with the one that has streams; setup 2 fragmented
+//	            makes / the first of two fragments
 //	state       queues, consumers and sessions
 //	topology    exchanges (but for the predeclared ones) and bindings
 //	registry    vhosts and permissions as the system group knows them
@@ -83,7 +84,11 @@ func (d *Driver) interrupt() {
 }
 
 func (d *Driver) setup(x *datadriven.TestData) string {
-	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
+	var create entry.Command = &entry.VhostCreate{ID: "v1", Name: "/"}
+	if d.RequestsTopology = x.HasArg("fragmented"); d.RequestsTopology {
+		create = &entry.FragmentCreate{VhostCreate: entry.VhostCreate{ID: "v1", Name: "/"}, Fragments: entry.FragmentsIn(1, 2)}
+	}
+	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, create)
 	n := 1
 	if len(x.CmdArgs) > 0 {
 		n, _ = strconv.Atoi(x.CmdArgs[0].Key)
@@ -120,6 +125,10 @@ func (d *Driver) entryOf(lines []string) []core.Effect {
 				incarnation = l.number("incarnation")
 			}
 		}
+		if pulls, ok := d.pullCommands(l); ok {
+			cmds = append(cmds, pulls...)
+			continue
+		}
 		cmd, err := l.command(at.epoch)
 		if err != nil {
 			d.t.Fatal(err)
@@ -146,6 +155,9 @@ func (d *Driver) print(effects []core.Effect) string {
 	var out strings.Builder
 	for i := range effects {
 		if effects[i].Kind == core.EffectPublished { // it is among the steps
+			continue
+		}
+		if effects[i].Kind == core.EffectTopology && effects[i].Code == core.CodeOK && d.RequestsTopology {
 			continue
 		}
 		out.WriteString(Format(&effects[i]))

@@ -348,6 +348,8 @@ func maker(k Kind) func() Command {
 		return nodeMakers[k-KindNodeAlarm]
 	case KindFragmentedPut <= k && k < kindFragmentsEnd:
 		return fragmentMakers[k-KindFragmentedPut]
+	case KindPullOffer <= k && k < kindPullEnd:
+		return pullMakers[k-KindPullOffer]
 	case k == KindCredit:
 		return func() Command { return new(Credit) }
 	case k == KindDischarge:

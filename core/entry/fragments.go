@@ -1,9 +1,6 @@
 package entry
 
-import (
-	"encoding/binary"
-	"slices"
-)
+import "encoding/binary"
 
 // The commands of fragmented vhosts. All are of feature level 3.
 const (
@@ -36,13 +33,24 @@ func (f Fragments) Len() int { return len(f) / 4 }
 // Groups returns the group of each fragment, or nil for an ordinary vhost.
 func (f Fragments) Groups() (groups []uint64) {
 	for i := range f.Len() {
-		groups = append(groups, uint64(binary.BigEndian.Uint32([]byte(f[4*i:4*i+4]))))
+		groups = append(groups, f.group(i))
 	}
 	return groups
 }
 
 // Index returns the number of the fragment in a group, or -1.
-func (f Fragments) Index(group uint64) int { return slices.Index(f.Groups(), group) }
+func (f Fragments) Index(group uint64) int {
+	for i := range f.Len() {
+		if f.group(i) == group {
+			return i
+		}
+	}
+	return -1
+}
+
+func (f Fragments) group(i int) uint64 {
+	return uint64(binary.BigEndian.Uint32([]byte(f[4*i : 4*i+4])))
+}
 
 // Topology identifies the state of a fragment's exchanges, queues, bindings, policies and limits.
 // Fragments with the same Version and a Step of 0 have the same ones.

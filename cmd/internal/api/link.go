@@ -1,6 +1,9 @@
 package api
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // Link is /api/link: the node's and its cluster's part in the standby link.
 type Link struct {
@@ -119,6 +122,18 @@ type Promotion struct {
 	SessionsLive      int              `json:"sessions_live"`
 	FencesDelivered   map[string]bool  `json:"fence_delivered,omitempty"` // by address of the former source
 	NothingCanMissing bool             `json:"nothing_can_be_missing"`    // a switchover, proven by the fences
+	// FragmentedVhosts may have lost or duplicated messages of any age that were last pulled between
+	// their fragments, unless their confirms waited for this standby.
+	FragmentedVhosts []string `json:"fragmented_vhosts,omitempty"`
+}
+
+// PullWarning describes the risk to FragmentedVhosts, or returns "" if there are none.
+func (p *Promotion) PullWarning() string {
+	if len(p.FragmentedVhosts) == 0 {
+		return ""
+	}
+	return "Older messages that were last pulled between fragments may be missing or duplicated too, unless link-confirm was sync. " +
+		"Fragmented vhosts: " + strings.Join(p.FragmentedVhosts, ", ") + "."
 }
 
 // PromotionGroup is a group's cut, and a bound for what may be missing beyond it.

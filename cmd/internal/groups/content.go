@@ -49,11 +49,33 @@ func (r *Replica) localContent(loc message.Loc, size uint32) ([]byte, error) {
 
 // FetchContents implements session.Fetcher.
 func (r *Replica) FetchContents(contents []message.Part) (list [][]byte, err error) {
+	return r.fetchContents(context.Background(), contents)
+}
+
+// Contents reads all of several stored messages, like Content.
+func (r *Replica) Contents(ctx context.Context, contents []message.Part) (list [][]byte, err error) {
+	for len(list) < len(contents) {
+		rest := contents[len(list):]
+		if b, err := r.localContent(rest[0].Loc, rest[0].Size); err == nil {
+			list = append(list, b)
+			continue
+		}
+		fetched, err := r.fetchContents(ctx, rest)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, fetched...)
+	}
+	return list, nil
+}
+
+// fetchContents returns the first of the contents, and perhaps further ones.
+func (r *Replica) fetchContents(ctx context.Context, contents []message.Part) (list [][]byte, err error) {
 	q := Request{Kind: kindContents, Body: appendParts(nil, contents)}
 	for _, c := range contents {
 		q.Index = max(q.Index, c.Loc.Index())
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), FetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, FetchTimeout)
 	defer cancel()
 	rest, err := r.Fetch(ctx, q)
 	for _, c := range contents {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -116,7 +117,7 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 	}
 	return api.Problem{
 		ID: api.ProblemLostTail, Severity: api.Warning, About: r.Name, What: "The former primary may have unreplicated messages",
-		Why:    "This cluster was promoted without a switchover, and has no standby now. " + recoveryPoint(l.Failover),
+		Why:    strings.TrimSpace("This cluster was promoted without a switchover, and has no standby now. " + recoveryPoint(l.Failover) + " " + l.Failover.PullWarning()),
 		Remedy: "Recover them with understudy link lost-tail, then run here: understudy link rejoin" + forget,
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/encryption"
 	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
+	"github.com/understudy-mq/understudy/cmd/internal/pull"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -20,6 +21,7 @@ type tasks struct {
 	letters    *letterReader
 	levels     *leveler
 	mover      *mover.Service
+	pulls      *pull.Service
 	reconciler *reconciler
 	streams    *streamFetcher
 }
@@ -41,6 +43,10 @@ func (n *Node) newTasks() {
 			met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
 		},
 	}
+	n.pulls = pull.New(pull.Options{
+		Groups: set, Logger: log, Pulled: n.metrics.Pulled, Failed: n.metrics.PullFailed,
+		AwaitStandby: func(ctx context.Context, group uint64, vhost string) error { return n.gate.Await(ctx, group, vhost) },
+	})
 	n.encryption = encryption.New(encryption.Options{Node: n.Name(), Dir: n.dir, Keys: n.cfg.EncryptionKeys(), Spare: n.alarms.spareBytes, Logger: log})
 	if n.alarms.gauges == nil {
 		n.alarms.gauges = alarm.System(n.cfg.Data)
@@ -53,7 +59,7 @@ func (n *Node) runTasks(ctx context.Context) {
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
 		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.holding.pinHeld,
-		n.mover.Run, n.encryption.WatchKeys, n.encryption.Run, n.fragments.Run,
+		n.mover.Run, n.pulls.Run, n.encryption.WatchKeys, n.encryption.Run, n.fragments.Run,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}

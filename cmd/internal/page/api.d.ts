@@ -771,6 +771,7 @@ declare namespace api {
     sessions_live: number;
     fence_delivered?: Record<string, boolean>;
     nothing_can_be_missing: boolean;
+    fragmented_vhosts?: string[];
   }
   interface PromotionGroup {
     group: number;

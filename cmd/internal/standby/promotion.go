@@ -132,6 +132,13 @@ func (s *Site) report(live map[uint64]int) {
 	} else if s.failover.Automatic() {
 		p.Kind, p.NothingCanMissing = "automatic", s.failover.Lossless()
 	}
+	s.groups.View(groups.System, func(m *core.Machine) {
+		for _, v := range m.RegisteredVhosts() {
+			if v.Fragments != "" && !v.Buried && !p.NothingCanMissing {
+				p.FragmentedVhosts = append(p.FragmentedVhosts, v.Name)
+			}
+		}
+	})
 	for _, f := range s.follow.Followers() {
 		row := api.PromotionGroup{
 			Group: f.Group, Position: linkPosition(f), Fingerprint: fmt.Sprintf("%016x", s.groups.Link(f.Group).Print),

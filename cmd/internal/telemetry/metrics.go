@@ -78,6 +78,7 @@ type Metrics struct {
 	leaders                    prometheus.Counter
 	checkpoint                 prometheus.Histogram
 	checkpointBytes, evacuated prometheus.Counter
+	pulls                      pulls
 	steps                      *prometheus.HistogramVec
 	examples                   []example
 	logger                     *slog.Logger
@@ -116,6 +117,7 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 	m.registry.MustRegister(m.fsync, m.leaders, m.checkpoint, m.checkpointBytes, m.evacuated, m.steps, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.countPanics()
+	m.countPulls()
 	return m
 }
 

@@ -1,6 +1,9 @@
 package ready
 
-import "sort"
+import (
+	"slices"
+	"sort"
+)
 
 // ChunkNotes is the most notes that a chunk holds.
 const ChunkNotes = 256
@@ -45,7 +48,10 @@ func (l *Notes) open() {
 // Len is how many notes there are.
 func (l *Notes) Len() int { return l.n }
 
-// Add adds a note; its number must be higher than those of all notes so far.
+// High divides message numbers into two ranges, each of which grows at its own end.
+const High = 1 << 52
+
+// Add adds a note; its number must be higher than those of all notes in its range.
 func (l *Notes) Add(p *Pool, x Note) {
 	l.open()
 	c := l.tail(p, x.Number)
@@ -57,8 +63,9 @@ func (l *Notes) Add(p *Pool, x Note) {
 
 // tail answers the chunk that takes the next note. The first chunk of a queue grows as it is needed.
 func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
-	if n := len(l.chunks); n > 0 {
-		if c := l.chunks[n-1]; len(c.notes) < ChunkNotes {
+	end := l.end(number)
+	if end > 0 {
+		if c := l.chunks[end-1]; len(c.notes) < ChunkNotes && (c.base < High) == (number < High) {
 			return c
 		}
 	}
@@ -70,8 +77,17 @@ func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	}
 	l.lastID++
 	*c = noteChunk{id: l.lastID, base: number, notes: c.notes[:0]}
-	l.chunks = append(l.chunks, c)
+	l.chunks = slices.Insert(l.chunks, end, c)
 	return c
+}
+
+// end returns the position after the last chunk of a number's range.
+func (l *Notes) end(number uint64) int {
+	n := len(l.chunks)
+	if number >= High || n == 0 || l.chunks[n-1].base < High {
+		return n
+	}
+	return sort.Search(n, func(i int) bool { return l.chunks[i].base >= High })
 }
 
 // find answers the chunk and the place of a note; false if it is not there.
@@ -206,7 +222,8 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 	}
 }
 
-// Load adds a chunk that Changes reported. Chunks come by ascending id, which is by ascending number too.
+// Load adds a chunk that Changes reported. Chunks come by ascending id, which within a range is
+// by ascending number too.
 func (l *Notes) Load(id uint32, notes []Note) {
 	l.open()
 	c := &noteChunk{id: id, stored: true, notes: append([]Note(nil), notes...)}
@@ -222,7 +239,7 @@ func (l *Notes) Load(id uint32, notes []Note) {
 	for c.first < len(notes) && notes[c.first].Number == 0 {
 		c.first++
 	}
-	l.chunks = append(l.chunks, c)
+	l.chunks = slices.Insert(l.chunks, l.end(c.base), c)
 	l.n += c.live
 	l.lastID = max(l.lastID, id)
 }

@@ -24,13 +24,14 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 		}
 		for step := rapid.IntRange(1, 40).Draw(t, "steps"); step > 0; step-- {
 			n := rapid.SampledFrom([]int{1, 2, 10, 100, 600}).Draw(t, "n")
+			base := rapid.SampledFrom([]uint64{0, High}).Draw(t, "range")
 			switch rapid.IntRange(0, 5).Draw(t, "op") {
 			case 0, 1:
 				for ; n > 0; n-- {
 					next += rapid.Uint64Range(1, 3).Draw(t, "gap")
-					x := Note{Number: next, Expires: int64(next) * 2, Body: next * 3}
+					x := Note{Number: base + next, Expires: int64(next) * 2, Body: next * 3}
 					l.Add(p, x)
-					want[next] = x
+					want[x.Number] = x
 				}
 			case 2:
 				for _, number := range slices.Sorted(maps.Keys(want))[:min(n, len(want))] {
@@ -38,7 +39,7 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 				}
 			case 3:
 				for ; n > 0; n-- {
-					remove(rapid.Uint64Range(0, next+1).Draw(t, "number"))
+					remove(base + rapid.Uint64Range(0, next+1).Draw(t, "number"))
 				}
 			case 4:
 				checkpoint()
@@ -49,7 +50,7 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 					l.Load(id, rows[id])
 				}
 			}
-			for number := uint64(0); number <= next+1; number += 1 + next/50 {
+			for number := base; number <= base+next+1; number += 1 + next/50 {
 				x, ok := l.Get(number)
 				if y, there := want[number]; ok != there || x != y {
 					t.Fatalf("note of %d is %v %v, want %v %v", number, x, ok, y, there)

@@ -1,0 +1,183 @@
+package pull
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+const (
+	// planInterval is the longest time between two plans. An entry of the destination's group causes
+	// one after consumedPause if it may have freed credit for a stocked queue, and otherwise after
+	// unconsumedPause, since it may have added a consumer.
+	planInterval    = 200 * time.Millisecond
+	consumedPause   = time.Millisecond
+	unconsumedPause = 20 * time.Millisecond
+	// pausePerQueue is the least time between two plans for each queue that they consider.
+	pausePerQueue = 10 * time.Microsecond
+
+	// snapshotLife is the age at which a supply counts as unknown.
+	snapshotLife = 3 * time.Second
+	// creditLease is how long a transfer keeps its credit while its origin does not answer.
+	creditLease = time.Second
+	// leftOverAfter is the time after which a batch in transit is completed without a new pull.
+	leftOverAfter = 100 * time.Millisecond
+	// retryAfter is the pause after a failed transfer. Failures that last for warnAfter are logged.
+	retryAfter = 500 * time.Millisecond
+	warnAfter  = 30 * time.Second
+)
+
+// destination pulls for one fragment whose group this node leads.
+type destination struct {
+	*vhost
+	group    uint64
+	woken    signal
+	consumed atomic.Bool // the fragment has consumers
+}
+
+// route is a destination's state towards one origin.
+type route struct {
+	*origin
+	running   *transfer
+	result    chan error // of running; its capacity is 1
+	notBefore time.Time  // snapshots from before this time are out of date
+	failingAt time.Time  // the first of the consecutive failures since the last warning
+
+	// The number of offers when messages were last seen in transit, and since when it is that.
+	offers   uint64
+	offersAt time.Time
+}
+
+func (d *destination) serve(ctx context.Context) {
+	var routes []*route
+	for _, o := range d.origins {
+		if o.group != d.group {
+			routes = append(routes, &route{origin: o, result: make(chan error, 1)})
+		}
+	}
+	raft := d.groups.Replica(d.group).Raft()
+	for ctx.Err() == nil {
+		changed := raft.Changed()
+		stocked, wanted := d.pull(ctx, routes)
+		if rest := time.Duration(stocked) * pausePerQueue; rest >= consumedPause {
+			sleep(ctx, min(rest, planInterval), nil)
+		}
+		pause := unconsumedPause
+		if wanted > 0 {
+			pause = consumedPause
+		} else if stocked == 0 {
+			changed = nil
+		}
+		select {
+		case <-changed:
+			sleep(ctx, pause, d.woken)
+		case <-d.woken:
+		case <-time.After(planInterval):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// pull starts the transfers that are due. It returns the number of queues that other fragments have
+// messages of, and how many of those have consumers here.
+func (d *destination) pull(ctx context.Context, routes []*route) (stocked, wanted int) {
+	var sources []*source
+	idle, coming := map[uint64]*route{}, map[uint32]int{}
+	for _, r := range routes {
+		d.collect(ctx, r) // before the demand is read, which must include its messages
+		if r.running != nil {
+			r.running.reserve(coming)
+		} else if x := r.latest.Load(); x != nil && x.askedAt.After(r.notBefore) && time.Since(x.askedAt) < snapshotLife {
+			sources, idle[r.group] = append(sources, &x.source), r
+		}
+	}
+	stocks := byQueue(sources)
+	demands := d.demands(slices.Collect(maps.Keys(stocks)))
+	wants := plan(demands, stocks, coming)
+	for _, s := range sources {
+		if r := idle[s.group]; len(wants[s.group]) > 0 || r.leftOver(s, d.Fragments.Index(d.group)) {
+			d.begin(ctx, r, s, wants[s.group])
+		}
+	}
+	return len(stocks), len(demands)
+}
+
+// demands reads the demand for some queues, and notes whether the fragment has consumers.
+func (d *destination) demands(queues []string) (list []core.Demand) {
+	consumed := false
+	for first := true; first || consumed && len(queues) > 0; first = false {
+		page := queues[:min(len(queues), stocksPerPage)]
+		queues = queues[len(page):]
+		d.groups.View(d.group, func(m *core.Machine) { list, consumed = m.AppendDemands(list, d.VhostKey, page) })
+	}
+	if was := d.consumed.Swap(consumed); consumed && !was {
+		for _, o := range d.origins {
+			o.woken.send()
+		}
+	}
+	return list
+}
+
+// reserve adds the credit that a transfer will use. One whose origin is silent gives way to others.
+func (t *transfer) reserve(coming map[uint32]int) {
+	if at := t.askedAt.Load(); at != nil && time.Since(*at) > creditLease {
+		return
+	}
+	for _, w := range t.wants {
+		coming[w.Destination] += int(w.Count)
+	}
+}
+
+// leftOver reports whether the origin has had the same batch in transit for a while: it waits for
+// its release, or the node that pulled it has failed.
+func (r *route) leftOver(s *source, destination int) bool {
+	if s.InTransit[destination] == 0 {
+		return false
+	}
+	if r.offersAt.IsZero() || r.offers != s.Offers[destination] {
+		r.offers, r.offersAt = s.Offers[destination], time.Now()
+	}
+	return time.Since(r.offersAt) >= leftOverAfter
+}
+
+func (d *destination) begin(ctx context.Context, r *route, from *source, wants []entry.Want) {
+	t := d.newTransfer(d.Fragment, from, d.group, wants)
+	r.running = t
+	d.work.Go(func() {
+		r.result <- panics.Try(d.o.Logger, panics.Task, func() error { return t.run(ctx) })
+		d.woken.send()
+	})
+}
+
+// collect takes the result of a route's transfer, if that has ended.
+func (d *destination) collect(ctx context.Context, r *route) {
+	var err error
+	select {
+	case err = <-r.result:
+	default:
+		return
+	}
+	now, moved := time.Now(), r.running.moved
+	r.running, r.notBefore = nil, now
+	if err == nil || ctx.Err() != nil {
+		if r.failingAt = (time.Time{}); moved == 0 { // the supply may be as it was
+			r.notBefore = now.Add(firstPoll)
+		}
+		r.woken.send()
+		return
+	}
+	d.o.Failed()
+	if r.notBefore = now.Add(retryAfter); r.failingAt.IsZero() {
+		r.failingAt = now
+	} else if now.Sub(r.failingAt) >= warnAfter {
+		r.failingAt = now
+		d.o.Logger.Warn("messages cannot be pulled from another fragment; they are kept, and the pull is retried",
+			"vhost", d.Name, "from_group", r.group, "to_group", d.group, "error", err)
+	}
+}

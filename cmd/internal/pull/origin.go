@@ -1,0 +1,83 @@
+package pull
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// The interval at which an origin is asked doubles from the first to one of the others.
+const (
+	firstPoll      = 2 * time.Millisecond
+	consumedPoll   = 100 * time.Millisecond // for each fragmentsPerPoll fragments of the vhost
+	unconsumedPoll = time.Second
+
+	fragmentsPerPoll = 16
+	// pollPerStock is the least time between two polls for each queue that they list.
+	pollPerStock = 20 * time.Microsecond
+)
+
+// origin watches the supply of one fragment, for all destinations on this node. Each origin has its
+// own goroutine, so that one that does not answer delays no other.
+type origin struct {
+	*vhost
+	group  uint64
+	woken  signal
+	latest atomic.Pointer[snapshot] // nil while the fragment does not answer
+}
+
+// snapshot is an origin's supply at some time after askedAt. It never changes.
+type snapshot struct {
+	source
+	askedAt time.Time
+}
+
+func (o *origin) watch(ctx context.Context) {
+	for pause := firstPoll; ; {
+		x := o.ask(ctx)
+		o.latest.Store(x)
+		if x != nil && (len(x.Stocks) > 0 || slices.Max(x.InTransit) > 0) {
+			for _, d := range o.destinations {
+				d.woken.send()
+			}
+			if rest := time.Duration(len(x.Stocks)) * pollPerStock; rest >= firstPoll {
+				sleep(ctx, min(rest, unconsumedPoll/2), nil)
+			}
+		}
+		began := time.Now()
+		if !sleep(ctx, pause, o.woken) {
+			return
+		}
+		if time.Since(began) < pause { // woken: more is likely to follow
+			pause = firstPoll
+		} else {
+			pause = min(2*pause, o.longestPause())
+		}
+	}
+}
+
+func (o *origin) longestPause() time.Duration {
+	if !slices.ContainsFunc(o.destinations, func(d *destination) bool { return d.group != o.group && d.consumed.Load() }) {
+		return unconsumedPoll
+	}
+	return consumedPoll * time.Duration((o.Fragments.Len()+fragmentsPerPoll-1)/fragmentsPerPoll)
+}
+
+// ask reads the fragment's supply, or returns nil.
+func (o *origin) ask(ctx context.Context) *snapshot {
+	if !o.available(o.group) {
+		return nil
+	}
+	x := &snapshot{source: source{group: o.group}, askedAt: time.Now()}
+	for from := 0; from == 0 || x.More; from += stocksPerPage {
+		page, err := supplyQuery.Ask(ctx, o.groups, o.group, supplyRequest{Vhost: o.VhostKey, From: from})
+		if err != nil || page.Vhost == 0 {
+			return nil
+		}
+		page.Stocks = append(x.Stocks, page.Stocks...)
+		x.Supply = page
+	}
+	x.now = o.groups.Now(o.group).UnixMilli()
+	return x
+}

@@ -1,0 +1,108 @@
+package pull
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// The ages of messages, in milliseconds, from which the rules apply.
+const (
+	// graceMillis is how long a message is left to the consumers of its own fragment.
+	graceMillis = 200
+	// reservedMillis is how long a pulled message is left to the consumers that it was pulled for.
+	reservedMillis = 1000
+	// olderMillis is by how much a message must be older to overtake a fragment's own backlog.
+	olderMillis = 1000
+)
+
+// source is the supply of a fragment that can be pulled from.
+type source struct {
+	group uint64
+	now   int64 // its time, Unix ms
+	core.Supply
+}
+
+// candidate is one queue of a source.
+type candidate struct {
+	*source
+	*core.Stock
+}
+
+// byQueue indexes the stocks of several sources by name.
+func byQueue(sources []*source) map[string][]candidate {
+	index := map[string][]candidate{}
+	for _, s := range sources {
+		for i := range s.Stocks {
+			x := &s.Stocks[i]
+			index[x.Name] = append(index[x.Name], candidate{s, x})
+		}
+	}
+	return index
+}
+
+// plan decides what to pull from each group. coming counts the messages that are on their way, by
+// the destination's queue id.
+func plan(demands []core.Demand, stocks map[string][]candidate, coming map[uint32]int) map[uint64][]entry.Want {
+	wants := map[uint64][]entry.Want{}
+	for _, d := range demands {
+		list, taken := stocks[d.Name], coming[d.Queue]
+		slices.SortStableFunc(list, func(a, b candidate) int {
+			x, y := a.first(), b.first()
+			return cmp.Or(cmp.Compare(y.Rank, x.Rank), cmp.Compare(x.Since, y.Since))
+		})
+		for _, c := range list {
+			if c.Created != d.Created { // the queue is being deleted and declared again
+				continue
+			}
+			n, again := min(d.Room-taken, c.overtaking(d.Head)), false
+			if d.Credit > 0 {
+				n, again = min(d.Credit-taken, c.spare()), c.overdue()
+			}
+			if n = min(n, core.PullMessagesMax); n > 0 {
+				wants[c.group] = append(wants[c.group], entry.Want{Origin: c.Queue, Destination: d.Queue, Count: uint32(n), Again: again})
+				taken += n
+			}
+		}
+	}
+	return wants
+}
+
+// overdue reports whether the source's consumers have left a pulled message waiting for too long.
+func (c candidate) overdue() bool { return c.Reserved > 0 && c.now-c.ReservedSince >= reservedMillis }
+
+// neglected reports whether the source's own consumers, if it has any, have had their chance.
+func (c candidate) neglected() bool {
+	return c.Ready > 0 && (!c.Served || c.now-c.Since >= graceMillis)
+}
+
+// first describes the message that an idle consumer would get.
+func (c candidate) first() core.Head {
+	if c.overdue() {
+		return core.Head{Rank: c.Rank, Since: c.ReservedSince}
+	}
+	return c.Head
+}
+
+// spare returns how many messages an idle consumer may take.
+func (c candidate) spare() int {
+	switch {
+	case c.overdue() && c.neglected():
+		return c.Reserved + c.Ready
+	case c.overdue():
+		return c.Reserved
+	case c.neglected():
+		return c.Ready
+	}
+	return 0
+}
+
+// overtaking returns how many messages may go ahead of a backlog that begins with ours.
+func (c candidate) overtaking(ours core.Head) int {
+	if c.neglected() && (c.Rank > ours.Rank || c.Rank == ours.Rank && c.Since <= ours.Since-olderMillis) {
+		return c.Top
+	}
+	return 0
+}

@@ -1,0 +1,71 @@
+package pull
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+const (
+	// requestTimeout is how long a basic.get or a drain waits for messages of other fragments.
+	requestTimeout = stepTimeout
+	// supplyTimeout is how long it waits to learn whether they have any.
+	supplyTimeout = time.Second
+)
+
+// Before pulls the messages that cmd will take from the fragment in a group, and returns when they
+// are there. cmd is an entry.Get or an entry.Credit that drains; their credit does not last, so the
+// group's leader never sees it. This node must be registered in the group.
+func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
+	request := demandRequest{Vhost: v.VhostKey}
+	switch x := cmd.(type) {
+	case *entry.Get:
+		request.Queue = x.Queue
+	case *entry.Credit:
+		request.Drain = *x
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	defer cancel()
+	origins := slices.DeleteFunc(slices.Clone(v.Fragments.Groups()), func(id uint64) bool { return id == group || !s.available(id) })
+	for pause := firstPoll; ; pause *= 2 {
+		d, err := demandQuery.Ask(ctx, s.groups, group, request)
+		if err != nil || d.Credit+d.Room == 0 {
+			return
+		}
+		sources := s.suppliesOf(ctx, v, origins, d.Name)
+		wants, moved := plan([]core.Demand{d}, byQueue(sources), nil), 0
+		for _, from := range sources {
+			if len(wants[from.group]) == 0 {
+				continue
+			}
+			t := s.newTransfer(v, from, group, wants[from.group])
+			if t.run(ctx) != nil {
+				s.o.Failed()
+				origins = slices.DeleteFunc(origins, func(id uint64) bool { return id == from.group })
+				continue
+			}
+			moved += t.moved
+			t.release(ctx)
+		}
+		// A transfer moves nothing if another one has come first.
+		if len(wants) == 0 || moved > 0 || !sleep(ctx, pause, nil) {
+			return
+		}
+	}
+}
+
+// suppliesOf returns the supply of a queue in those groups that answer in time.
+func (s *Service) suppliesOf(ctx context.Context, v core.Fragment, ids []uint64, queue string) (sources []*source) {
+	ctx, cancel := context.WithTimeout(ctx, supplyTimeout)
+	defer cancel()
+	answers, _ := supplyQuery.AskEach(ctx, s.groups, ids, supplyRequest{Vhost: v.VhostKey, Queue: queue})
+	for _, id := range ids {
+		if x := answers[id]; x.Vhost != 0 {
+			sources = append(sources, &source{id, s.groups.Now(id).UnixMilli(), x})
+		}
+	}
+	return sources
+}

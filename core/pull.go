@@ -1,0 +1,315 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A pull moves messages from one fragment of a vhost to another. The origin sets them aside as
+// delayed rows, whose ids are their sequences. The destination accepts them in that order, and
+// records the last sequence. Only then does the origin release them. cmd/internal/pull proposes the
+// commands, and its DESIGN.md has the reasons.
+//
+// A fragment numbers its own messages from ready.High on, and pulled ones below. Pulled messages
+// are therefore ahead of its own in every lane, in their order of arrival.
+
+const tablePulls table = 50
+
+// The limits of the messages in transit from one fragment to another. The last message may exceed
+// the bytes.
+const (
+	PullMessagesMax = 1024
+	pullBytesMax    = 1 << 20
+)
+
+type pullsRow struct {
+	Vhost  uint32
+	Pulled uint64    // number of the last pulled message
+	Peers  []peerRow // by fragment
+	// The arrival times of the fragment's own messages and of pulled ones. Apply does not read them,
+	// so they are stored but not hashed.
+	OwnTimes, PulledTimes arrivals
+}
+
+// peerRow is a fragment's state towards another one.
+type peerRow struct {
+	Offers   uint64         // applied for the peer
+	Received uint64         // sequence of the last message from the peer
+	PartsOf  uint64         // sequence of the large message that is arriving
+	Parts    []message.Part // of that message
+}
+
+// pulls is the part of a fragment that concerns the other fragments.
+type pulls struct {
+	meta
+	pullsRow
+	outgoing [][]*delayed // by fragment, in order
+	stocked  []*queue     // those with ready messages, in no order
+}
+
+func (p *pulls) key(dst []byte) []byte { return keyOf(dst, tablePulls, uint64(p.Vhost)) }
+
+func (p *pullsRow) code(c *rowCoder) {
+	c.u32(&p.Vhost)
+	c.u64(&p.Pulled)
+	n := uint64(len(p.Peers))
+	if c.count(&n); !c.encoding {
+		p.Peers = make([]peerRow, n)
+	}
+	for i := range p.Peers {
+		x := &p.Peers[i]
+		c.u64(&x.Offers)
+		c.u64(&x.Received)
+		c.u64(&x.PartsOf)
+		c.parts(&x.Parts)
+	}
+	if !c.hashing {
+		p.OwnTimes.code(c)
+		p.PulledTimes.code(c)
+	}
+}
+
+func (p *pullsRow) visit(visit func(message.Loc, uint32)) {
+	for i := range p.Peers {
+		visitParts(p.Peers[i].Parts, visit)
+	}
+}
+
+// transit is the part of a delayed row that describes a message in transit.
+type transit struct {
+	To          uint64 // the destination's group; 0 for other rows
+	RemoteQueue uint32 // the queue's id there
+}
+
+func (t *transit) code(c *rowCoder) {
+	c.u64(&t.To)
+	c.u32(&t.RemoteQueue)
+}
+
+// inTransit returns 1 for a message in transit, and otherwise 0.
+func (t *transit) inTransit() int32 { return int32(min(t.To, 1)) }
+
+// openPulls prepares a new or loaded vhost for pulls, if it is a fragment.
+func (v *vhost) openPulls() {
+	if n := v.Fragments.Len(); v.fragmented() {
+		v.pulls = &pulls{pullsRow: pullsRow{Vhost: v.Vhost, Peers: make([]peerRow, n)}, outgoing: make([][]*delayed, n)}
+		v.pulledBelow = ready.High
+	}
+}
+
+// beginPulls completes a new vhost.
+func (m *Machine) beginPulls(v *vhost) {
+	if v.pulls != nil {
+		v.pulls.Pulled = v.Messages
+		v.Messages += ready.High
+		m.touch(v.pulls)
+	}
+}
+
+// endPulls deletes the row of a vhost whose messages are gone.
+func (m *Machine) endPulls(v *vhost) {
+	if p := v.pulls; p != nil {
+		p.visit(func(loc message.Loc, size uint32) { m.live.remove(uint64(loc), size) })
+		p.gone = true
+		m.touch(p)
+	}
+}
+
+func (m *Machine) loadPulls(c *rowCoder) {
+	var row pullsRow
+	row.code(c)
+	switch v := m.vhostOf(c, row.Vhost); {
+	case v == nil:
+	case v.pulls == nil || len(row.Peers) != len(v.pulls.Peers):
+		c.fail("the state of pulls does not match the vhost's fragments")
+	default:
+		v.pulls.pullsRow, v.pulls.stored = row, true
+	}
+}
+
+// fragmentIndex returns the position of a group among a vhost's fragments, or -1.
+func (v *vhost) fragmentIndex(group uint64) int {
+	if v.pulls == nil {
+		return -1
+	}
+	return v.Fragments.Index(group)
+}
+
+// isPulled reports whether a message came from another fragment.
+func (v *vhost) isPulled(r *ready.Ref) bool { return r.Number < v.pulledBelow }
+
+// pullPeer returns the vhost of a pull command and the index of the other fragment. The vhost is
+// nil if the command is to be ignored; its proposer then repeats it.
+func (m *Machine) pullPeer(number uint32, group uint64) (v *vhost, peer int) {
+	at, ok := searchVhost(m.vhosts, number)
+	if !ok {
+		return nil, 0
+	}
+	v = m.vhosts[at]
+	if peer = v.fragmentIndex(group); peer < 0 || v.Deleted || v.tearingDown() {
+		return nil, 0
+	}
+	m.payer = v
+	return v, peer
+}
+
+func (m *Machine) applyPullOffer(x *entry.PullOffer) {
+	v, peer := m.pullPeer(x.Vhost, x.To)
+	if v == nil {
+		return
+	}
+	p := v.pulls
+	m.releasePulled(v, peer, x.Received)
+	if x.Offers != p.Peers[peer].Offers {
+		return
+	}
+	p.Peers[peer].Offers++
+	m.touch(p)
+	if len(p.outgoing[peer]) > 0 || m.fence.Holds() {
+		return
+	}
+	wants, bytes := min(len(x.Wants)/entry.WantBytes, PullMessagesMax), 0
+	for i := 0; i < wants && bytes < pullBytesMax && !m.sliceSpent(); i++ {
+		w := entry.ReadWant(x.Wants[i*entry.WantBytes:])
+		if q := v.queue[w.Origin]; q != nil && !q.Paused {
+			w.Count = min(w.Count, uint32(PullMessagesMax/wants))
+			bytes += m.offer(q, x.To, w, pullBytesMax/wants)
+		}
+	}
+}
+
+// releasePulled drops the messages in transit that their destination has received.
+func (m *Machine) releasePulled(v *vhost, peer int, received uint64) {
+	list := &v.pulls.outgoing[peer]
+	for len(*list) > 0 && (*list)[0].ID <= received {
+		x := (*list)[0]
+		m.endDelay(x)
+		r := x.ref()
+		m.dispose(v, v.queue[x.Queue], &r)
+		(*list)[0], *list = nil, (*list)[1:]
+	}
+	if v.Delayed < received { // this group has lost entries; a reused sequence would count as received
+		v.Delayed = received
+		m.touch(v)
+	}
+}
+
+// offer sets the next messages of a queue aside for another fragment, and returns their bytes. It
+// stops once those reach the limit.
+func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int) {
+	m.expire(q)
+	cursor := entry.Cursor(nil)
+	if m.steps += len(q.consumers) * stepsVisit; !w.Again && q.served() {
+		cursor = pastPulled
+	}
+	for _, r := range q.ready.after(cursor, int(w.Count)) {
+		q.ready.take(&m.queuePool, r.Number)
+		m.taken(q, &r)
+		m.steps += len(q.ready.more)
+		m.addDelay(q.vhost, delayedRow{Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags,
+			transit: transit{To: to, RemoteQueue: w.Destination}})
+		if bytes += int(q.vhost.sizeOf(&r)) + q.vhost.historyBytes(r.Number); bytes >= limit {
+			break
+		}
+	}
+	m.wait(q) // for the messages behind expired ones
+	return bytes
+}
+
+// pastPulled is a cursor that has passed the pulled messages of every lane.
+var pastPulled = func() (c entry.Cursor) {
+	for lane := range priorityMax + 1 {
+		c.Advance(lane, ready.High)
+	}
+	return c
+}()
+
+// served reports whether a queue has a consumer whose client is connected.
+func (q *queue) served() bool {
+	return slices.ContainsFunc(q.consumers, func(c *consumer) bool { return !c.Claim })
+}
+
+// expected returns the vhost and the origin's row if x is the next message from there, or nil.
+func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
+	v, peer := m.pullPeer(x.Vhost, x.From)
+	if v == nil || v.pulls.Peers[peer].Received != x.After || x.Sequence <= x.After {
+		return nil, nil
+	}
+	from := &v.pulls.Peers[peer]
+	if m.touch(v.pulls); from.PartsOf != x.Sequence { // the origin has lost the message of any parts
+		m.live.removeParts(from.Parts)
+		from.PartsOf, from.Parts = x.Sequence, nil
+	}
+	return v, from
+}
+
+// applyPullPart keeps a piece of a large message. loc is the location of the piece in the log.
+func (m *Machine) applyPullPart(x *entry.PullPart, loc message.Loc) {
+	if _, from := m.expected(&x.Pulled); from != nil && int(x.Index) == len(from.Parts) {
+		from.Parts = append(from.Parts, message.Part{Loc: loc, Size: uint32(len(x.Piece))})
+		m.live.add(uint64(loc), uint32(len(x.Piece)))
+	}
+}
+
+// applyPullAccept enqueues a pulled message, whatever the queue's limits. loc is the location of its
+// record in the log.
+func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
+	v, from := m.expected(&x.Pulled)
+	h, ok := readHistory(x.History)
+	if v == nil || !ok || int(x.Parts) != len(from.Parts) {
+		return
+	}
+	parts := from.Parts
+	from.Received, from.PartsOf, from.Parts = x.Sequence, 0, nil
+	q := v.queue[x.Queue]
+	if q == nil || q.stream != nil {
+		m.live.removeParts(parts)
+		return
+	}
+	v.pulls.Pulled++
+	v.pulls.PulledTimes.note(v.pulls.Pulled, m.header.Stamp)
+	r := ready.Ref{Number: v.pulls.Pulled, Loc: uint64(loc), Size: uint32(len(x.Record))}
+	m.live.add(r.Loc, r.Size)
+	m.steps += stepsDecode + len(x.History)
+	m.restore(q, &r, &h, parts)
+	if h.Expires != 0 || q.set.maxBytes != none {
+		note := ready.Note{Number: r.Number, Expires: h.Expires, Body: uint64(r.Size)}
+		if message.ParseRecord(x.Record, &m.record) == nil {
+			note.Body = m.record.BodySize
+		}
+		m.addNote(q, &r, note)
+	}
+	m.enqueue(q, r)
+	m.await(q) // it may have expired in transit
+}
+
+// takeOldestOwn is takeFrom for a queue that overflows. It spares pulled messages, which do not
+// count towards the limits. The queue must have another one.
+func (m *Machine) takeOldestOwn(q *queue) ready.Ref {
+	if q.pulled == 0 {
+		return m.takeFrom(q, q.ready.bottom())
+	}
+	var r ready.Ref
+	var room [1]ready.Ref
+	for i := range len(q.ready.more) + 1 {
+		own := q.ready.lane(i).AppendAfter(room[:0], ready.High, 1)
+		if len(own) > 0 && (r.Number == 0 || q.rankOf(&own[0]) < q.rankOf(&r)) {
+			r = own[0]
+		}
+	}
+	m.steps += (len(q.ready.more) + 1) * stepsCopy
+	q.ready.take(&m.queuePool, r.Number)
+	m.taken(q, &r)
+	return r
+}
+
+// rankOf returns a message's priority in its queue. The highest is delivered first.
+func (q *queue) rankOf(r *ready.Ref) int {
+	if q.ready.ranked {
+		return (priorityOf(r) + unranked) % ranks
+	}
+	return priorityOf(r)
+}

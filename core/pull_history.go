@@ -1,0 +1,106 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// history is everything that a queue knows of a message besides its content. It travels with a
+// pulled message, so its encoding is part of the log's format.
+type history struct {
+	Redelivered bool
+	Failures    uint16
+	Releases    uint32
+	Rank        uint8
+	Expires     int64 // stamp, 0 for never
+	Remarks     []byte
+	Annotations *annotationData // may be nil
+	Attempts    uint32          // of a traced message
+	tracing
+}
+
+func (h *history) code(c *rowCoder) {
+	annotated, traced := h.Annotations != nil, h.Trace != ""
+	c.booleans(&h.Redelivered, &annotated, &traced)
+	c.u16(&h.Failures)
+	c.u32(&h.Releases)
+	c.u8(&h.Rank)
+	c.i64(&h.Expires)
+	c.bytes(&h.Remarks)
+	if annotated {
+		if !c.encoding {
+			h.Annotations = &annotationData{}
+		}
+		h.Annotations.code(c)
+	}
+	if traced {
+		c.u32(&h.Attempts)
+		h.tracing.code(c)
+	}
+}
+
+// readHistory decodes a history, and reports whether it is well formed.
+func readHistory(b []byte) (h history, ok bool) {
+	c := rowCoder{buf: b}
+	h.code(&c)
+	a := h.Annotations
+	return h, c.err == nil && len(c.buf) == 0 && (a == nil || !a.Moved || len(a.Deaths) > 0 && int(a.FirstReason) < len(reasonNames))
+}
+
+// appendHistory encodes the history of a message of the queue.
+func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
+	v := q.vhost
+	h := history{Redelivered: r.Flags&flagRedelivered != 0, Failures: uint16(r.Flags >> countShift), Rank: uint8(q.rankOf(r)), Expires: q.expiresAt(r)}
+	if t := v.annotations.of[r.Number]; t != nil && r.Flags&flagSideData != 0 {
+		h.Annotations = t.annotationData
+	}
+	if t := v.remarks.of[r.Number]; t != nil && r.Flags&flagSideData != 0 {
+		h.Remarks = t.in(q.ID)
+		if at, ok := t.searchReleases(q.ID); ok {
+			h.Releases = t.Releases[at].Count
+		}
+	}
+	if t := v.tracedBy(r.Number); t != nil {
+		h.Attempts, h.tracing = t.attempt(q.ID), tracing{t.Trace, t.Origin}
+	}
+	c := rowCoder{buf: dst, encoding: true}
+	h.code(&c)
+	return c.buf
+}
+
+// historyBytes is about the size of a message's history.
+func (v *vhost) historyBytes(number uint64) int {
+	n := v.remarks.of[number].size()
+	if t := v.annotations.of[number]; t != nil {
+		n += t.size()
+	}
+	return n
+}
+
+// restore gives r, a message that is about to enter a queue, its history and its parts.
+func (m *Machine) restore(q *queue, r *ready.Ref, h *history, parts []message.Part) {
+	v := q.vhost
+	r.Flags = uint32(h.Failures)<<countShift | q.laneOf(rank{priority: h.Rank, lowest: h.Rank == 0})<<priorityShift
+	if h.Redelivered {
+		r.Flags |= flagRedelivered
+	}
+	with := sideData{parts: parts, annotations: h.Annotations}
+	if h.Trace != "" {
+		with.tracing = &h.tracing
+	}
+	m.putSideData(v, r, 1, with)
+	if t := v.tracedBy(r.Number); t != nil && h.Attempts > 0 {
+		t.Attempts = []attempts{{q.ID, h.Attempts}}
+	}
+	if len(h.Remarks) == 0 && h.Releases == 0 {
+		return
+	}
+	m.layMore(v, r, sideData{remarked: true})
+	t := v.remarks.of[r.Number]
+	if len(h.Remarks) > 0 {
+		t.say(q.ID, h.Remarks)
+	}
+	if h.Releases > 0 {
+		t.Releases = []releases{{q.ID, h.Releases}}
+	}
+}

@@ -1,0 +1,319 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// This file has the queries from which pulls are planned and carried out.
+
+// VhostKey names a vhost. The id tells it from an earlier or later one of the same name.
+type VhostKey struct{ Name, ID string }
+
+// Fragment describes a vhost of which a group has a fragment.
+type Fragment struct {
+	VhostKey
+	Fragments entry.Fragments
+}
+
+// Fragments lists the group's fragments.
+func (m *Machine) Fragments() (list []Fragment) {
+	for _, v := range m.vhosts {
+		if v.pulls != nil && !v.Deleted {
+			list = append(list, Fragment{VhostKey{v.Name, v.ID}, v.Fragments})
+		}
+	}
+	return list
+}
+
+// fragmentOf returns this group's fragment of a vhost, or nil.
+func (m *Machine) fragmentOf(k VhostKey) *vhost {
+	if v := m.vhost[k.Name]; v != nil && v.ID == k.ID && v.pulls != nil {
+		return v
+	}
+	return nil
+}
+
+// restock updates the index of queues with ready messages, at the end of an entry.
+func (p *pulls) restock(q *queue) {
+	switch has := q.ready.len() > 0 && !q.gone; {
+	case has && q.stockedAt == 0:
+		p.stocked = append(p.stocked, q)
+		q.stockedAt = int32(len(p.stocked))
+	case !has && q.stockedAt != 0:
+		if moved := take(&p.stocked, int(q.stockedAt-1)); moved != nil {
+			moved.stockedAt = q.stockedAt
+		}
+		q.stockedAt = 0
+	}
+}
+
+// Head describes the message that a queue delivers next.
+type Head struct {
+	Rank  int   // its priority
+	Since int64 // about when it entered the fragment, Unix ms
+}
+
+func (q *queue) headOf(r *ready.Ref) Head { return Head{q.rankOf(r), q.vhost.arrivedAt(r.Number)} }
+
+// Stock describes a queue's ready messages in one fragment.
+type Stock struct {
+	Name    string
+	Created uint64 // as in QueueInfo
+	Queue   uint32
+	Served  bool // the queue has connected consumers in this fragment
+	// Reserved counts the messages that were pulled for those consumers, and ReservedSince is when the
+	// oldest arrived. The other fields leave them out.
+	Reserved      int
+	ReservedSince int64
+	Ready         int
+	Top           int // at least as many as have the head's priority
+	Head
+}
+
+func (q *queue) stock() Stock {
+	x := Stock{Name: q.Name, Created: q.Created, Queue: q.ID, Served: q.served()}
+	cursor := entry.Cursor(nil)
+	if x.Served && q.pulled > 0 {
+		oldest := uint64(ready.High)
+		q.ready.heads(func(r ready.Ref) { oldest = min(oldest, r.Number) })
+		x.Reserved, x.ReservedSince, cursor = int(q.pulled), q.vhost.arrivedAt(oldest), pastPulled
+	}
+	if x.Ready = q.ready.len() - x.Reserved; x.Ready > 0 {
+		r := q.ready.after(cursor, 1)[0]
+		x.Head, x.Top = q.headOf(&r), min(x.Ready, q.ready.lane(priorityOf(&r)).Len())
+	}
+	return x
+}
+
+// Supply is a fragment's side of the pulls from it.
+type Supply struct {
+	Vhost     uint32   // the vhost's number in the group; 0 if the group does not have it
+	Offers    []uint64 // entry.PullOffer.Offers, by destination
+	InTransit []int    // messages, by destination
+	Stocks    []Stock
+	More      bool // there are queues beyond the limit
+}
+
+// Supply lists up to limit queues that have ready messages, from a position on. Positions change as
+// queues run empty, so a series of calls may miss or repeat a queue. If a queue is named, only that
+// one is listed.
+func (m *Machine) Supply(k VhostKey, named string, from, limit int) (x Supply) {
+	v := m.fragmentOf(k)
+	if v == nil {
+		return x
+	}
+	p := v.pulls
+	x.Vhost = v.Vhost
+	for i := range p.Peers {
+		x.Offers, x.InTransit = append(x.Offers, p.Peers[i].Offers), append(x.InTransit, len(p.outgoing[i]))
+	}
+	list := p.stocked[min(from, len(p.stocked)):]
+	if q := v.queueByName[named]; q != nil {
+		list = []*queue{q}
+	} else if named != "" || m.link.Fence.Holds() {
+		list = nil
+	}
+	x.More = len(list) > limit
+	for _, q := range list[:min(limit, len(list))] {
+		if !q.Paused && q.ready.len() > 0 {
+			x.Stocks = append(x.Stocks, q.stock())
+		}
+	}
+	return x
+}
+
+// Demand is how many messages of a queue a fragment can use.
+type Demand struct {
+	Name    string
+	Created uint64 // as in QueueInfo
+	Queue   uint32
+	// Credit is how many further messages would be delivered at once.
+	Credit int
+	// Room is how many may be put ahead of the fragment's own backlog, whose first message is Head:
+	// as many as the consumers take at a time, less those that are ahead already.
+	Room int
+	Head
+}
+
+// demandMax bounds the credit that is counted for a queue, and so the consumers that are visited.
+const demandMax = 4 * PullMessagesMax
+
+// AppendDemands adds to list those of the named queues that have consumers. It also reports whether
+// any queue of the fragment has one.
+func (m *Machine) AppendDemands(list []Demand, k VhostKey, queues []string) (_ []Demand, consumed bool) {
+	v := m.fragmentOf(k)
+	if v == nil || m.link.Fence.Holds() {
+		return nil, false
+	}
+	for _, name := range queues {
+		if q := v.queueByName[name]; q != nil && len(q.consumers) > 0 && !q.Paused {
+			list = append(list, q.demand(q.freeCredit(), q.capacity()))
+		}
+	}
+	return list, len(v.consumer) > 0
+}
+
+// GetDemand is the demand of a basic.get. It is zero if there is no such queue.
+func (m *Machine) GetDemand(k VhostKey, queue string) Demand {
+	if v := m.fragmentOf(k); v != nil && v.queueByName[queue] != nil {
+		return v.queueByName[queue].demand(1, 1)
+	}
+	return Demand{}
+}
+
+// DrainDemand is the demand of an entry.Credit that drains. It is zero if the channel has no
+// consumer.
+func (m *Machine) DrainDemand(k VhostKey, x entry.Credit) Demand {
+	h := m.channelBy(x.Session, x.Channel)
+	if h == nil || h.session.vhost != m.fragmentOf(k) || len(h.consumers) == 0 {
+		return Demand{}
+	}
+	n := int(min(x.Count-min(h.Given, x.Count), PullMessagesMax))
+	return h.consumers[0].queue.demand(n, n)
+}
+
+func (q *queue) demand(credit, capacity int) Demand {
+	x := Demand{Name: q.Name, Created: q.Created, Queue: q.ID}
+	if q.Paused {
+		return x
+	}
+	x.Credit = max(credit-q.ready.len(), 0)
+	if q.ownReady() > 0 {
+		next := q.ready.part(0, min(capacity, int(q.pulled)+1))
+		if ahead := slices.IndexFunc(next, func(r ready.Ref) bool { return !q.vhost.isPulled(&r) }); ahead >= 0 {
+			x.Room, x.Head = capacity-ahead, q.headOf(&next[ahead])
+		}
+	}
+	return x
+}
+
+// freeCredit returns how many deliveries the queue's consumers could take now.
+func (q *queue) freeCredit() (sum int) {
+	shared := map[*channel]int{} // of the channel's credit, by earlier consumers
+	for c := q.first; c != nil && sum < demandMax; c = c.next {
+		n := max(min(c.ownCredit(), c.channelCredit()-shared[c.channel]), 0)
+		if sum += n; len(c.channel.consumers) > 1 {
+			shared[c.channel] += n
+		}
+	}
+	return min(sum, demandMax)
+}
+
+// capacity returns how many deliveries the queue's consumers take at a time.
+func (q *queue) capacity() (sum int) {
+	for _, c := range q.consumers {
+		if c.Claim {
+			continue
+		}
+		if sum += max(min(c.ownCredit(), c.channelCredit()), 0) + int(max(c.InFlight, c.Unwritten)); sum >= PullMessagesMax {
+			return PullMessagesMax
+		}
+	}
+	return sum
+}
+
+// ownCredit is what a consumer's prefetch or window allows.
+func (c *consumer) ownCredit() int {
+	switch {
+	case !c.credit():
+		return 0
+	case c.windowed():
+		return windowMessages - int(c.Unwritten)
+	}
+	return int(c.Limit - (c.InFlight - c.Owed))
+}
+
+// channelCredit is what the limits of a consumer's channel allow.
+func (c *consumer) channelCredit() int {
+	h, n := c.channel, demandMax
+	if h.Granted > 0 {
+		n = int(min(h.Granted-min(h.Given+1, h.Granted), demandMax))
+	}
+	if h.Limit > 0 && !c.NoAck {
+		n = min(n, int(h.Limit)-int(h.InFlight-h.Owed))
+	}
+	return n
+}
+
+// InTransit is a message that an origin has set aside for another fragment.
+type InTransit struct {
+	Sequence uint64
+	Queue    uint32 // its id at the destination; 0 if it has been deleted
+	History  []byte // opaque
+	Record   message.Part
+	Parts    []message.Part
+}
+
+// InTransit returns the messages that are set aside for the fragment in group to, in order. It
+// returns none and false while an entry.PullOffer with that number of offers is still due.
+func (m *Machine) InTransit(k VhostKey, to, offers uint64) (list []InTransit, offered bool) {
+	v := m.fragmentOf(k)
+	if v == nil || v.fragmentIndex(to) < 0 {
+		return nil, true
+	}
+	peer := v.fragmentIndex(to)
+	if v.pulls.Peers[peer].Offers == offers {
+		return nil, false
+	}
+	for _, x := range v.pulls.outgoing[peer] {
+		r := x.ref()
+		t := InTransit{Sequence: x.ID, Record: message.Part{Loc: x.Loc, Size: x.Size}, Parts: v.partsOf(&r)}
+		if q := v.queue[x.Queue]; q != nil {
+			t.Queue, t.History = x.RemoteQueue, q.appendHistory(nil, &r)
+		} else {
+			t.History = (&queue{vhost: v}).appendHistory(nil, &ready.Ref{})
+		}
+		list = append(list, t)
+	}
+	return list, true
+}
+
+// Receipt is how far a destination has received the messages of one origin.
+type Receipt struct {
+	Vhost    uint32 // the vhost's number in the group; 0 if the group does not have it
+	Received uint64 // the last sequence
+	PartsOf  uint64 // sequence of the large message that is arriving, and
+	Parts    int    // the number of its pieces so far
+}
+
+// Receipt returns the progress of pulls from the fragment in group from.
+func (m *Machine) Receipt(k VhostKey, from uint64) Receipt {
+	v := m.fragmentOf(k)
+	if v == nil || v.fragmentIndex(from) < 0 {
+		return Receipt{}
+	}
+	x := &v.pulls.Peers[v.fragmentIndex(from)]
+	return Receipt{Vhost: v.Vhost, Received: x.Received, PartsOf: x.PartsOf, Parts: len(x.Parts)}
+}
+
+// Carry returns the next commands that take messages from the fragment in group from to a
+// destination with receipt r, and advances r as if they were applied. It stops once they have limit
+// bytes. The caller reads each command's content at the origin, and sets it.
+func Carry(messages []InTransit, from uint64, r *Receipt, limit int) (commands []entry.Carrier, contents []message.Part) {
+	for i := 0; i < len(messages) && limit > 0; {
+		t := &messages[i]
+		if t.Sequence <= r.Received {
+			i++
+			continue
+		}
+		id := entry.Pulled{Vhost: r.Vhost, From: from, After: r.Received, Sequence: t.Sequence}
+		if r.PartsOf != t.Sequence {
+			r.PartsOf, r.Parts = t.Sequence, 0
+		}
+		if r.Parts < len(t.Parts) {
+			commands = append(commands, &entry.PullPart{Pulled: id, Index: uint32(r.Parts)})
+			contents = append(contents, t.Parts[r.Parts])
+			r.Parts++
+		} else {
+			commands = append(commands, &entry.PullAccept{Pulled: id, Queue: t.Queue, Parts: uint32(len(t.Parts)), History: t.History})
+			contents, limit = append(contents, t.Record), limit-len(t.History)
+			*r = Receipt{Vhost: r.Vhost, Received: t.Sequence}
+		}
+		limit -= int(contents[len(contents)-1].Size)
+	}
+	return commands, contents
+}
