@@ -68,7 +68,7 @@ func TestARegisterChangesOnlyByCompareAndSwapAndStaysInItsCluster(t *testing.T) 
 	set := func(name string, revision uint64, value string) *entry.LinkRegister {
 		return &entry.LinkRegister{Cluster: coretest.SourceCluster, Name: name, Revision: revision, Value: []byte(value)}
 	}
-	d.Control(set("r", 2, "early"), set("r", 1, "first"), set("r", 1, "late"), set("r", 2, string(make([]byte, 64<<10))))
+	d.Control(set("r", 2, "early"), set("r", 1, "first"), set("r", 1, "late"), set("r", 2, string(make([]byte, 256<<10))))
 	if value, revision := d.Machine.Register("r"); value != "first" || revision != 1 {
 		t.Errorf("%q at revision %d", value, revision)
 	}
