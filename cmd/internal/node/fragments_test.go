@@ -531,3 +531,23 @@ func TestAChangeOfAllFragmentsIsOneEvent(t *testing.T) {
 		l.expect("queue.deleted vhost=jobs name=" + name)
 	}
 }
+
+func TestAShovelMovesEachMessageOnceThroughAFragmentedVhost(t *testing.T) {
+	t.Parallel()
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	v := addJobs(t, n)
+	talk(t, n, []exchange{
+		{"PUT", "/api/queues/jobs/in", `{}`, 201, ""},
+		{"PUT", "/api/parameters/shovel/jobs/s", `{"value":{"src-uri":"amqp:///jobs","src-queue":"in","dest-uri":"amqp:///jobs","dest-queue":"out"}}`, 201, ""},
+	})
+	for i := range 2 {
+		_, h := dialJobs(t, n, sessionIn(v, i, "s"))
+		confirmIn(t, h, "", "in", 3)
+	}
+	eventually(t, "the messages of both fragments are moved", func() bool {
+		in, _ := n.management.Queue("jobs", "in", api.Ranges{})
+		out, _ := n.management.Queue("jobs", "out", api.Ranges{})
+		return in.Messages == 0 && out.Messages == 6 && in.Consumers == 1
+	})
+}
