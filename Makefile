@@ -110,8 +110,7 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 19 $(MAKE) --no-print-directory lint-go
-	@nice -n 19 $(MAKE) --no-print-directory lint-modules
+	@nice -n 19 $(MAKE) --no-print-directory -j2 lint-go lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos
@@ -186,6 +185,7 @@ ifneq ($(filter $(or $(ONLY),health),health),)
 	$(GO) test ./interop/faults/health -count=1 -timeout 40m -v -args -long $(if $(STATE),-state='$(STATE)') $(if $(STRETCH),-stretch=$(STRETCH))
 endif
 ifneq ($(filter $(or $(ONLY),growth),growth),)
+	$(GO) test ./replication/simtest -run GrowthCase05 -count=1 -timeout 60m -args -move-runs=$(or $(RUNS),10000)
 	$(GO) test ./cmd/internal/placement -count=1 -timeout 40m -args -long $(if $(SEED),-seed=$(SEED))
 	$(GO) test -tags interop ./interop/faults/growth -count=1 -parallel 1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
 	$(GO) test -tags interop ./interop/faults/failover -run TestGrowthRounds -count=1 -timeout 60m -v -args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
