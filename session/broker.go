@@ -37,7 +37,7 @@ type Attach struct {
 	Lease *auth.Lease
 	// Group pins the session to that group's fragment of a fragmented vhost; 0 lets the broker choose.
 	Group uint64
-	// InFragment is told the group of the session's fragment before any event. May be nil.
+	// InFragment, if not nil, is called with the group of the session's fragment before any event.
 	InFragment func(group uint64)
 	// TopologyWait bounds the wait of a command for all fragments; 0 is the default.
 	TopologyWait time.Duration
