@@ -161,16 +161,16 @@ func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) 
 	if err := message.ParseRecord(publishOf(cmd).Record, &p.Record); err != nil {
 		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
 	}
-	start, complete := x.takePieces(p.group, cmd)
-	if !complete && !f.repeats {
-		return fmt.Errorf("group %d entry %d: this log lacks the beginning of a large message: use another node's data directory", p.group, p.index)
-	}
-	p.Body = append(start, p.Body...)
+	var complete bool
+	p.Body, complete = wholeBody(&p.Record, x.takePieces(p.group, cmd))
 	first := p.place
 	for i, c := range f.copies {
-		if !f.missing(c) && !x.all || !complete {
+		if !f.missing(c) && !x.all || !complete && f.repeats {
 			x.leftOut++
 			continue
+		}
+		if !complete {
+			return fmt.Errorf("group %d entry %d: this log lacks the beginning of a large message: use another node's data directory", p.group, p.index)
 		}
 		if f.missing(c) && (c.Consumed == api.Unknown || f.surviving == api.Unknown) {
 			x.uncertain++
@@ -199,22 +199,34 @@ func (x *reinjector) piece(of largeKey, piece []byte) error {
 	return nil
 }
 
-// takePieces returns the body of a message up to the part that is in its publish. complete is false
-// if a pulled message lacks pieces.
-func (x *reinjector) takePieces(group uint64, cmd entry.Command) (body []byte, complete bool) {
+// takePieces removes and returns the pieces that precede a publish. Earlier ones among them may
+// belong to messages that a client has abandoned.
+func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
 	key, publish := largeKey{group: group}, publishOf(cmd)
 	if !publish.Fragmented {
-		return nil, true
+		return nil
 	}
-	pulled, isPulled := cmd.(*entry.PullAccept)
-	if key.channel = publish.Ref; isPulled {
+	key.channel = publish.Ref
+	if pulled, ok := cmd.(*entry.PullAccept); ok {
 		key.pull = pulled.Pulled
 	}
 	pieces := x.pieces[key]
 	delete(x.pieces, key)
-	body = slices.Concat(pieces...)
-	x.piecesBytes -= len(body)
-	return body, !isPulled || len(pieces) == int(pulled.Parts)
+	for _, piece := range pieces {
+		x.piecesBytes -= len(piece)
+	}
+	return pieces
+}
+
+// wholeBody joins a record's body with the last pieces. It returns false if no number of them gives
+// the record's size.
+func wholeBody(r *message.Record, pieces [][]byte) ([]byte, bool) {
+	first, size := len(pieces), uint64(len(r.Body))
+	for size < r.BodySize && first > 0 {
+		first--
+		size += uint64(len(pieces[first]))
+	}
+	return slices.Concat(append(pieces[first:], r.Body)...), size == r.BodySize
 }
 
 // quarantine is the vhost that the tail goes to, under a named session which remembers what it has had.
