@@ -232,7 +232,9 @@ func TestACommandBehindARefusalChangesNoFragment(t *testing.T) {
 
 func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 	t.Parallel()
-	n := start(t, settings(t, 1))
+	c := settings(t, 1)
+	c.EventExchangeVhost = "jobs"
+	n := start(t, c)
 	ready(t, n)
 	v := addJobs(t, n)
 	adminCall(t, n, "PUT", "/api/queues/jobs/q", `{}`, 201)
@@ -296,6 +298,8 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 		"direct reply-to": func(h *amqp.Channel) error {
 			return errorOf(h.Consume("amq.rabbitmq.reply-to", "", true, false, false, false, nil))
 		},
+		"the event":              func(h *amqp.Channel) error { return h.QueueBind("q", "#", core.ExchangeEvent, false, nil) },
+		"the event and log":      func(h *amqp.Channel) error { return h.ExchangeBind("amq.topic", "#", core.ExchangeEvent, false, nil) },
 		"if-empty":               func(h *amqp.Channel) error { return errorOf(h.QueueDelete("q", false, true, false)) },
 		"if-empty and if-unused": func(h *amqp.Channel) error { return errorOf(h.QueueDelete("q", true, false, false)) },
 	} {
@@ -303,9 +307,12 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 	}
 	wantError(t, errorOf(session10().NewReceiver(ctx, "", &amqp10.ReceiverOptions{DynamicAddress: true})), "does not support exclusive queues")
 	wantError(t, errorOf(session10().NewReceiver(ctx, "/queues/q", &amqp10.ReceiverOptions{SourceExpiryTimeout: 60})), "outlive their connection")
+	browser := &amqp10.ReceiverOptions{SourceDistributionMode: amqp10.SourceDistributionModeCopy}
+	wantError(t, errorOf(session10().NewReceiver(ctx, "/queues/q", browser)), "does not support browsing")
 	expires := `"pattern":".*","definition":{"expires":1000}`
 	talk(t, n, []exchange{
 		{"DELETE", "/api/queues/jobs/q?if-empty=true", "", 400, "does not support if-empty"},
+		{"POST", "/api/bindings/jobs/e/" + core.ExchangeEvent + "/q/q", `{"routing_key":"#"}`, 400, "does not support the event"},
 		{"PUT", "/api/policies/jobs/p", "{" + expires + "}", 400, "policy key expires"},
 		{"PUT", "/api/operator-policies/jobs/p", "{" + expires + "}", 400, "policy key expires"},
 		{"POST", "/api/definitions", `{"policies":[{"vhost":"jobs","name":"p",` + expires + `}]}`, 400, "policy key expires"},
