@@ -7,6 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/amqp/convert"
 )
 
+// This file lets package bridgetest use the clients of a bridge.
+
 // Raw is a message as a client sends or receives it. With AMQP 1.0, Body has all sections.
 type Raw struct{ Properties, Body []byte }
 
