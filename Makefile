@@ -57,17 +57,19 @@ lint-scripts:
 
 # These modules use the main module's versions of common dependencies, which are then compiled once.
 .PHONY: lint-modules
-lint-modules:
+lint-modules: linter
 	GO=$(GO) .ci/lint/run modules
 
+.PHONY: linter
+linter:
+	$(GO) build -o bin/lint/go ./cmd/internal/tidy/lint
+
 .PHONY: lint-go
-lint-go:
+lint-go: linter
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "gofmt these files:"; echo "$$unformatted"; exit 1; fi
-	$(GO) vet -tags $(TAGS) ./...
-	$(GO) tool staticcheck -tags $(TAGS) ./...
-	$(GO) vet $(UNTAGGED)
-	$(GO) tool staticcheck $(UNTAGGED)
+	bin/lint/go -tags $(TAGS) ./...
+	bin/lint/go $(UNTAGGED)
 
 # All files are linted at once, but for those that a tag leaves out: their packages are linted without tags, too.
 TAGS := powercut,interop
@@ -110,7 +112,7 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 19 $(MAKE) --no-print-directory -j2 lint-go lint-modules
+	@nice -n 19 $(MAKE) --no-print-directory lint-go lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos

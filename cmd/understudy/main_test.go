@@ -189,6 +189,9 @@ func TestADemoThatIsInterruptedRemovesWhatItMade(t *testing.T) {
 	}
 	for lines.Scan() {
 	}
+	if err := lines.Err(); err != nil {
+		t.Error(err)
+	}
 	_ = cmd.Wait()
 	if left, _ := filepath.Glob(filepath.Join(dir, "*")); cmd.ProcessState.ExitCode() != exitFailure || len(left) > 0 {
 		t.Errorf("%v, it left %v", cmd.ProcessState, left)

@@ -105,6 +105,12 @@ func (p *Program) read(out io.Reader, end <-chan struct{}) {
 			return
 		}
 	}
+	if errors.Is(s.Err(), bufio.ErrTooLong) { // other errors mean that the program has ended
+		select {
+		case p.lines <- fmt.Sprintf("error: the program printed a line of more than %d bytes", lineMax):
+		case <-end:
+		}
+	}
 }
 
 // Tell gives the program a line to read on its standard input.
