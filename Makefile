@@ -90,6 +90,7 @@ test: ## the tests and the lint that CI runs; a skipped test fails it
 .PHONY: installs
 installs: clients
 	@$(MAKE) --no-print-directory lint-scripts
+	@nice -n 19 $(MAKE) --no-print-directory linter
 
 .PHONY: beside
 beside:
