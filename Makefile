@@ -113,7 +113,7 @@ blackbox: build
 
 .PHONY: leisurely
 leisurely:
-	@nice -n 19 $(MAKE) --no-print-directory lint-go lint-modules
+	@nice -n 19 $(MAKE) --no-print-directory -j2 lint-go lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos
