@@ -24,6 +24,9 @@ type Rules struct {
 	Queues map[string]Rule
 	// DeadLetters is the queue that all dead letters come to.
 	DeadLetters string
+	// ReleasesUntil is when the last node of a release was replaced. A release's cluster time may lag
+	// and is then corrected, so earlier messages may expire early (docs/upgrade.md).
+	ReleasesUntil Time
 }
 
 // MixedReport is the account of a mixed load. The faults of Report count for both lives of a message, before its death
@@ -170,7 +173,7 @@ func (t *mixedTrial) checkDeath(a *Attempt, ds []*Delivery) {
 		t.fault(&t.report.WrongDeath, "wrong death", "%s died %d times", a.name(), d.Count)
 	case d.Reason == "rejected" && !slices.ContainsFunc(lived, func(d *Delivery) bool { return d.Rejected }):
 		t.fault(&t.report.WrongDeath, "wrong death", "%s: nobody rejected it", a.name())
-	case d.Reason == "expired" && time.Duration(first.At-a.At) < rule.TTL*9/10:
+	case d.Reason == "expired" && a.At >= t.rules.ReleasesUntil && time.Duration(first.At-a.At) < rule.TTL*9/10:
 		t.fault(&t.report.WrongDeath, "wrong death", "%s expired after %v, not %v", a.name(), time.Duration(first.At-a.At), rule.TTL)
 	}
 	for _, d := range lived {

@@ -222,3 +222,15 @@ func TestAMessageIsNotDroppedForOnesWhoseOutcomeIsKnownToBeRefused(t *testing.T)
 		t.Errorf("publishes that may have come made no room: %s", r)
 	}
 }
+
+func TestOnlyAMessageThatAReleaseMayHaveStampedMayExpireEarly(t *testing.T) {
+	s, rules := goodMixed(), mixedRules
+	sent := s.deadLetter(2).At - 2
+	s.p.Attempts[1].At = sent
+	for until, want := range map[Time]int{sent: 1, sent + 1: 0} {
+		rules.ReleasesUntil = until
+		if got := CheckMixed(s.History, rules).WrongDeath; got != want {
+			t.Errorf("sent at %d, releases until %d: %d wrong deaths, want %d", sent, until, got, want)
+		}
+	}
+}

@@ -258,6 +258,7 @@ func roll(back int) func(context.Context, *round) (int, string, error) {
 				}
 			}
 		}
+		r.mixed.Rules.ReleasesUntil = r.mixed.History.Now()
 		return 0, fmt.Sprintf("3 nodes from %s to this version, %d of them back and forward again", old.Version, back), nil
 	}
 }
