@@ -24,6 +24,15 @@ test check lint lint-go macos race: export GOGC ?= 400
 # test the binary as it is released.
 test beside check lint lint-go race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
+# make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
+# test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
+# of the time. The log's tests and all other targets use the disk; so does everything if TMPDIR is set.
+DISK_TMPDIR := $(or $(DISK_TMPDIR),$(TMPDIR),/tmp)
+MEMORY_TMPDIR = $(shell [ "$$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 { print $$4 }')" -gt 8000000 ] 2>/dev/null && \
+  ! grep -qs ' /dev/shm .*noexec' /proc/mounts && echo /dev/shm)
+export DISK_TMPDIR
+test: export TMPDIR := $(or $(TMPDIR),$(MEMORY_TMPDIR),/tmp)
+
 # What is tested is what is released: a binary without C. That spares compiling C, too; the race detector alone needs it.
 export CGO_ENABLED ?= 0
 
@@ -94,14 +103,15 @@ installs: clients
 
 .PHONY: beside
 beside:
-	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v /interop)
+	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
+	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
 	@if unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag >/dev/null; then \
 	  $(MAKE) --no-print-directory device; \
 	else echo "left out: make device (it needs root, loop devices and e2fsprogs)"; fi
 
 .PHONY: device
 device: ## the log on a file system whose device fails; as root
-	$(RUNTESTS) -count=1 -tags device -run OnADevice -timeout 5m ./replication/log
+	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -count=1 -tags device -run OnADevice -timeout 5m ./replication/log
 
 # Go's cache of results knows nothing of the binary under test, so these run always. The time-outs are for a machine
 # that is busy with something else.
