@@ -38,11 +38,16 @@ type event struct {
 	Output     string
 }
 
-// report prints each package's result, the output of the tests that failed, and the tests that were skipped. It answers
-// whether every test ran and passed.
+// summaryLines is how many lines of each failed test are repeated at the end, where a shortened log
+// keeps them. A test's own message comes before the logs of its nodes.
+const summaryLines = 8
+
+// report prints each package's result, the output of failed tests, and a summary of failed and
+// skipped tests. It returns whether every test ran and passed.
 func report(events io.Reader, out io.Writer) bool {
 	output := map[string]*strings.Builder{} // by package and test
 	var skipped []string
+	var summary strings.Builder
 	failed := 0
 	lines := bufio.NewScanner(events)
 	lines.Buffer(nil, 16<<20)
@@ -68,6 +73,10 @@ func report(events io.Reader, out io.Writer) bool {
 				failed++
 				key = name + " "
 			}
+			if o := output[key]; o != nil && e.Test != "" {
+				first := slices.Collect(strings.Lines(o.String()))
+				fmt.Fprintf(&summary, "FAILED %s\n%s", key, strings.Join(first[:min(len(first), summaryLines)], ""))
+			}
 			for k, o := range output {
 				if k == key || e.Test == "" && strings.HasPrefix(k, key) {
 					fmt.Fprint(out, o)
@@ -83,6 +92,7 @@ func report(events io.Reader, out io.Writer) bool {
 		}
 		delete(output, key)
 	}
+	fmt.Fprint(out, summary.String())
 	slices.Sort(skipped)
 	for _, s := range skipped {
 		fmt.Fprintln(out, "SKIPPED", s)

@@ -47,3 +47,15 @@ func TestReportShowsTheOutputOfATestThatNeverEnded(t *testing.T) {
 		t.Errorf("output:\n%s", out.String())
 	}
 }
+
+func TestReportEndsWithTheFirstLinesOfAFailedTest(t *testing.T) {
+	events := `{"Action":"output","Package":"p","Test":"T","Output":"the reason\n"}` + "\n" +
+		strings.Repeat(`{"Action":"output","Package":"p","Test":"T","Output":"a node's log\n"}`+"\n", 100) +
+		`{"Action":"fail","Package":"p","Test":"T"}` + "\n" + `{"Action":"fail","Package":"p"}`
+	var out strings.Builder
+	report(strings.NewReader(events), &out)
+	lines := strings.Split(out.String(), "\n")
+	if end := strings.Join(lines[len(lines)-summaryLines-3:], "\n"); !strings.HasPrefix(end, "FAILED p T\nthe reason\n") {
+		t.Errorf("the report ends with:\n%s", end)
+	}
+}
