@@ -24,9 +24,21 @@ type Rules struct {
 	Queues map[string]Rule
 	// DeadLetters is the queue that all dead letters come to.
 	DeadLetters string
-	// ReleasesUntil is when the last node of a release was replaced. A release's cluster time may lag
-	// and is then corrected, so earlier messages may expire early (docs/upgrade.md).
+	// ReleasesUntil is when the last node of a release was replaced. Earlier messages may expire up to
+	// ReleaseLag early.
 	ReleasesUntil Time
+}
+
+// ReleaseLag is how far the cluster time of a release may be behind the wall clock. This version
+// corrects that when it takes over, so the messages that wait at that moment are due earlier.
+const ReleaseLag = time.Second
+
+// shortestLife returns the time that a message published at sent must wait before it expires.
+func (r Rules) shortestLife(rule Rule, sent Time) time.Duration {
+	if sent < r.ReleasesUntil {
+		return rule.TTL*9/10 - ReleaseLag
+	}
+	return rule.TTL * 9 / 10
 }
 
 // MixedReport is the account of a mixed load. The faults of Report count for both lives of a message, before its death
@@ -173,7 +185,7 @@ func (t *mixedTrial) checkDeath(a *Attempt, ds []*Delivery) {
 		t.fault(&t.report.WrongDeath, "wrong death", "%s died %d times", a.name(), d.Count)
 	case d.Reason == "rejected" && !slices.ContainsFunc(lived, func(d *Delivery) bool { return d.Rejected }):
 		t.fault(&t.report.WrongDeath, "wrong death", "%s: nobody rejected it", a.name())
-	case d.Reason == "expired" && a.At >= t.rules.ReleasesUntil && time.Duration(first.At-a.At) < rule.TTL*9/10:
+	case d.Reason == "expired" && time.Duration(first.At-a.At) < t.rules.shortestLife(rule, a.At):
 		t.fault(&t.report.WrongDeath, "wrong death", "%s expired after %v, not %v", a.name(), time.Duration(first.At-a.At), rule.TTL)
 	}
 	for _, d := range lived {

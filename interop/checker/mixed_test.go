@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"maps"
 	"strings"
 	"testing"
 )
@@ -232,5 +233,10 @@ func TestOnlyAMessageThatAReleaseMayHaveStampedMayExpireEarly(t *testing.T) {
 		if got := CheckMixed(s.History, rules).WrongDeath; got != want {
 			t.Errorf("sent at %d, releases until %d: %d wrong deaths, want %d", sent, until, got, want)
 		}
+	}
+	rules.ReleasesUntil, rules.Queues = sent+1, maps.Clone(rules.Queues)
+	rules.Queues["aged"] = Rule{Deaths: []string{"expired"}, TTL: 2 * ReleaseLag}
+	if CheckMixed(s.History, rules).WrongDeath == 0 {
+		t.Error("a message may expire earlier than a release's lag explains")
 	}
 }

@@ -1,6 +1,10 @@
 package standby
 
-import "time"
+import (
+	"time"
+
+	"github.com/understudy-mq/understudy/interop/checker"
+)
 
 // right judges where and when a message came, and what a dead letter says of its death.
 func (t *trial) right(m *message, s *seen) {
@@ -8,7 +12,7 @@ func (t *trial) right(m *message, s *seen) {
 	wants := map[route]death{aged: {"aged", "expired"}, picky: {"picky", "rejected"}}
 	age := s.at.Sub(m.sent)
 	if t.kind.fromRelease && m.sent.Before(t.next) && !s.by.source {
-		age += releaseLag
+		age += checker.ReleaseLag
 	}
 	switch want, dies := wants[m.route]; {
 	case m.route == picky && s.queue == "picky": // to be rejected
@@ -29,10 +33,6 @@ func (t *trial) right(m *message, s *seen) {
 		v.fault("wrong death", "%s says that it was rejected, and nobody has had it", m.id)
 	}
 }
-
-// releaseLag is how far the cluster time of a release may be behind the wall clock. This version
-// corrects that when it takes over, so the messages that wait at that moment are due earlier.
-const releaseLag = time.Second
 
 // stepped is the share of a long delay that is left at least by a client's clock where the broker's has stepped forward to the wall clock, having been
 // behind it: all nodes of a cluster were down for a while.
