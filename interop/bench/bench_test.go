@@ -23,8 +23,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv(nullVariable) != "" {
-		serveNull()
+	if os.Getenv(baselineVariable) != "" {
+		serveBaseline()
 	}
 	flag.Parse()
 	os.Exit(harness.Main(m))

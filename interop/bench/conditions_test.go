@@ -108,6 +108,7 @@ func TestSlowSyncs(t *testing.T) {
 			c := harness.Start(t, harness.Options{Nodes: l.nodes, Direct: true, Binary: v[1], Wrap: always(disk.wrap)})
 			all = append(all, &condition{name: disk.name + ", " + v[0], load: l, broker: nodes{c}})
 		}
+		all = append(all, &condition{name: disk.name + ", minimal broker", load: l.undeclared(), broker: startMinimal(t, l.nodes, 0, disk.wrap)})
 		if *withRabbit {
 			all = append(all, wrappedRabbitMQ(t, disk.name, l, disk.wrap))
 		}
@@ -136,7 +137,7 @@ func TestSlowReads(t *testing.T) {
 	backlogs := load{name: "backlogs", queues: 4, bytes: 4096, window: 1000, prefetch: 100, ackEvery: 1}
 	length := 400
 	if *measuring {
-		length = 30_000 + *rounds*int(duration.Seconds()+3)*10_000 // never runs out
+		length = 30_000 + *rounds*int(duration.Seconds()+3)*30_000 // never runs out
 	}
 	slow := harness.Delaying("pread64,preadv,preadv2", 2*time.Millisecond)
 	var alone []*condition
@@ -155,6 +156,18 @@ func TestSlowReads(t *testing.T) {
 		read.name = strings.Replace(c.name, "no readers", "four readers", 1)
 		read.during = func() func() { return backlogs.read(t, c.broker, read.name) }
 		all = append(all, c, &read)
+	}
+	// The same readers on a neighbouring node share only the host with the measured broker.
+	source := alone[len(versions())-1].broker
+	backlogs.arguments = nil
+	for _, c := range []condition{
+		{name: "ours", load: l, broker: nodes{harness.Start(t, harness.Options{Direct: true, Wrap: always(slow)})}},
+		{name: "minimal broker", load: l.undeclared(), broker: startMinimal(t, 1, 0, nil)},
+	} {
+		beside := c
+		beside.name, c.name = "readers on a neighbour, "+c.name, "idle neighbour, "+c.name
+		beside.during = func() func() { return backlogs.read(t, source, beside.name) }
+		all = append(all, &c, &beside)
 	}
 	alternate(t, all...)
 }
@@ -200,9 +213,10 @@ func TestManyClients(t *testing.T) {
 			continue
 		}
 		t.Run(l.name, func(t *testing.T) {
-			null := l
-			null.null = true
-			all := []*condition{{name: "null broker", load: null, broker: startNull(t, "0-9-1")}}
+			all := []*condition{
+				{name: "null broker", load: l.undeclared(), broker: startNull(t, "0-9-1")},
+				{name: "minimal broker", load: l.undeclared(), broker: startMinimal(t, l.nodes, 0, nil)},
+			}
 			for _, v := range versions() {
 				c := harness.Start(t, harness.Options{Nodes: l.nodes, Direct: true, Binary: v[1]})
 				all = append(all, &condition{name: v[0], load: l, broker: nodes{c}})

@@ -46,11 +46,11 @@ func TestDistantSites(t *testing.T) {
 			wan.SetLoss(0)
 			wan.SetRoundTrip(time.Duration(millis) * time.Millisecond)
 			var all []*condition
-			for _, v := range versions() {
-				b := pair(t, 3, v[1], wan)
+			conditions := func(name string, b broker, null bool) {
 				add := func(l load, loss int) {
+					l.null = null
 					all = append(all, &condition{
-						name: fmt.Sprintf("%s, %d ms, %.1f %% loss, %s", l.name, millis, float64(loss)/10, v[0]), load: l, broker: b,
+						name: fmt.Sprintf("%s, %d ms, %.1f %% loss, %s", l.name, millis, float64(loss)/10, name), load: l, broker: b,
 						during: func() func() { wan.SetLoss(loss); return func() {} },
 					})
 				}
@@ -59,6 +59,10 @@ func TestDistantSites(t *testing.T) {
 					add(steady, 0)
 				}
 			}
+			for _, v := range versions() {
+				conditions(v[0], pair(t, 3, v[1], wan), false)
+			}
+			conditions("minimal broker", startMinimal(t, 3, 3, nil), true)
 			alternate(t, all...)
 		})
 	}

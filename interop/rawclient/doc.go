@@ -1,7 +1,7 @@
 // Package rawclient speaks AMQP 0-9-1 where a client library does not suffice. Conn generates load:
 // it reads and writes frames in large blocks, without allocating per message. Frames sends
 // arbitrary, also invalid, frames and reads one event at a time. Tap prints another connection's
-// frames. ServeNull is a broker that does no work, as a baseline.
+// frames. ServeNull and ServeStored are brokers that do the least work, as baselines.
 //
 // Guarantees: a close by the broker is an error with its code and text for Conn, and an event for
 // Frames. Incoming frames are checked for their end byte, and by Frames for the negotiated size.

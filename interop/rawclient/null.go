@@ -11,13 +11,19 @@ import (
 // ServeNull is a broker that stores nothing, until the listener is closed: it confirms each message at once and writes it to the newest
 // consumer of its queue, whatever that one has acknowledged. Each exchange with a name leads to all queues; a connection has channel 1.
 func ServeNull(l net.Listener) error {
+	return ServeStored(l, nil)
+}
+
+// ServeStored is ServeNull with confirms that wait for store. Store copies the messages before it
+// returns, and calls the confirm functions in order. A nil store confirms at once.
+func ServeStored(l net.Listener, store func(messages []byte, confirm func())) error {
 	var queues sync.Map // of *nullConsumer, by name
 	for {
 		nc, err := l.Accept()
 		if err != nil {
 			return err
 		}
-		c := &nullConn{Conn: Conn{nc: nc, r: bufio.NewReaderSize(nc, 32<<10), w: bufio.NewWriterSize(nc, 32<<10)}, queues: &queues}
+		c := &nullConn{Conn: Conn{nc: nc, r: bufio.NewReaderSize(nc, 32<<10), w: bufio.NewWriterSize(nc, 32<<10)}, queues: &queues, store: store}
 		go c.serve()
 	}
 }
@@ -31,7 +37,9 @@ type nullConsumer struct {
 type nullConn struct {
 	Conn
 	queues *sync.Map
+	store  func(messages []byte, confirm func())
 
+	unstored             []byte
 	published, confirmed uint64
 	unflushed            []*nullConn // consumers' that this one has written to
 
@@ -99,6 +107,9 @@ func (c *nullConn) publish(arguments *cursor) error {
 		}
 	}
 	c.published++
+	if c.store != nil {
+		c.unstored = append(c.unstored, c.msg...)
+	}
 	if exchange != "" {
 		c.queues.Range(func(_, to any) bool { c.deliver(to.(*nullConsumer)); return true })
 	} else if to, ok := c.queues.Load(key); ok {
@@ -128,10 +139,17 @@ func (c *nullConn) flush() {
 		to.answer(nil)
 	}
 	c.unflushed = c.unflushed[:0]
-	if c.confirmed < c.published {
-		c.confirmed = c.published
-		c.answer(AppendCall(nil, 1, "basic.ack", c.confirmed, true))
+	if c.confirmed == c.published {
+		return
 	}
+	c.confirmed = c.published
+	ack := AppendCall(nil, 1, "basic.ack", c.confirmed, true)
+	if c.store == nil {
+		c.answer(ack)
+		return
+	}
+	c.store(c.unstored, func() { c.answer(ack) })
+	c.unstored = c.unstored[:0]
 }
 
 // answer sends frames at once. Where that fails the connection's next read does too.

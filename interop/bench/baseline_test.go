@@ -1,0 +1,104 @@
+package bench
+
+import (
+	"encoding/json"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/rawclient"
+	"github.com/understudy-mq/understudy/interop/rawlink"
+)
+
+// baselineVariable holds a baseline as JSON, and makes this program serve it on file descriptor 3.
+const baselineVariable = "UNDERSTUDY_BENCH_BASELINE"
+
+// baseline is one process of a null broker or a minimal broker.
+type baseline struct {
+	Protocol  string // "0-9-1", "1.0", or "" for a replica of a minimal broker
+	Log       string // the log file; "" for a null broker
+	Followers []string
+	Standby   string
+}
+
+func serveBaseline() {
+	var b baseline
+	check(json.Unmarshal([]byte(os.Getenv(baselineVariable)), &b))
+	l, err := net.FileListener(os.NewFile(3, "listener"))
+	check(err)
+	switch {
+	case b.Protocol == "1.0":
+		check(rawlink.ServeNull(l))
+	case b.Log == "":
+		check(rawclient.ServeNull(l))
+	case b.Protocol == "":
+		openMinimalLog(b).serveLeader(l)
+	default:
+		check(rawclient.ServeStored(l, openMinimalLog(b).append))
+	}
+}
+
+// check ends a baseline process after an error.
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// start runs the process under a wrapper command until the test ends, and returns its address.
+func (b baseline) start(t *testing.T, into *other, host string, wrap []string) string {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(host)})
+	must(t, err)
+	defer l.Close()
+	f, err := l.File()
+	must(t, err)
+	defer f.Close()
+	text, err := json.Marshal(b)
+	must(t, err)
+	argv := slices.Concat(wrap, os.Args[:1])
+	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+	cmd.Env, cmd.ExtraFiles = []string{baselineVariable + "=" + string(text)}, []*os.File{f}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	must(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Wait() })
+	into.pids = append(into.pids, cmd.Process.Pid)
+	if b.Protocol != "" {
+		into.urls = append(into.urls, "amqp://guest:guest@"+l.Addr().String())
+	}
+	return l.Addr().String()
+}
+
+// startNull starts a broker that stores nothing.
+func startNull(t *testing.T, protocol string) (b other) {
+	baseline{Protocol: protocol}.start(t, &b, "127.0.0.1", nil)
+	return b
+}
+
+// startMinimal starts a broker that only replicates and syncs. Its standby is behind the WAN.
+func startMinimal(t *testing.T, primaryNodes, standbyNodes int, wrap []string) (b other) {
+	site := func(leader baseline, nodes int, host string) string {
+		for range nodes - 1 {
+			follower := baseline{Log: filepath.Join(t.TempDir(), "log")}
+			leader.Followers = append(leader.Followers, follower.start(t, &b, "127.0.0.1", wrap))
+		}
+		leader.Log = filepath.Join(t.TempDir(), "log")
+		return leader.start(t, &b, host, wrap)
+	}
+	primary := baseline{Protocol: "0-9-1"}
+	if standbyNodes > 0 {
+		primary.Standby = site(baseline{}, standbyNodes, harness.WANHost)
+	}
+	site(primary, primaryNodes, "127.0.0.1")
+	return b
+}
+
+// undeclared returns the load for a baseline, which knows no declarations.
+func (l load) undeclared() load {
+	l.null = true
+	return l
+}
