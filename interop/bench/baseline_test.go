@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -51,8 +52,8 @@ func check(err error) {
 }
 
 // start runs the process under a wrapper command until the test ends, and returns its address.
-func (b baseline) start(t *testing.T, into *other, host string, wrap []string) string {
-	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(host)})
+func (b baseline) start(t *testing.T, into *other, wrap []string) string {
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	must(t, err)
 	defer l.Close()
 	f, err := l.File()
@@ -75,25 +76,25 @@ func (b baseline) start(t *testing.T, into *other, host string, wrap []string) s
 
 // startNull starts a broker that stores nothing.
 func startNull(t *testing.T, protocol string) (b other) {
-	baseline{Protocol: protocol}.start(t, &b, "127.0.0.1", nil)
+	baseline{Protocol: protocol}.start(t, &b, nil)
 	return b
 }
 
 // startMinimal starts a broker that only replicates and syncs. Its standby is behind the WAN.
 func startMinimal(t *testing.T, primaryNodes, standbyNodes int, wrap []string) (b other) {
-	site := func(leader baseline, nodes int, host string) string {
+	site := func(leader baseline, nodes int) string {
 		for range nodes - 1 {
 			follower := baseline{Log: filepath.Join(t.TempDir(), "log")}
-			leader.Followers = append(leader.Followers, follower.start(t, &b, "127.0.0.1", wrap))
+			leader.Followers = append(leader.Followers, follower.start(t, &b, wrap))
 		}
 		leader.Log = filepath.Join(t.TempDir(), "log")
-		return leader.start(t, &b, host, wrap)
+		return leader.start(t, &b, wrap)
 	}
 	primary := baseline{Protocol: "0-9-1"}
 	if standbyNodes > 0 {
-		primary.Standby = site(baseline{}, standbyNodes, harness.WANHost)
+		primary.Standby = strings.Replace(site(baseline{}, standbyNodes), "127.0.0.1", harness.WANHost, 1)
 	}
-	site(primary, primaryNodes, "127.0.0.1")
+	site(primary, primaryNodes)
 	return b
 }
 

@@ -137,7 +137,7 @@ func TestSlowReads(t *testing.T) {
 	backlogs := load{name: "backlogs", queues: 4, bytes: 4096, window: 1000, prefetch: 100, ackEvery: 1}
 	length := 400
 	if *measuring {
-		length = 30_000 + *rounds*int(duration.Seconds()+3)*30_000 // never runs out
+		length = 3 * *rounds * int(duration.Seconds()+2) * 25_000 // three conditions read our backlogs
 	}
 	slow := harness.Delaying("pread64,preadv,preadv2", 2*time.Millisecond)
 	var alone []*condition
@@ -187,18 +187,23 @@ func (l load) fill(t *testing.T, b broker, messages int) {
 	}
 }
 
-// read consumes the load's queues until end is called, which logs the rate.
+// read consumes the load's queues until end is called, which logs the rate. It uses plain sockets: a
+// client library's garbage would delay the measured client, which is in the same process.
 func (l load) read(t *testing.T, b broker, name string) (end func()) {
 	m, began := newMeter(), time.Now()
 	var consumers []func(context.Context)
 	for _, queue := range l.names() {
 		m.Consuming.Add(1)
-		consumers = append(consumers, func(ctx context.Context) { libConsume(ctx, l, m, b.URLs()[0], []string{queue}) })
+		consumers = append(consumers, func(ctx context.Context) { rawConsume(ctx, l, m, b.URLs()[0], []string{queue}) })
 	}
 	stop := drive(t, consumers...)
 	return func() {
 		must(t, m.hold(0))
-		t.Logf("%s: %.0f messages/s from the backlogs", name, float64(m.Consumed.Load())/time.Since(began).Seconds())
+		consumed := m.Consumed.Load()
+		t.Logf("%s: %.0f messages/s from the backlogs", name, float64(consumed)/time.Since(began).Seconds())
+		if *measuring && m.until(func() bool { return m.Consumed.Load() > consumed }) != nil {
+			t.Errorf("%s: the backlogs ran out, so the round measured no readers", name)
+		}
 		stop()
 	}
 }
