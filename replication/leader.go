@@ -213,7 +213,7 @@ func (g *Group) proposeTick() {
 // needs one read and one sync, and at least half of the data is still in flight. A leader without
 // followers skips that, because its log batches by itself.
 func (l *leadership) gathers(alone bool, now time.Duration) bool {
-	if l.entriesBytes < busyBytes && l.entries < spacedInFlight && now-l.proposedAt >= flightSpacing {
+	if l.entriesBytes < spacedBytes && l.entries < spacedInFlight && now-l.proposedAt >= flightSpacing {
 		return false
 	}
 	busy := !alone && l.entriesBytes >= busyBytes && len(l.control) == 0

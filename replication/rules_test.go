@@ -373,6 +373,17 @@ func TestBatchesAndEntriesLeaveEveryMillisecondWhileCommitsAreSlow(t *testing.T)
 	}
 }
 
+// Under load, more batches would only be smaller ones, each with its own system calls.
+func TestBatchesAndEntriesAreNotSpacedUnderLoad(t *testing.T) {
+	const unapplied = 32 << 10
+	s := newSubmitter(func() {}, func() time.Duration { return time.Second })
+	s.flying, s.bytes = batchesInFlight, unapplied
+	l := &leadership{entries: entriesInFlight, entriesBytes: unapplied}
+	if s.mayLeave() || !l.gathers(false, time.Second) {
+		t.Errorf("a batch leaves: %v; an entry waits: %v", s.mayLeave(), l.gathers(false, time.Second))
+	}
+}
+
 // noTime is a clock that stands still.
 func noTime() time.Duration { return 0 }
 

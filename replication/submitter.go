@@ -16,6 +16,7 @@ const (
 	// spacedInFlight. The leader's entries follow the same rule.
 	flightSpacing  = time.Millisecond
 	spacedInFlight = 32
+	spacedBytes    = 16 << 10
 	batchBytes     = 256 << 10 // seal at this size, or before a submit that would double it
 	batchCommands  = 4096
 	// windowBytes limits a node's unapplied commands; beyond it Submit blocks. It is far below
@@ -176,7 +177,7 @@ func (s *submitter) rouse() {
 
 // mayLeave reports whether the open batch may be sent before it is full.
 func (s *submitter) mayLeave() bool {
-	return s.flying < batchesInFlight || s.bytes < busyBytes && s.flying < spacedInFlight && s.mono()-s.left >= flightSpacing
+	return s.flying < batchesInFlight || s.bytes < spacedBytes && s.flying < spacedInFlight && s.mono()-s.left >= flightSpacing
 }
 
 // due reports whether sealed batches must be sent now.
