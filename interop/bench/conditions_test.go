@@ -164,10 +164,10 @@ func TestSlowReads(t *testing.T) {
 		{name: "ours", load: l, broker: nodes{harness.Start(t, harness.Options{Direct: true, Wrap: always(slow)})}},
 		{name: "minimal broker", load: l.undeclared(), broker: startMinimal(t, 1, 0, nil)},
 	} {
-		beside := c
-		beside.name, c.name = "readers on a neighbour, "+c.name, "idle neighbour, "+c.name
-		beside.during = func() func() { return backlogs.read(t, source, beside.name) }
-		all = append(all, &c, &beside)
+		disturbed := c
+		disturbed.name, c.name = "readers on a neighbour, "+c.name, "idle neighbour, "+c.name
+		disturbed.during = func() func() { return backlogs.read(t, source, disturbed.name) }
+		all = append(all, &c, &disturbed)
 	}
 	alternate(t, all...)
 }
