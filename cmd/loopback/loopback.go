@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -105,11 +104,24 @@ func (h *Held) add(dir string, port int) error {
 	if !isLinked(lock) {
 		return lock.Close() // its last holder has removed it, so the lock excludes nobody
 	}
-	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-	if err != nil {
-		unlock(lock) // the port is in use
+	if !isFree(port) {
+		unlock(lock)
 		return nil
 	}
-	h.Addresses, h.locks = append(h.Addresses, l.Addr().String()), append(h.locks, lock)
-	return l.Close()
+	h.Addresses, h.locks = append(h.Addresses, fmt.Sprintf("127.0.0.1:%d", port)), append(h.locks, lock)
+	return nil
+}
+
+// isFree reports whether a listener could bind the port. No process starts meanwhile, because a
+// child would inherit the probe's socket and keep the port until its exec.
+func isFree(port int) bool {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = syscall.Close(fd) }()
+	return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) == nil &&
+		syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}) == nil
 }
