@@ -41,10 +41,20 @@ func (r *Replica) Content(loc message.Loc, size uint32) ([]byte, error) {
 
 // localContent reads no entry that this node has not applied: it might not be the committed one.
 func (r *Replica) localContent(loc message.Loc, size uint32) ([]byte, error) {
-	if applied, _ := r.State.Applied(); !r.Local() || loc.Index() > applied {
+	if !r.Local() || !r.hasApplied(loc.Index()) {
 		return nil, ErrNoReplica
 	}
 	return r.State.Content(loc, size)
+}
+
+// hasApplied reports whether this node has applied an entry. It runs per delivery, so it takes
+// the store's lock only for entries of the current round.
+func (r *Replica) hasApplied(index uint64) bool {
+	if index <= r.State.Emitted() {
+		return true
+	}
+	applied, _ := r.State.Applied()
+	return index <= applied
 }
 
 // FetchContents implements session.Fetcher.
