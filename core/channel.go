@@ -365,7 +365,7 @@ func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 	m.steps += stepsDelivery
 	r, _ := h.flight.Take(&m.tagPool, tag)
 	m.fingerprint -= flightHash(h, tag, &r)
-	m.touch(h)
+	m.touchInline(h, &h.meta)
 	v := h.session.vhost
 	q := v.queueByID(r.Queue)
 	c := v.consumerByNumber(r.Consumer)
@@ -379,7 +379,7 @@ func (m *Machine) takeFlight(h *channel, tag uint64) (ledger.Record, *queue) {
 			q.Unacked--
 			v.unacked--
 			q.flying -= v.sizeOf(&r.Ref)
-			m.touch(q)
+			m.touchInline(q, &q.meta)
 		}
 		m.settledOne(h, c, &r)
 	}
@@ -405,7 +405,7 @@ func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
 	}
 	if c != nil {
 		c.InFlight--
-		m.touch(c)
+		m.touchInline(c, &c.meta)
 	}
 	switch {
 	case full: // c among them, in its turn

@@ -55,7 +55,7 @@ func (m *Machine) feed(q *queue) {
 		}
 		c := q.first
 		q.leave(c)
-		m.touch(c)
+		m.touchInline(c, &c.meta)
 		if !c.credit() {
 			continue
 		}
@@ -87,7 +87,7 @@ func (m *Machine) taken(q *queue, r *ready.Ref) {
 	} else if q.set.maxBytes != none {
 		q.bodies -= q.bodyOf(r)
 	}
-	m.touch(q)
+	m.touchInline(q, &q.meta)
 }
 
 // fly records a delivery of r in the channel's ledger, and returns its tag. c is nil for a get.
@@ -111,7 +111,7 @@ func (m *Machine) fly(h *channel, q *queue, c *consumer, r ready.Ref, noAck bool
 	if !noAck {
 		m.flown(h, q, c, tag)
 	}
-	m.touch(h)
+	m.touchInline(h, &h.meta)
 	return tag
 }
 

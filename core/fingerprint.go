@@ -62,12 +62,17 @@ func (m *Machine) rowHash(o object) uint64 {
 }
 
 // touch notes that an object changed in this entry.
-func (m *Machine) touch(o object) {
-	if t := o.state(); !t.touched {
+func (m *Machine) touch(o object) { m.touchInline(o, o.state()) }
+
+// touchInline is touch for code that runs per message. t is the state of o. It makes no interface
+// call, so the compiler inlines it with any profile, provided that touchFirst stays a call.
+func (m *Machine) touchInline(o object, t *meta) {
+	if !t.touched {
 		m.touchFirst(o, t)
 	}
 }
 
+//go:noinline
 func (m *Machine) touchFirst(o object, t *meta) {
 	t.touched = true
 	m.touched = append(m.touched, o)

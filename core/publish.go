@@ -67,7 +67,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	}
 	m.freshen(v)
 	v.Messages++
-	m.touch(v)
+	m.touchInline(v, &v.meta)
 	r, cause := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}, Trouble("")
 	switch {
 	case full != nil:
@@ -282,7 +282,7 @@ func (m *Machine) enqueue(q *queue, r ready.Ref) {
 	} else if q.set.maxBytes != none {
 		q.bodies += q.bodyOf(&r)
 	}
-	m.touch(q)
+	m.touchInline(q, &q.meta)
 	m.wait(q)
 }
 
