@@ -9,7 +9,8 @@
 // by more than a second.
 //
 // Not guaranteed: order between fragments. An asynchronous standby may lose or duplicate a pulled
-// message at its promotion. Messages in transit wait while either fragment is unavailable.
+// message at its promotion. Messages in transit wait while either fragment is unavailable. The count
+// of pulled messages may miss the batches that are in transit when a leader changes.
 //
 // Concurrency: a Service is safe from any goroutine, except from one that applies entries.
 package pull

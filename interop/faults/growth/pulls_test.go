@@ -270,6 +270,17 @@ func (x *jobsCluster) pulled() (sum int) {
 	return sum
 }
 
+// terms returns the sum of the fragments' Raft terms, which rises with each change of a leader.
+func (x *jobsCluster) terms() (sum int) {
+	x.t.Helper()
+	for i := range uint64(fragments) {
+		_, term, err := x.WaitLeader(i+1, harness.Patience)
+		must(x.t, err)
+		sum += int(term)
+	}
+	return sum
+}
+
 // applied returns the last entry of each fragment's group.
 func (x *jobsCluster) applied() (list [fragments]float64) {
 	x.t.Helper()
@@ -313,7 +324,7 @@ func TestGrowthCase14EachMessageOfFourFragmentsIsConsumedOnceWhileLeadersDie(t *
 }
 
 func TestGrowthCase15OneConsumerDrainsAllFragmentsInOrder(t *testing.T) {
-	const publishers = 2 * fragments
+	const publishers, prefetch = 2 * fragments, 50
 	x, each := startJobs(t), 1000
 	if *long {
 		each = 10_000
@@ -326,12 +337,18 @@ func TestGrowthCase15OneConsumerDrainsAllFragmentsInOrder(t *testing.T) {
 	if after := x.applied(); after != before || x.pulled() != 0 {
 		t.Fatalf("without consumers %d messages were pulled, and the logs have grown from %v to %v", x.pulled(), before, after)
 	}
-	x.consume(50)
+	terms := x.terms()
+	x.consume(prefetch)
 	x.awaitConsumed(publishers * each)
 	x.awaitEmpty()
-	if got, want := x.pulled(), publishers*each*(fragments-1)/fragments; got != want {
-		t.Errorf("%d messages were pulled, and the other fragments had %d", got, want)
-	}
+	must(t, harness.Await(harness.Patience, func(context.Context) error { // a batch is counted after it has arrived
+		got, want := x.pulled(), publishers*each*(fragments-1)/fragments
+		// Balancing may move a leader, which then does not count its batches in transit.
+		if inTransit := (x.terms() - terms) * (fragments - 1) * prefetch; got < want-inTransit || got > want+inTransit {
+			return fmt.Errorf("%d messages were pulled, and the other fragments had %d", got, want)
+		}
+		return nil
+	}))
 	for i := range fragments { // both ends of the pulls, and the node that makes them, die in turn
 		confirmed := x.publish(each / 2)
 		x.awaitConsumed(x.consumed() + each)
