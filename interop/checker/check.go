@@ -97,6 +97,7 @@ func Check(h *History, single func(queue string) bool) *Report {
 }
 
 func (t *trial) collect(h *History) {
+	h.forgetUnreplicatedAcks()
 	for _, p := range h.Producers {
 		for i := range p.Attempts {
 			t.attempts[p.Attempts[i].ID] = &p.Attempts[i]

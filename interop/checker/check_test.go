@@ -89,6 +89,44 @@ func TestGoodHistoryPasses(t *testing.T) {
 	}
 }
 
+func TestALostSiteExcusesOnlyAcksThatNoConfirmFollowed(t *testing.T) {
+	for _, c := range []struct {
+		name                 string
+		lost, later, flagged bool
+		next                 Fate // of a publish after the ack
+		copies               int
+	}{
+		{name: "no confirm followed", lost: true, flagged: true, next: Unknown},
+		{name: "a confirm followed", lost: true, flagged: true, next: Confirmed, copies: 1},
+		{name: "not flagged as redelivered", lost: true, next: Unknown, copies: 1},
+		{name: "acknowledged at the new site", lost: true, later: true, flagged: true, next: Unknown, copies: 1},
+		{name: "no site was lost", flagged: true, next: Unknown, copies: 1},
+	} {
+		s := &scene{History: NewHistory()}
+		p, n := s.Producer()
+		s.producers, s.numbers = []*Producer{p}, []int{n}
+		s.publish(0, 1, 1, Confirmed)
+		if c.later {
+			s.LoseSite()
+		}
+		first := s.Consumer(false)
+		first.Deliver(s.delivery(n, 1, false))
+		first.Barrier(s.tick())
+		s.publish(0, 1, 2, c.next)
+		if c.lost && !c.later {
+			s.LoseSite()
+		}
+		s.siteLost = min(s.siteLost, 1) * s.tick() // on the scene's clock
+		second := s.Consumer(false)
+		second.Deliver(s.delivery(n, 1, c.flagged))
+		second.Deliver(s.delivery(n, 2, false))
+		second.Barrier(s.tick())
+		if r := Check(s.History, nil); r.Copies != c.copies || r.Lost+r.Phantom+r.Corrupt > 0 {
+			t.Errorf("%s: %s, want %d copies", c.name, r, c.copies)
+		}
+	}
+}
+
 func drop(c *Consumer, i int) { c.Deliveries = append(c.Deliveries[:i:i], c.Deliveries[i+1:]...) }
 
 func TestEachFaultInAGoodHistoryIsFound(t *testing.T) {

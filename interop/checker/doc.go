@@ -8,7 +8,8 @@
 //
 // Not guaranteed: the arrival of a publish whose connection broke before its confirm, although it
 // must not arrive twice. A stale delivery, which a paused node had already written to a socket
-// buffer, counts only if its consumer was heard from again.
+// buffer, counts only if its consumer was heard from again. After History.LoseSite, a message may
+// be redelivered if no confirmed publish followed its ack.
 //
 // Concurrency: each Producer and Consumer belongs to one goroutine; any goroutine may read their
 // counters. Call Check after all have ended.

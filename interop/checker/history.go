@@ -122,6 +122,9 @@ type History struct {
 	// Producers and Consumers in order of their beginning.
 	Producers []*Producer
 	Consumers []*Consumer
+
+	siteLost      Time // 0 unless LoseSite was called
+	siteConsumers int  // the number of consumers at that time
 }
 
 // NewHistory begins a history; its clock starts.
@@ -146,6 +149,34 @@ func (h *History) Consumer(drain bool) *Consumer {
 	c := &Consumer{Number: len(h.Consumers) + 1, Drain: drain}
 	h.Consumers = append(h.Consumers, c)
 	return c
+}
+
+// LoseSite records that the primary is dead, and that its synchronous standby will take over.
+// Acks do not wait for a standby, so the last ones may be lost although they were committed.
+func (h *History) LoseSite() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.siteLost, h.siteConsumers = h.Now(), len(h.Consumers)
+}
+
+// forgetUnreplicatedAcks marks the lost site's last acks as not committed. The standby has every
+// ack that was committed before a confirmed publish was sent, because both are in one log.
+func (h *History) forgetUnreplicatedAcks() {
+	var replicated Time
+	for _, p := range h.Producers {
+		for i := range p.Attempts {
+			if a := &p.Attempts[i]; a.Fate == Confirmed && a.FateAt <= h.siteLost {
+				replicated = max(replicated, a.At)
+			}
+		}
+	}
+	for _, c := range h.Consumers[:h.siteConsumers] {
+		for i := range c.Deliveries {
+			if d := &c.Deliveries[i]; d.Committed > replicated {
+				d.Committed = 0
+			}
+		}
+	}
 }
 
 // Confirmed counts the publishes confirmed so far; safe while the load runs.

@@ -58,6 +58,8 @@ var (
 	loseSite = fault{name: "lose-site", sites: true, do: func(_ context.Context, r *round) (int, string, error) {
 		r.begin()
 		r.cluster.KillAll()
+		r.load.History.LoseSite()
+		r.mixed.History.LoseSite()
 		r.cluster = r.sites.Standby
 		return 0, "kill -9 of the primary", harness.Await(harness.Patience, func(ctx context.Context) error {
 			var p harness.Promotion

@@ -84,6 +84,9 @@ func TestGrowthCase06AStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) 
 	must(t, p.WaitProtected(harness.Patience))
 
 	primary.KillAll()
+	for _, l := range loads {
+		l.History.LoseSite()
+	}
 	advance() // at the standby
 	var report struct {
 		harness.Promotion
