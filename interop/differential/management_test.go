@@ -38,9 +38,12 @@ func (m *manager) ask(method, route, path string, body any) {
 	if body == nil {
 		request.Value = amqp10.Null{}
 	}
-	d.must(m.requests.Send(d.ctx, request, nil))
 	topic, detail := method+" "+route, fmt.Sprint(m.user, " ", path, " ", body)
-	reply, err := m.replies.Receive(d.ctx, nil)
+	var reply *amqp10.Message
+	err := m.requests.Send(d.ctx, request, nil) // returns the refusal if that arrives first
+	if err == nil {
+		reply, err = m.replies.Receive(d.ctx, nil)
+	}
 	if err != nil {
 		d.note(topic, detail, verdict(err))
 		m.attach()

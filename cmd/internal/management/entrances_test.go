@@ -201,10 +201,11 @@ func (c *client10) ask(method, path string, o operation) string {
 		body["arguments"] = o.arguments
 	}
 	m := &amqp10.Message{Value: body, Properties: &amqp10.MessageProperties{MessageID: "id", To: &path, Subject: &method}}
-	if err := c.requests.Send(c.ctx, m, nil); err != nil {
-		c.t.Fatal(err)
+	var response *amqp10.Message
+	err := c.requests.Send(c.ctx, m, nil) // returns the refusal if that arrives first
+	if err == nil {
+		response, err = c.responses.Receive(c.ctx, nil)
 	}
-	response, err := c.responses.Receive(c.ctx, nil)
 	if err != nil { // a missing permission ends the session, as in RabbitMQ
 		c.begin()
 		return c.verdict(err)
