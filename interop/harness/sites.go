@@ -111,14 +111,26 @@ func (c *Cluster) Move(ctx context.Context, group uint64, from, to int) error {
 	}
 }
 
-// StopBalancing waits until the planner has nothing left to do, and turns it off.
+// StopBalancing waits until each data group has three voters and the planner has nothing left to
+// do, and turns the planner off. An empty plan is not enough: the plan omits a group while the node
+// does not know that group's leader.
 func (c *Cluster) StopBalancing(ctx context.Context) error {
 	if err := Await(Patience, func(ctx context.Context) error {
+		groups, err := c.Node(1).Groups(ctx)
+		if err != nil {
+			return err
+		}
+		for id, g := range groups {
+			if id != 0 && (len(g.Voters) != 3 || g.Leader == 0) {
+				time.Sleep(time.Second / 4)
+				return fmt.Errorf("group %d has the voters %v and the leader %d", id, g.Voters, g.Leader)
+			}
+		}
 		var p struct {
 			Balance     bool
 			Moves, Plan []struct{ Kind string }
 		}
-		err := c.Node(1).Get(ctx, "/api/cluster/placement", &p)
+		err = c.Node(1).Get(ctx, "/api/cluster/placement", &p)
 		replicas := func(m struct{ Kind string }) bool { return m.Kind != "leader" }
 		if err == nil && (!p.Balance || slices.ContainsFunc(slices.Concat(p.Moves, p.Plan), replicas)) {
 			time.Sleep(time.Second / 4)
