@@ -215,7 +215,7 @@ func (s *Set) NotServing(id uint64) error {
 	status := s.Status(id)
 	reachable := 0
 	for _, voter := range status.Voters {
-		if voter == s.self || s.node.Reachable(voter) {
+		if s.node.Reachable(voter) {
 			reachable++
 		}
 	}

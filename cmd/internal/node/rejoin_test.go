@@ -1,6 +1,8 @@
 package node
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // site returns the settings of a cluster whose nodes serve replication, and their link addresses.
@@ -93,6 +96,44 @@ func TestARejoinReplacesASilentFirstNodeWhichJoinsLater(t *testing.T) {
 		if follows(t, primary, n); n.ClusterID() != primary.rejoin.Status().Standby {
 			t.Errorf("%s is in cluster %s", n.Name(), n.ClusterID())
 		}
+	}
+}
+
+// A node is a learner of a data group until it has that group's snapshot, and the leadership of the
+// system group may move to any node meanwhile, also to the learner.
+func TestARejoinPromotesALearnerWhicheverNodeLeadsTheSystemGroup(t *testing.T) {
+	t.Parallel()
+	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
+	a, links := site(t, 3, token)
+	b, _ := site(t, 1, token)
+	b[0].Standby, b[0].LinkSource, b[0].LinkTokenFile = true, links, token
+	former, primary := []*Node{start(t, a[0]), start(t, a[1]), start(t, a[2])}, start(t, b[0])
+	ready(t, former[0], former[1], former[2], primary)
+	eventually(t, "the feature level is raised", func() bool { return primary.groups.Level(groups.System) >= entry.LevelGuards })
+	follows(t, former[0], primary)
+	_, err := primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+	succeed(t, err)
+	succeed(t, primary.rejoin.Request(t.Context(), "test"))
+	eventually(t, "the rejoin is done", func() bool {
+		for i, n := range former {
+			if accepts(n) {
+				stop(t, n)
+				former[i] = start(t, a[i])
+			}
+		}
+		return primary.rejoin.Status().State == api.RejoinDone
+	})
+
+	const learner = 3
+	ctx, raft := t.Context(), former[0].groups.Node()
+	for leader := uint64(1); leader <= 3; leader++ {
+		eventually(t, "the learner has lost its vote", func() bool {
+			return errors.Join(raft.TransferLeader(ctx, groups.System, leader), raft.TransferLeader(ctx, 1, 1),
+				raft.Change(ctx, 1, replication.Demote, learner, "")) == nil
+		})
+		eventually(t, fmt.Sprintf("the learner votes again, with node %d as the system group's leader", leader), func() bool {
+			return slices.Contains(former[0].groups.Status(1).Voters, learner)
+		})
 	}
 }
 

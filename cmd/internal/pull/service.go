@@ -94,7 +94,7 @@ func (s *Service) ledFragments() (led map[core.Fragment][]uint64, held bool) {
 // available reports whether a group can be expected to apply a command now.
 func (s *Service) available(group uint64) bool {
 	leader := s.groups.Status(group).Leader
-	if leader == 0 || leader != s.groups.Self() && !s.groups.Node().Reachable(leader) {
+	if leader == 0 || !s.groups.Node().Reachable(leader) {
 		return false
 	}
 	link := s.groups.Link(group)

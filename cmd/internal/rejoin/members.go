@@ -80,7 +80,7 @@ func (s *Service) addMembers(ctx context.Context) {
 // crowded reports whether further nodes should wait for the planner, and not get every group.
 func (s *Service) crowded() bool {
 	arriving := slices.DeleteFunc(s.groups.Members(), func(id uint64) bool {
-		gone := id != s.groups.Self() && !s.groups.Node().Reachable(id) && time.Since(s.added[id]) > arrivalTimeout
+		gone := !s.groups.Node().Reachable(id) && time.Since(s.added[id]) > arrivalTimeout
 		return gone || slices.Contains(s.joined.Plan.Proxies, id)
 	})
 	return s.joined.Plan.Balance && !s.o.Members.Planned() && len(arriving) >= firstVoters
