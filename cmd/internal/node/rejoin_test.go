@@ -24,12 +24,12 @@ import (
 )
 
 // site returns the settings of a cluster whose nodes serve replication, and their link addresses.
-func site(t *testing.T, nodes int, token string) ([]config.Config, string) {
+func site(t *testing.T, nodes int, token string) ([]config.Config, []string) {
 	list, links := nodetest.Together(t, nodes), loopback.Addresses(t, nodes)
 	for i := range list {
 		list[i].Groups, list[i].Link, list[i].LinkFenceTokenFile = 1, links[i], token
 	}
-	return list, strings.Join(links, ",")
+	return list, links
 }
 
 func tokenIn(t *testing.T, path, token string) string {
@@ -47,50 +47,73 @@ func accepts(n *Node) bool {
 	}
 }
 
+// rejoining is a former primary of three nodes that a switchover has replaced.
+type rejoining struct {
+	settings []config.Config
+	former   []*Node
+	primary  *Node
+}
+
+// requestRejoin switches over to a standby that knows the addresses of the first known nodes, and asks
+// for a rejoin. The new primary replaces a plan after repickAfter, or after the default time if that is 0.
+func requestRejoin(t *testing.T, known int, repickAfter time.Duration) rejoining {
+	t.Helper()
+	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
+	a, links := site(t, 3, token)
+	b, _ := site(t, 1, token)
+	b[0].Standby, b[0].LinkSource, b[0].LinkTokenFile = true, strings.Join(links[:known], ","), token
+	o := options(t, b[0])
+	o.repickAfter = repickAfter
+	r := rejoining{a, []*Node{start(t, a[0]), start(t, a[1]), start(t, a[2])}, startWith(t, o)}
+	ready(t, r.former[0], r.former[1], r.former[2], r.primary)
+	eventually(t, "the feature level is raised", func() bool { return r.primary.groups.Level(groups.System) >= entry.LevelGuards })
+	send(t, dial(t, r.former[0]), "work", "before")
+	follows(t, r.former[0], r.primary)
+	_, err := r.primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+	succeed(t, err)
+	succeed(t, r.primary.rejoin.Request(t.Context(), "test"))
+	return r
+}
+
+// restartAccepting restarts the nodes that have accepted a plan, except the one at the index skip.
+func (r rejoining) restartAccepting(t *testing.T, skip int) {
+	t.Helper()
+	for i, n := range r.former {
+		if i != skip && accepts(n) {
+			stop(t, n)
+			r.former[i] = start(t, r.settings[i])
+		}
+	}
+}
+
+func (r rejoining) finish(t *testing.T) {
+	t.Helper()
+	eventually(t, "the rejoin is done", func() bool {
+		r.restartAccepting(t, -1)
+		return r.primary.rejoin.Status().State == api.RejoinDone
+	})
+}
+
 // The new primary knows only one address of the former one, and its first plan is not carried out
 // until it has been replaced.
 func TestARejoinReplacesASilentFirstNodeWhichJoinsLater(t *testing.T) {
 	t.Parallel()
-	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
-	a, _ := site(t, 3, token)
-	b, _ := site(t, 1, token)
-	b[0].Standby, b[0].LinkSource, b[0].LinkTokenFile = true, a[0].Link, token
-	o := options(t, b[0])
-	o.repickAfter = 2 * time.Second
-	former, primary := []*Node{start(t, a[0]), start(t, a[1]), start(t, a[2])}, startWith(t, o)
-	ready(t, former[0], former[1], former[2], primary)
-	eventually(t, "the feature level is raised", func() bool { return primary.groups.Level(groups.System) >= entry.LevelGuards })
-	send(t, dial(t, former[0]), "work", "before")
-	follows(t, former[0], primary)
-	_, err := primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
-	succeed(t, err)
-	succeed(t, primary.rejoin.Request(t.Context(), "test"))
-
+	r := requestRejoin(t, 1, 2*time.Second)
+	former, primary := r.former, r.primary
 	eventually(t, "a node accepts", func() bool { return slices.ContainsFunc(former, accepts) })
 	silent := slices.IndexFunc(former, accepts)
 	stop(t, former[silent])
 	replaced := primary.rejoin.Status().Standby
-	restartThose := func(skip int) {
-		for i, n := range former {
-			if i != skip && accepts(n) {
-				stop(t, n)
-				former[i] = start(t, a[i])
-			}
-		}
-	}
 	eventually(t, "the other two are voters of a standby", func() bool {
-		restartThose(silent)
+		r.restartAccepting(t, silent)
 		n := former[(silent+1)%3]
 		return n.groups.IsStandby() && len(n.groups.Status(1).Voters) == 2
 	})
 	if s := primary.rejoin.Status(); s.State != api.RejoinRunning || s.Standby == replaced {
 		t.Fatalf("%+v, and the first plan was for %s", s, replaced)
 	}
-	former[silent] = start(t, a[silent])
-	eventually(t, "the rejoin is done", func() bool {
-		restartThose(-1)
-		return primary.rejoin.Status().State == api.RejoinDone
-	})
+	former[silent] = start(t, r.settings[silent])
+	r.finish(t)
 	send(t, dial(t, primary), "work", "after")
 	for _, n := range former {
 		if follows(t, primary, n); n.ClusterID() != primary.rejoin.Status().Standby {
@@ -103,36 +126,18 @@ func TestARejoinReplacesASilentFirstNodeWhichJoinsLater(t *testing.T) {
 // system group may move to any node meanwhile, also to the learner.
 func TestARejoinPromotesALearnerWhicheverNodeLeadsTheSystemGroup(t *testing.T) {
 	t.Parallel()
-	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
-	a, links := site(t, 3, token)
-	b, _ := site(t, 1, token)
-	b[0].Standby, b[0].LinkSource, b[0].LinkTokenFile = true, links, token
-	former, primary := []*Node{start(t, a[0]), start(t, a[1]), start(t, a[2])}, start(t, b[0])
-	ready(t, former[0], former[1], former[2], primary)
-	eventually(t, "the feature level is raised", func() bool { return primary.groups.Level(groups.System) >= entry.LevelGuards })
-	follows(t, former[0], primary)
-	_, err := primary.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
-	succeed(t, err)
-	succeed(t, primary.rejoin.Request(t.Context(), "test"))
-	eventually(t, "the rejoin is done", func() bool {
-		for i, n := range former {
-			if accepts(n) {
-				stop(t, n)
-				former[i] = start(t, a[i])
-			}
-		}
-		return primary.rejoin.Status().State == api.RejoinDone
-	})
+	r := requestRejoin(t, 3, 0)
+	r.finish(t)
 
 	const learner = 3
-	ctx, raft := t.Context(), former[0].groups.Node()
+	ctx, raft := t.Context(), r.former[0].groups.Node()
 	for leader := uint64(1); leader <= 3; leader++ {
 		eventually(t, "the learner has lost its vote", func() bool {
 			return errors.Join(raft.TransferLeader(ctx, groups.System, leader), raft.TransferLeader(ctx, 1, 1),
 				raft.Change(ctx, 1, replication.Demote, learner, "")) == nil
 		})
 		eventually(t, fmt.Sprintf("the learner votes again, with node %d as the system group's leader", leader), func() bool {
-			return slices.Contains(former[0].groups.Status(1).Voters, learner)
+			return slices.Contains(r.former[0].groups.Status(1).Voters, learner)
 		})
 	}
 }
