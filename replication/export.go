@@ -33,11 +33,12 @@ func (e *Export) Close() error {
 }
 
 // Export cuts a snapshot of what this node has applied. It must be closed: the log keeps all that it has until then. The
-// entries that follow are kept for longer by a Hold made before. Errors: the group has stopped, or ctx ended.
+// entries that follow are kept for longer by a Hold made before. Errors: the group or the node has stopped, or ctx ended.
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{unpin: g.env.pin(g.id, 0)}
 	done := make(chan error, 1)
-	g.apply.put(work{task: func(m Machine) { done <- e.cut(m) }})
+	g.apply.put(work{task: func(m Machine) { done <- e.cut(m, g.env.snapshots) }})
+	stopped := g.env.snapshots.running.Done()
 	select {
 	case err := <-done:
 		if err != nil {
@@ -45,27 +46,33 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 			return nil, fmt.Errorf("group %d: take a snapshot: %w", g.id, err)
 		}
 		return e, nil
+	case <-stopped:
+		e.unpin()
+		return nil, fmt.Errorf("group %d: take a snapshot: %w", g.id, errStopped)
 	case <-ctx.Done():
 		go func() { // it is cut all the same
 			defer panics.Recover(g.logger, panics.Link, nil)
-			if <-done == nil {
-				_ = e.Close()
-			} else {
-				e.unpin()
+			defer e.unpin()
+			select {
+			case err := <-done:
+				if err == nil {
+					_ = e.Snapshot.Close()
+				}
+			case <-stopped:
 			}
 		}()
 		return nil, ctx.Err()
 	}
 }
 
-func (e *Export) cut(m Machine) (err error) {
+func (e *Export) cut(m Machine, snapshots *openSnapshots) (err error) {
 	if m == nil {
 		return errStoppedGroup
 	}
 	if m.Conf() == nil {
 		return errNoReplica
 	}
-	if e.Snapshot, err = m.Snapshot(); err != nil {
+	if e.Snapshot, err = snapshots.take(m); err != nil {
 		return err
 	}
 	_, e.Hash = m.RollingHash()

@@ -65,6 +65,7 @@ type env struct {
 	marks        *syncMarks
 	syncSoon     func() // schedules a sync of the log
 	cluster      *atomic.Pointer[clusterMembers]
+	snapshots    *openSnapshots
 }
 
 // silence is how long ago the node last heard from a peer.

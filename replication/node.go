@@ -61,6 +61,7 @@ type Node struct {
 	answering   chan struct{} // holds what is answered at once
 	waitingAsks atomic.Int64
 	relays      relays
+	snapshots   openSnapshots
 }
 
 type pinned struct{ group, index uint64 }
@@ -113,6 +114,7 @@ func newNode(o Options) *Node {
 	n.cluster.Store(&clusterMembers{})
 	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.snapshots.running = n.ctx
 	return n
 }
 
@@ -170,6 +172,7 @@ func (n *Node) env() *env {
 		cluster:      &n.cluster,
 		marks:        &n.marks,
 		syncSoon:     n.syncSoon,
+		snapshots:    &n.snapshots,
 	}
 }
 
@@ -248,7 +251,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.adding.Unlock()
 	err := n.wires.Close()
 	n.wait.Wait()
-	err = errors.Join(err, n.holds.save(true))
+	err = errors.Join(err, n.snapshots.closeAll(), n.holds.save(true))
 	if closed := n.log.Close(); closed != nil {
 		return errors.Join(err, closed)
 	}

@@ -87,7 +87,7 @@ func (g *Group) cut() {
 			unpin()
 			return
 		}
-		snap, err := m.Snapshot()
+		snap, err := g.env.snapshots.take(m)
 		g.in.put(event{kind: eventCall, call: func(g *Group) { g.wasCut(snap, err, unpin) }})
 	}})
 }
