@@ -26,6 +26,8 @@ var (
 //
 // TestWhatAChangeCosts puts loads on this version and on another binary, in turns so short that a few percent show. Without -measure it shows
 // that this can be measured.
+//
+// One binary against itself differs by up to 6 % between starts of the clusters. To see less, average ten runs.
 func TestWhatAChangeCosts(t *testing.T) {
 	chosen, times, warmup, lasts := []load{named("raw")}, 1, spell, spell
 	if *measuring && *before != "" {
