@@ -50,6 +50,7 @@ func (n *Node) openClients() error {
 			Hosts:           func() []string { return append(n.hosts(), n.site.Failover().StandbyHosts()...) },
 			Announce:        n.announcer.sayToQueue,
 			Occupied:        holders.occupied,
+			OccupiedWait:    holderWaitMax,
 			LookFor:         n.look,
 			API:             relayAPI(&n.adminHandler, n.accounts),
 			Watcher:         n.reports,

@@ -21,6 +21,10 @@ import (
 const (
 	occupantLook = 50 * time.Millisecond // between looks at whether a queue is free
 	rollTimeout  = time.Second           // for a node's answer
+	// holderWait is the wait within one Raft term. A leader declares a dead node down well before
+	// that, but each new leader starts counting again.
+	holderWait    = 10 * time.Second
+	holderWaitMax = time.Minute // over all terms
 )
 
 // occupancy checks with other nodes whether the holder of an exclusive queue or of a client id is
@@ -33,12 +37,22 @@ type occupancy struct {
 	vhostHome func(vhost string) (session.Home, bool)
 }
 
-// occupant returns the anonymous session on another node that holds an exclusive queue. A holder on
+// sighting is the result of one lookup of a holder.
+type sighting struct {
+	node    uint64 // 0 if no other node has a holder
+	session management.SessionRef
+	term    uint64 // of the group
+	failed  bool   // the group did not answer, so there may be a holder
+}
+
+func (s sighting) free() bool { return s.node == 0 && !s.failed }
+
+// occupant looks for an anonymous session on another node that holds an exclusive queue. A holder on
 // this node does not count: its end precedes this node's later declarations in the log.
-func (o *occupancy) occupant(vhost, queue string) (at uint64, s management.SessionRef, ok bool) {
+func (o *occupancy) occupant(vhost, queue string) sighting {
 	home, ok := o.vhostHome(vhost)
 	if queue == "" || !ok || home.Fragments != "" {
-		return 0, s, false
+		return sighting{}
 	}
 	return o.holder(home.Group, occupantOf, groups.Object{Vhost: vhost, Name: queue})
 }
@@ -57,24 +71,25 @@ var (
 	})
 )
 
-// holder finds none if the group does not answer: nothing waits then, and the state machine
-// decides.
-func (o *occupancy) holder(group uint64, q *groups.Query[groups.Object, holder], of groups.Object) (at uint64, s management.SessionRef, ok bool) {
+func (o *occupancy) holder(group uint64, q *groups.Query[groups.Object, holder], of groups.Object) sighting {
 	ctx, cancel := context.WithTimeout(context.Background(), rollTimeout)
 	defer cancel()
-	h, _ := q.Ask(ctx, o.groups, group, of)
-	return h.Node, management.SessionRef{Group: group, Session: h.Session}, h.Node != 0 && h.Node != o.groups.Self()
+	h, err := q.Ask(ctx, o.groups, group, of)
+	if err == nil && (h.Node == 0 || h.Node == o.groups.Self()) {
+		return sighting{}
+	}
+	return sighting{h.Node, management.SessionRef{Group: group, Session: h.Session}, o.groups.Status(group).Term, err != nil}
 }
 
 // occupied returns a function that waits until a queue is free or its holder is confirmed, or nil
 // if it is free.
 func (o *occupancy) occupied(vhost, queue string) (wait func(context.Context)) {
-	at, s, ok := o.occupant(vhost, queue)
-	if !ok {
+	first := o.occupant(vhost, queue)
+	if first.free() {
 		return nil
 	}
 	return func(ctx context.Context) {
-		o.roll.await(ctx, at, s, func() (uint64, management.SessionRef, bool) { return o.occupant(vhost, queue) })
+		o.roll.await(ctx, first, func() sighting { return o.occupant(vhost, queue) })
 	}
 }
 
@@ -102,20 +117,20 @@ func (o *occupancy) attachClient(ctx context.Context, a session.Attach, e sessio
 // awaitClientID waits until a client id is free, or the node of the connection that has it confirms
 // that connection.
 func (o *occupancy) awaitClientID(ctx context.Context, vhost, digest string) {
-	holder := func() (at uint64, s management.SessionRef, ok bool) {
+	holder := func() (s sighting) {
 		home, ok := o.vhostHome(vhost)
 		if !ok {
-			return 0, s, false
+			return s
 		}
 		for _, group := range home.Groups() {
-			if at, s, ok = o.holder(group, soleClientOf, groups.Object{Vhost: vhost, Name: digest}); ok {
+			if s = o.holder(group, soleClientOf, groups.Object{Vhost: vhost, Name: digest}); !s.free() {
 				break
 			}
 		}
-		return at, s, ok
+		return s
 	}
-	if at, s, ok := holder(); ok {
-		o.roll.await(ctx, at, s, holder)
+	if first := holder(); !first.free() {
+		o.roll.await(ctx, first, holder)
 	}
 }
 
@@ -140,29 +155,42 @@ func newRoll(ask func(ctx context.Context, node uint64, sessions []management.Se
 	return &roll{ask: ask, next: map[uint64]*rollCall{}}
 }
 
-// await returns when node confirms that s is attached, when occupant reports no holder, or when ctx
-// ends. If the holder changes, the new holder's node is asked.
-func (r *roll) await(ctx context.Context, node uint64, s management.SessionRef, occupant func() (uint64, management.SessionRef, bool)) {
-	look := time.NewTicker(occupantLook)
+// await returns when the holder's node confirms that the holder is attached, when find reports no
+// holder, after holderWait within one term, or when ctx ends. If the holder changes, the new
+// holder's node is asked.
+func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
+	look, timeout := time.NewTicker(occupantLook), time.NewTimer(holderWait)
 	defer look.Stop()
-	call := r.call(node, s)
-	for answered := call.answered; ; {
+	defer timeout.Stop()
+	var (
+		call     *rollCall
+		asked    management.SessionRef
+		answered chan struct{} // nil unless a question is open
+	)
+	ask := func() {
+		if !seen.failed && (answered == nil || seen.session != asked) {
+			call, asked = r.call(seen.node, seen.session), seen.session
+			answered = call.answered
+		}
+	}
+	for ask(); ; {
 		select {
 		case <-answered:
-			if call.attached[s] {
+			if call.attached[asked] {
 				return
 			}
 			answered = nil
 		case <-look.C:
-			at, now, ok := occupant()
-			if !ok {
+			term := seen.term
+			if seen = find(); seen.free() {
 				return
 			}
-			if answered == nil || now != s {
-				node, s = at, now
-				call = r.call(node, s)
-				answered = call.answered
+			if seen.term != term {
+				timeout.Reset(holderWait)
 			}
+			ask()
+		case <-timeout.C:
+			return
 		case <-ctx.Done():
 			return
 		}

@@ -33,33 +33,40 @@ func (p *peers) ask(ctx context.Context, node uint64, sessions []management.Sess
 	return here, nil
 }
 
-// waited is how long a declaration waits for a queue of session 7 at node 2.
-func waited(r *roll, occupant func() (uint64, management.SessionRef, bool)) time.Duration {
+// timeline returns the holder's lookup at a time since the declaration.
+type timeline = func(time.Duration) sighting
+
+// waited is how long a declaration waits.
+func waited(r *roll, occupant timeline) time.Duration {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), holderWaitMax)
 	defer cancel()
-	r.await(ctx, 2, management.SessionRef{Group: 1, Session: 7}, occupant)
+	r.await(ctx, occupant(0), func() sighting { return occupant(time.Since(began)) })
 	return time.Since(began)
 }
 
-func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T) {
-	type occupant = func() (uint64, management.SessionRef, bool)
-	stays := func() (uint64, management.SessionRef, bool) {
-		return 2, management.SessionRef{Group: 1, Session: 7}, true
-	}
-	freeAfter := func(d time.Duration) occupant {
-		var began time.Time
-		return func() (uint64, management.SessionRef, bool) {
-			if began.IsZero() {
-				began = time.Now()
-			}
-			return 2, management.SessionRef{Group: 1, Session: 7}, time.Since(began) < d
+// switches returns a timeline that follows first until at, and then second.
+func switches(first timeline, at time.Duration, second timeline) timeline {
+	return func(d time.Duration) sighting {
+		if d < at {
+			return first(d)
 		}
+		return second(d)
 	}
+}
+
+func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T) {
+	held := func(node, session, term uint64) sighting {
+		return sighting{node: node, session: management.SessionRef{Group: 1, Session: session}, term: term}
+	}
+	always := func(s sighting) timeline { return func(time.Duration) sighting { return s } }
+	stays, free, unanswered := always(held(2, 7, 1)), always(sighting{}), always(sighting{term: 1, failed: true})
+	elections := func(d time.Duration) sighting { return held(2, 7, 1+uint64(d/(4*time.Second))) }
+	freeAfter := func(d time.Duration) timeline { return switches(stays, d, free) }
 	for _, c := range []struct {
 		name     string
 		attached map[uint64][]uint64
-		occupant occupant
+		occupant timeline
 		minimum  time.Duration
 		limit    time.Duration
 	}{
@@ -69,9 +76,13 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 		{"another node has one of that number", map[uint64][]uint64{2: {}, 3: {7}}, stays, 10 * time.Second, 10 * time.Second},
 		{"it has gone, and the queue comes free", map[uint64][]uint64{2: {}}, freeAfter(time.Second), time.Second, time.Second + 2*occupantLook},
 		{"it says nothing, and the queue comes free", nil, freeAfter(4 * time.Second), 4 * time.Second, 4*time.Second + 2*occupantLook},
-		{"another client has the queue next", map[uint64][]uint64{2: {}, 3: {9}}, func() (uint64, management.SessionRef, bool) {
-			return 3, management.SessionRef{Group: 1, Session: 9}, true
-		}, occupantLook, 2 * occupantLook},
+		{"another client has the queue next", map[uint64][]uint64{2: {}, 3: {9}}, switches(stays, 1, always(held(3, 9, 1))), occupantLook, 2 * occupantLook},
+		{"elections delay the release", nil, switches(elections, 25*time.Second, free), 25 * time.Second, 25*time.Second + occupantLook},
+		{"elections end, and the queue stays locked", nil, switches(elections, 11*time.Second, always(held(2, 7, 3))), 18 * time.Second, 18 * time.Second},
+		{"elections never end", nil, elections, holderWaitMax, holderWaitMax},
+		{"lookups fail during the wait", nil, switches(stays, time.Second, switches(unanswered, 3*time.Second, free)), 3 * time.Second, 3*time.Second + occupantLook},
+		{"the first lookups fail", map[uint64][]uint64{2: {7}}, switches(unanswered, time.Second, stays), time.Second, time.Second + occupantLook},
+		{"every lookup fails", nil, unanswered, holderWait, holderWait},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
