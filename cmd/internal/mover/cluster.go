@@ -49,7 +49,8 @@ func (s *Service) uniform(v *view) bool {
 }
 
 // automatic reports whether the planner balances. It does not in a cluster of up to three equal
-// nodes without rules: no replica can move there, and package replication evens the leaders.
+// nodes without rules, once they vote in every group: no replica can move there, and package
+// replication evens the leaders.
 func (s *Service) automatic(v *view, nodes []placement.Node) bool {
 	if !v.balancing() {
 		return false
@@ -64,7 +65,14 @@ func (s *Service) automatic(v *view, nodes []placement.Node) bool {
 		}
 		weight = n.Weight
 	}
-	return len(voters) > smallCluster || len(v.rules) > 0 || !s.uniform(v)
+	return len(voters) > smallCluster || len(v.rules) > 0 || !s.uniform(v) || len(voters) == smallCluster && s.anyLearner(voters)
+}
+
+// anyLearner reports whether one of the nodes is only a learner of a data group.
+func (s *Service) anyLearner(nodes []uint64) bool {
+	return slices.ContainsFunc(s.set.Statuses()[1:], func(g replication.Status) bool {
+		return slices.ContainsFunc(g.Learners, func(id uint64) bool { return slices.Contains(nodes, id) })
+	})
 }
 
 // Cluster returns the planner's input as this node sees it. Only the system group's leader knows

@@ -11,7 +11,9 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/replication"
 )
 
 // three starts a cluster of three nodes.
@@ -220,4 +222,19 @@ func TestOnlyTheFirstThreeNodesOfABalancedClusterGetEveryGroup(t *testing.T) {
 		succeeds(t, first.mover.AddMember(t.Context(), id, settings(t, id).Peer, false))
 	}
 	eventually(t, "nodes 2 and 3 are the learners", func() bool { return slices.Equal(first.groups.Status(1).Learners, []uint64{2, 3}) })
+}
+
+// The planner promotes a node group by group. It must not become idle after the system group.
+func TestThePlannerGivesEachOfThreeVotersItsVoteInEveryGroup(t *testing.T) {
+	t.Parallel()
+	n := three(t)[0]
+	eventually(t, "balancing is on", n.mover.Planned)
+	ctx, raft := t.Context(), n.groups.Node()
+	for _, group := range []uint64{1, groups.System} {
+		eventually(t, "node 3 has lost its vote", func() bool {
+			return errors.Join(raft.TransferLeader(ctx, group, 1), raft.Change(ctx, group, replication.Demote, 3, "")) == nil
+		})
+		eventually(t, "node 3 votes again", func() bool { return len(n.groups.Status(group).Voters) == 3 })
+	}
+	eventually(t, "the planner is idle again", func() bool { return n.mover.Cluster().Manual })
 }

@@ -128,6 +128,7 @@ func TestARejoinPromotesALearnerWhicheverNodeLeadsTheSystemGroup(t *testing.T) {
 	t.Parallel()
 	r := requestRejoin(t, 3, 0)
 	r.finish(t)
+	succeed(t, r.former[0].mover.SetBalance(t.Context(), false)) // the planner would promote it too
 
 	const learner = 3
 	ctx, raft := t.Context(), r.former[0].groups.Node()
