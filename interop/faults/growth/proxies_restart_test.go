@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -28,18 +29,17 @@ func TestGrowthCase02ClientsOfAProxyNoticeNoRestartOfAnotherNode(t *testing.T) {
 	})
 	must(t, err)
 	defer l.Stop()
-	advance := func() {
+	awaitDeliveries := func(want int64) {
 		t.Helper()
-		want := l.History.Delivered() + 100
 		must(t, harness.Await(harness.Patience, func(context.Context) error {
 			if l.History.Delivered() < want {
-				return errors.New("no messages are delivered")
+				return fmt.Errorf("%d of %d messages are delivered", l.History.Delivered(), want)
 			}
 			return nil
 		}))
 	}
 	for turn := range 6 * rounds {
-		advance()
+		awaitDeliveries(l.History.Delivered() + 100)
 		n := c.Node(turn%3 + 1)
 		if turn%6 < 3 {
 			n.Kill9()
@@ -47,13 +47,11 @@ func TestGrowthCase02ClientsOfAProxyNoticeNoRestartOfAnotherNode(t *testing.T) {
 			_, err := n.Terminate(t.Context())
 			must(t, err)
 		}
-		advance()
+		awaitDeliveries(l.History.Delivered() + 100)
 		must(t, errors.Join(n.Start(), c.WaitReady(harness.Patience)))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
-	defer cancel()
 	l.StopProducers()
-	must(t, l.WaitEmpty(ctx))
+	awaitDeliveries(l.History.Confirmed()) // not an empty queue: the proxy may still be fetching bodies from a replica
 	l.StopConsumers()
 	report := checker.Check(l.History, l.Single)
 	if t.Log(report); !report.OK() || report.Redelivered+report.Unknown > 0 || l.Breaks() > 0 {
