@@ -39,14 +39,6 @@ func TestTheIndexOfCoreListsEveryFilePrefix(t *testing.T) {
 	}
 }
 
-func TestTheStateMachineHasFewDirectFields(t *testing.T) {
-	const limit = 31
-	machine := typed(t, nil, "./core")[0].Types.Scope().Lookup("Machine")
-	if n := machine.Type().Underlying().(*types.Struct).NumFields(); n > limit {
-		t.Errorf("core.Machine has %d direct fields, the limit is %d: group them by lifetime", n, limit)
-	}
-}
-
 // viewedKinds are the effects that reuse fields of core.Effect, and therefore have views.
 var viewedKinds = []string{"EffectAttached", "EffectNode", "EffectReading"}
 

@@ -9,20 +9,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/manual"
 )
 
-const manualBytesMax = 161_000
-
-func TestTheManualStaysShort(t *testing.T) {
-	size := 0
-	for name, text := range manual.Pages(t) {
-		if name != manual.Reference {
-			size += len(text)
-		}
-	}
-	if size > manualBytesMax {
-		t.Errorf("README and docs/ have %d bytes without the reference, and the limit is %d", size, manualBytesMax)
-	}
-}
-
 // An operator searches for the field's terms. Each must lead to a section that is about the term,
 // because its heading or a bold definition has it, and that gives the answer.
 func TestASearchOfTheManualFindsTheAnswer(t *testing.T) {

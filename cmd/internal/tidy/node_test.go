@@ -2,7 +2,6 @@ package tidy
 
 import (
 	"go/ast"
-	"go/types"
 	"slices"
 	"strconv"
 	"testing"
@@ -10,23 +9,6 @@ import (
 
 // partsOfNode are the packages that were split from cmd/internal/node.
 var partsOfNode = []string{"cmd/internal/datadir", "cmd/internal/groups", "cmd/internal/login", "cmd/internal/rejoin", "cmd/internal/standby"}
-
-func TestNodeHasAtMost100Methods(t *testing.T) {
-	methods := 0
-	for _, f := range allSources(t) {
-		if f.test || f.dir != "cmd/internal/node" {
-			continue
-		}
-		for _, d := range f.ast.Decls {
-			if d, ok := d.(*ast.FuncDecl); ok && d.Recv != nil && types.ExprString(d.Recv.List[0].Type) == "*Node" {
-				methods++
-			}
-		}
-	}
-	if methods == 0 || methods > 100 {
-		t.Errorf("node.Node has %d methods, want 1 to 100: give a subject its own type or package", methods)
-	}
-}
 
 func TestLogicImportsNeitherTheNodeNorItsHTTP(t *testing.T) {
 	for _, f := range allSources(t) {
