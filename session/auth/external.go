@@ -58,6 +58,19 @@ func (who *Identity) Current() (*Identity, error) {
 	return now, err
 }
 
+// Principal returns the value that tells the user from every other user of any backend. It is never
+// empty. An external user's principal is its Owner.
+func (who *Identity) Principal() string { return Principal(who.User, who.Owner) }
+
+// Principal returns the principal for a stored user name and owner. A local user's owner is stored
+// as "", and its principal is "local:" followed by the name. No backend is named "local".
+func Principal(user, owner string) string {
+	if owner == "" {
+		return "local:" + user
+	}
+	return owner
+}
+
 // Same reports whether two identities are those of one user.
 func (who *Identity) Same(other *Identity) bool {
 	return who.User == other.User && who.Owner == other.Owner
