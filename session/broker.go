@@ -344,7 +344,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 		err = s.admitToFragment(ctx, a)
 	}
 	if err == nil {
-		if why := s.outlawed(); why != nil { // revoked meanwhile; Reauthorize may have missed it
+		if why := s.excluded(); why != nil { // revoked meanwhile; Reauthorize may have missed it
 			s.Detach()
 			err = why
 		}

@@ -117,14 +117,7 @@ func (s *Session) watchLease(log *slog.Logger) {
 	if s.external == nil {
 		return
 	}
-	g := s.group
-	s.external.unwatch = s.external.lease.Watch(log, func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if g.sessions[s.id] == s {
-			g.reauthorizeSession(s)
-		}
-	})
+	s.external.unwatch = s.external.lease.Watch(log, func() { s.reauthorize(s.links) })
 }
 
 func ended(why error) *Error {
@@ -165,14 +158,10 @@ func (b *Broker) unreadable(s *Session, key string) (string, error) {
 
 // External returns the identities of the external users that have a session on this node.
 func (b *Broker) External() (list []*auth.Identity) {
-	for _, g := range *b.groups.Load() {
-		g.mu.Lock()
-		for _, s := range g.sessions {
-			if s.external != nil && !s.cut {
-				list = append(list, s.external.lease.Identity())
-			}
+	b.eachSession(func(s *Session) {
+		if s.external != nil {
+			s.group.whileAttached(s, func() { list = append(list, s.external.lease.Identity()) })
 		}
-		g.mu.Unlock()
-	}
+	})
 	return list
 }

@@ -2,6 +2,9 @@ package session
 
 import (
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,68 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
 )
-
-// reading is the queues that a session consumes from.
-type reading struct {
-	mu     sync.Mutex
-	queues map[uint16]map[string]string // by channel and consumer tag
-}
-
-// admit puts a consumer on the list if may does not refuse it, and answers what that says. Whoever takes a permission away
-// finds it there, or it is judged by what is left; one that is refused is never found.
-func (r *reading) admit(channel uint16, tag, queue string, may func() string) string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if refusal := may(); refusal != "" {
-		return refusal
-	}
-	if r.queues == nil {
-		r.queues = map[uint16]map[string]string{}
-	}
-	if r.queues[channel] == nil {
-		r.queues[channel] = map[string]string{}
-	}
-	r.queues[channel][tag] = queue
-	return ""
-}
-
-func (r *reading) remove(channel uint16, tag string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.queues[channel], tag)
-}
-
-func (r *reading) removeAll(channel uint16) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.queues, channel)
-}
-
-// refused returns a refusal for each channel with a consumer that may no longer read its queue.
-func (r *reading) refused(a *auth.Access) (refusals []Event) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for channel, consumers := range r.queues {
-		for _, queue := range consumers {
-			if text := a.StillReads(queue); text != "" {
-				refusals = append(refusals, Event{Kind: core.EffectRefused, Channel: channel, Code: core.CodeAccessRefused, Text: text})
-				break
-			}
-		}
-	}
-	return refusals
-}
-
-// outlawed returns why a session must end, or nil.
-func (s *Session) outlawed() *Error {
-	if why := s.excluded(); why != nil || s.access == nil {
-		return why
-	}
-	if refusals := s.reading.refused(s.access); refusals != nil {
-		return &Error{Code: core.CodeAccessRefused, Text: refusals[0].Text}
-	}
-	return nil
-}
 
 // excluded returns why the session's user may no longer be in its vhost, or nil.
 func (s *Session) excluded() *Error {
@@ -100,20 +41,57 @@ func noEntry(user, vhost string) string {
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s'", vhost, user)
 }
 
-// Reauthorize closes the sessions that the registry does not allow any more: the client is told why, no event reaches it
-// from now on, and the session leaves the machine without waiting for the client. To be called when the registry has
-// changed. With Client.Links, a consumer that may no longer read ends alone.
-func (b *Broker) Reauthorize() {
+// The apply goroutine takes a group's lock for every round of effects, so every client of the group
+// waits while the lock is held. Sessions are therefore checked without the lock, which is taken
+// only to list sessions and to apply verdicts, a slice at a time.
+
+// lockSlice is the number of sessions or consumers that are visited during one hold of a lock.
+const lockSlice = 256
+
+// visitUnlocked calls visit for the values of a sequence that mu guards, without holding mu during
+// the calls. The sequence ranges over a map: a value that is added or removed meanwhile may or may
+// not be visited, and every other value is visited once.
+func visitUnlocked[T any](mu sync.Locker, values iter.Seq[T], visit func(T)) {
+	var slice []T
+	visitSlice := func() {
+		mu.Unlock()
+		defer mu.Lock()
+		for _, value := range slice {
+			visit(value)
+		}
+		slice = slice[:0]
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	for value := range values {
+		slice = append(slice, value)
+		if len(slice) == lockSlice {
+			visitSlice()
+		}
+	}
+	visitSlice()
+}
+
+// eachSession calls visit, without a lock, for each session that is attached to this node.
+func (b *Broker) eachSession(visit func(*Session)) {
 	for _, g := range *b.groups.Load() {
-		g.reauthorize()
+		visitUnlocked(&g.mu, maps.Values(g.sessions), visit)
 	}
 }
 
-func (g *group) reauthorize() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, s := range g.sessions {
-		g.reauthorizeSession(s)
+// Reauthorize closes the sessions that the registry no longer allows: the client gets the reason
+// and no further event, and the session leaves the state machine without waiting for the client.
+// With Client.Links, a consumer that may no longer read ends alone. Call Reauthorize after each
+// change of the registry, the login rules or the vhosts. It delays no other client.
+func (b *Broker) Reauthorize() {
+	// Local users come first, because their checks parse nothing. However many tokens must be read
+	// again, a deleted user is disconnected at once.
+	for _, external := range []bool{false, true} {
+		b.eachSession(func(s *Session) {
+			if (s.external != nil) == external {
+				s.reauthorize(s.links)
+			}
+		})
 	}
 }
 
@@ -121,37 +99,51 @@ func (g *group) reauthorize() {
 // that does not read its socket can delay that, and then loses its connection.
 const linkGrace = 5 * time.Second
 
-// reauthorizeSession ends the parts of a session that must end. The caller holds g.mu, so no
-// channel's number is reused before its refusal is queued.
-func (g *group) reauthorizeSession(s *Session) {
-	if !s.links || s.cut || s.access == nil || s.excluded() != nil {
-		g.closeIfOutlawed(s)
+// reauthorize ends the session if its user may no longer be in the vhost. A consumer that may no
+// longer read ends the session too, or only its channel if byChannel is set. The caller holds no
+// lock.
+func (s *Session) reauthorize(byChannel bool) {
+	if s.access == nil {
 		return
 	}
-	refusals := s.reading.refused(s.access)
-	if refusals == nil {
+	g := s.group
+	if why := s.excluded(); why != nil {
+		g.whileAttached(s, func() { g.expel(s, why) })
 		return
 	}
-	s.endpoint.Events(refusals)
-	time.AfterFunc(linkGrace, func() {
-		defer panics.Recover(g.log, panics.Connection, nil)
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if g.sessions[s.id] == s {
-			g.closeIfOutlawed(s)
-		}
-	})
+	refused := map[uint16]bool{} // channels
+	for slice := range slices.Chunk(s.reading.revoked(s.access), lockSlice) {
+		// The group's lock keeps a channel's number from being reused before its refusal is queued.
+		g.whileAttached(s, func() {
+			refusals := s.reading.refusals(slice, refused)
+			switch {
+			case refusals == nil:
+			case byChannel:
+				s.endpoint.Events(refusals)
+			default:
+				g.expel(s, &Error{Code: core.CodeAccessRefused, Text: refusals[0].Text})
+			}
+		})
+	}
+	if byChannel && len(refused) > 0 {
+		time.AfterFunc(linkGrace, func() {
+			defer panics.Recover(g.log, panics.Connection, nil)
+			s.reauthorize(false)
+		})
+	}
 }
 
-// closeIfOutlawed closes a session if it must end. The caller holds g.mu.
-func (g *group) closeIfOutlawed(s *Session) {
-	if s.cut {
-		return
+// whileAttached calls f with the group's lock held, unless the session has ended.
+func (g *group) whileAttached(s *Session, f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.sessions[s.id] == s && !s.cut {
+		f()
 	}
-	why := s.outlawed()
-	if why == nil {
-		return
-	}
+}
+
+// expel closes a session's endpoint and detaches the session. The caller holds g.mu.
+func (g *group) expel(s *Session, why *Error) {
 	s.cut = true
 	s.endpoint.Closed(why)
 	detach := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})

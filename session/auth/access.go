@@ -208,6 +208,13 @@ func (a *Access) Standing() Standing {
 	return Stands
 }
 
+// Revision identifies one state of a user's permissions. Equal revisions give equal verdicts, and a
+// revision that has been replaced never becomes current again.
+type Revision struct{ of *snapshot }
+
+// Revision returns the current revision. It is safe from any goroutine.
+func (a *Access) Revision() Revision { return Revision{a.source.Load()} }
+
 // StillReads answers "" if a queue may be read now, or the text of a refusal.
 func (a *Access) StillReads(queue string) string {
 	return a.refusal(a.grantIn(a.source.Load()).check(Read, queue), Read, Queue, queue)

@@ -103,20 +103,34 @@ func (l *Lease) due() {
 // Check brings the identity up to date, and returns an error if the Lease has ended. An end is
 // final.
 func (l *Lease) Check() error {
+	for {
+		// The backend may have to parse a token, so it is asked without l.mu. Ending a watch takes
+		// l.mu, and happens on the apply goroutine.
+		before := l.current.Load()
+		if ended := before.external.ended; ended != nil {
+			return ended
+		}
+		who, err := before.external.who.Current()
+		if l.update(before, who, err) {
+			return err
+		}
+	}
+}
+
+// update stores the result of Identity.Current, and returns false instead if the state that was
+// checked has been replaced.
+func (l *Lease) update(checked *snapshot, who *Identity, err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t := l.current.Load().external
-	if t.ended != nil {
-		return t.ended
-	}
-	who, err := t.who.Current()
 	switch {
+	case l.current.Load() != checked:
+		return false
 	case err != nil:
-		l.set(t.who, err)
-	case who != t.who:
+		l.set(checked.external.who, err)
+	case who != checked.external.who:
 		l.set(who, nil)
 	}
-	return err
+	return true
 }
 
 // Renew replaces the identity with that of a new credential, and calls the watchers.

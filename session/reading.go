@@ -1,0 +1,137 @@
+package session
+
+import (
+	"sync"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// reading lists a session's consumers, so that those that lose their read permission can be found.
+// The apply goroutine takes mu, so no permission is evaluated while mu is held.
+type reading struct {
+	mu        sync.Mutex
+	consumers map[uint16]map[string]*consumer // by channel and tag
+	searches  uint64                          // that revoked has begun
+	cleared   auth.Revision                   // of the permissions under which no consumer was revoked
+}
+
+// consumer is one basic.consume or link. A later one with the same channel and tag is another value.
+type consumer struct {
+	channel    uint16
+	tag, queue string
+}
+
+// revocation is a consumer that may no longer read its queue, with the text of the refusal.
+type revocation struct {
+	consumer *consumer
+	text     string
+}
+
+// admit lists a consumer unless may refuses it, and returns the result of may. A consumer is either
+// found by the search that follows a change of permissions, or checked against the new ones.
+func (r *reading) admit(channel uint16, tag, queue string, may func() string) string {
+	for {
+		r.mu.Lock()
+		searches := r.searches
+		r.mu.Unlock()
+		if refusal := may(); refusal != "" {
+			return refusal
+		}
+		if r.add(&consumer{channel, tag, queue}, searches) {
+			return ""
+		}
+	}
+}
+
+// add lists a consumer, and returns false instead if a further search has begun.
+func (r *reading) add(c *consumer, searches uint64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.searches != searches {
+		return false
+	}
+	if r.consumers == nil {
+		r.consumers = map[uint16]map[string]*consumer{}
+	}
+	if r.consumers[c.channel] == nil {
+		r.consumers[c.channel] = map[string]*consumer{}
+	}
+	r.consumers[c.channel][c.tag] = c
+	return true
+}
+
+func (r *reading) remove(channel uint16, tag string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.consumers[channel], tag)
+}
+
+func (r *reading) removeAll(channel uint16) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.consumers, channel)
+}
+
+// all yields the consumers. The caller holds r.mu.
+func (r *reading) all(yield func(*consumer) bool) {
+	for _, byTag := range r.consumers {
+		for _, c := range byTag {
+			if !yield(c) {
+				return
+			}
+		}
+	}
+}
+
+// revoked returns the consumers that may no longer read their queues. It evaluates the permission
+// once for each queue, and not at all if the permissions are unchanged since it last found none.
+func (r *reading) revoked(a *auth.Access) (list []revocation) {
+	revision := a.Revision()
+	if !r.beginSearch(revision) {
+		return nil
+	}
+	verdicts := map[string]string{} // by queue
+	visitUnlocked(&r.mu, r.all, func(c *consumer) {
+		text, known := verdicts[c.queue]
+		if !known {
+			text = a.StillReads(c.queue)
+			verdicts[c.queue] = text
+		}
+		if text != "" {
+			list = append(list, revocation{c, text})
+		}
+	})
+	if list == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.cleared = revision
+	}
+	return list
+}
+
+// beginSearch reports whether the consumers must be checked against a revision of the permissions.
+func (r *reading) beginSearch(revision auth.Revision) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cleared == revision {
+		return false
+	}
+	r.searches++
+	return true
+}
+
+// refusals returns a refusal for each channel that still has one of the revoked consumers, and adds
+// the channel to refused. It leaves out the channels that are already in refused.
+func (r *reading) refusals(revoked []revocation, refused map[uint16]bool) (list []Event) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, x := range revoked {
+		c := x.consumer
+		if !refused[c.channel] && r.consumers[c.channel][c.tag] == c {
+			refused[c.channel] = true
+			list = append(list, Event{Kind: core.EffectRefused, Channel: c.channel, Code: core.CodeAccessRefused, Text: x.text})
+		}
+	}
+	return list
+}
