@@ -308,7 +308,20 @@ func (a *audit) sessionsOf(v *vhost) {
 	a.must(maps.Equal(v.namedOf, named), "named sessions by user are %v, counted %v", v.namedOf, named)
 }
 
+// readers compares a stream's count of readers with its consumers.
+func (a *audit) readers(q *queue) {
+	if q.stream == nil {
+		return
+	}
+	counted := map[uint64]int{}
+	for _, c := range q.consumers {
+		counted[c.channel.session.Node]++
+	}
+	a.must(maps.Equal(q.stream.readers, counted), "stream %s: readers by node are %v, counted %v", q.Name, q.stream.readers, counted)
+}
+
 func (a *audit) queue(q *queue, h *holders) {
+	a.readers(q)
 	n, pulled, bytes, bodies := 0, 0, uint64(0), uint64(0)
 	for i := range len(q.ready.more) + 1 {
 		lane, last := q.ready.lane(i), uint64(0)

@@ -56,6 +56,7 @@ func (m *Machine) removeConsumer(c *consumer) {
 			m.endReading(c)
 		}
 	}
+	c.countReader(-1)
 	c.gone = true
 	m.reportConsumer(c)
 	m.touch(c)

@@ -196,6 +196,7 @@ func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
 	q.consumers = append(q.consumers, c)
 	h.consumers = append(h.consumers, c)
 	h.tag(c)
+	c.countReader(1)
 	m.steps += stepsObject
 	if c.Exclusive {
 		q.exclusive = c

@@ -179,6 +179,7 @@ var derived = map[string]string{
 	"streamState.closed":   "the objects themselves are rows",
 	"streamState.bytes":    "sum over the segments",
 	"streamState.count":    "sum over the segments",
+	"streamState.readers":  "counted from the consumers",
 	"streamState.entry":    "tells the entry at hand from others",
 	"queue.ready":          "each reference is hashed by itself: TestEachFieldOfAReferenceCounts",
 	"queue.notes":          "each note is hashed by itself: TestEachFieldOfANoteCounts",

@@ -139,8 +139,11 @@ type Demand struct {
 	Head
 }
 
-// demandMax bounds the credit that is counted for a queue, and so the consumers that are visited.
+// demandMax bounds the credit that is counted for a queue.
 const demandMax = 4 * PullMessagesMax
+
+// consumersVisited is the number of a queue's consumers from which its demand is estimated.
+const consumersVisited = PullMessagesMax
 
 // AppendDemands adds to list those of the named queues that have consumers. It also reports whether
 // any queue of the fragment has one.
@@ -194,7 +197,13 @@ func (q *queue) demand(credit, capacity int) Demand {
 // freeCredit returns how many deliveries the queue's consumers could take now.
 func (q *queue) freeCredit() (sum int) {
 	shared := map[*channel]int{} // of the channel's credit, by earlier consumers
+	visited := 0
 	for c := q.first; c != nil && sum < demandMax; c = c.next {
+		if visited == consumersVisited {
+			// A later consumer may have credit. One delivery passes over those that have none.
+			return max(sum, 1)
+		}
+		visited++
 		n := max(min(c.ownCredit(), c.channelCredit()-shared[c.channel]), 0)
 		if sum += n; len(c.channel.consumers) > 1 {
 			shared[c.channel] += n
@@ -205,7 +214,7 @@ func (q *queue) freeCredit() (sum int) {
 
 // capacity returns how many deliveries the queue's consumers take at a time.
 func (q *queue) capacity() (sum int) {
-	for _, c := range q.consumers {
+	for _, c := range q.consumers[:min(len(q.consumers), consumersVisited)] {
 		if c.Claim {
 			continue
 		}

@@ -3,6 +3,7 @@ package core
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -82,9 +83,7 @@ type StreamInfo struct {
 
 func (s *streamState) info() *StreamInfo {
 	x, readers := s.oldest(), map[uint64]int{}
-	for _, c := range s.queue.consumers {
-		readers[c.channel.session.Node]++
-	}
+	maps.Copy(readers, s.readers)
 	return &StreamInfo{First: x.First, Next: s.Next, Since: x.Since, Segments: len(s.closed) + 1, Readers: readers}
 }
 
@@ -319,11 +318,34 @@ func (m *Machine) ExchangeType(vhost, name string) (string, bool) {
 	return v.exchange[name].typeName(), true
 }
 
+// Exchange returns one exchange of a vhost, and false if there is none. The default exchange is "".
+func (m *Machine) Exchange(vhost, name string) (ExchangeInfo, bool) {
+	v := m.vhost[vhost]
+	switch {
+	case v != nil && name == "":
+		return v.defaultExchangeInfo(), true
+	case v == nil || v.exchange[name] == nil:
+		return ExchangeInfo{}, false
+	}
+	return v.exchange[name].info(v), true
+}
+
+func (v *vhost) defaultExchangeInfo() ExchangeInfo {
+	return ExchangeInfo{Vhost: v.Name, Type: "direct", Durable: true}
+}
+
+func (x *exchange) info(v *vhost) ExchangeInfo {
+	return ExchangeInfo{Vhost: v.Name, Name: x.Name, Type: x.typeName(), Durable: x.Durable,
+		AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
+		Policy: x.policy.nameOf(), OperatorPolicy: x.operator.nameOf(), Counters: x.counters}
+}
+
 func (b *binding) info(v *vhost) BindingInfo {
 	return BindingInfo{Vhost: v.Name, Source: b.Source, Destination: b.Destination, ToQueue: b.ToQueue, Key: b.Key, Arguments: b.Arguments}
 }
 
-// BindingsBy are the bindings of an exchange, in no order.
+// BindingsBy returns the bindings of an exchange, in no order. A node that serves clients uses
+// BindingsOf instead.
 func (m *Machine) BindingsBy(vhost, source string) (list []BindingInfo) {
 	v := m.vhost[vhost]
 	if v == nil || v.exchange[source] == nil {
@@ -335,7 +357,8 @@ func (m *Machine) BindingsBy(vhost, source string) (list []BindingInfo) {
 	return list
 }
 
-// BindingsFrom are the bindings of one exchange to a queue or another exchange, in no order.
+// BindingsFrom returns the bindings of one exchange to a queue or another exchange, in no order. A
+// node that serves clients uses BindingsTo instead.
 func (m *Machine) BindingsFrom(vhost, source, destination string, toQueue bool) (list []BindingInfo) {
 	v := m.vhost[vhost]
 	if v == nil || v.exchange[source] == nil {

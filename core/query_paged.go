@@ -61,7 +61,7 @@ func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []Exchange
 		return nil
 	}
 	if !at.begun {
-		list = append(list, ExchangeInfo{Vhost: v.Name, Type: "direct", Durable: true})
+		list = append(list, v.defaultExchangeInfo())
 		at.begun = true
 	}
 	from, there := v.searchExchange(at.name)
@@ -70,9 +70,7 @@ func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []Exchange
 	}
 	to := min(from+limit-len(list), len(v.exchanges))
 	for _, x := range v.exchanges[from:to] {
-		list = append(list, ExchangeInfo{Vhost: v.Name, Name: x.Name, Type: x.typeName(), Durable: x.Durable,
-			AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
-			Policy: x.policy.nameOf(), OperatorPolicy: x.operator.nameOf(), Counters: x.counters})
+		list = append(list, x.info(v))
 		at.name = x.Name
 	}
 	at.ended = to == len(v.exchanges)
@@ -102,6 +100,16 @@ func (m *Machine) BindingsTo(vhost, destination string, toQueue bool, at *Place,
 	}
 	at.ended = true
 	return nil
+}
+
+// BindingsOf lists the bindings whose source is an exchange, as Bindings does.
+func (m *Machine) BindingsOf(vhost, source string, at *Place, limit int) []BindingInfo {
+	v := m.vhost[vhost]
+	if v == nil || v.exchange[source] == nil {
+		at.ended = true
+		return nil
+	}
+	return v.infos(v.exchange[source].from, at, limit)
 }
 
 // HasBindings says whether an exchange is the source of any.
@@ -191,6 +199,26 @@ func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 			Priority: c.Priority, Prefetch: c.Limit, InFlight: c.InFlight, TimeoutMillis: timeoutOf(q, c), Arguments: c.Arguments, Reading: c.reading()})
 	})
 	return list
+}
+
+// CountDemand counts a queue's consumers of priority 0 or higher, and those among them that have
+// credit for another message. It visits up to limit consumers.
+func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consumers, waiting int) {
+	v := m.vhost[vhost]
+	if v == nil || v.queueByName[queue] == nil {
+		at.ended = true
+		return 0, 0
+	}
+	for _, c := range next(at, v.queueByName[queue].consumers, limit) {
+		if c.Priority < 0 {
+			continue
+		}
+		consumers++
+		if c.Turn != 0 {
+			waiting++
+		}
+	}
+	return consumers, waiting
 }
 
 // Clients are what a node's clients have: open channels that have published, and consumers.

@@ -59,7 +59,7 @@ func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	}
 	v.router.Seed(v.Messages)
 	queues, way := v.router.Explain(m.record.Exchange, keys, m.fieldsFor(v))
-	if _, ok := v.router.Steps(); !ok {
+	if _, ok := v.router.Steps(); !ok || !v.explainable(way.Exchanges, m.budget.message) {
 		return x, errors.New(m.tooMuchRouting(v, string(m.record.Exchange)))
 	}
 	x = WayInfo{Exchanges: way.Exchanges, Delayed: way.Held, ByChance: way.ByChance, Alternates: map[string]string{}}
@@ -83,4 +83,20 @@ func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 		slices.SortFunc(x.Bindings[met:], BindingInfo.Compare)
 	}
 	return x, nil
+}
+
+// stepsExplained is the cost of testing one binding for an explanation, without its arguments.
+const stepsExplained = 10
+
+// explainable reports whether the bindings of some exchanges can be tested within so many steps.
+func (v *vhost) explainable(exchanges []string, steps int) bool {
+	for _, name := range exchanges {
+		for _, b := range v.exchange[name].from {
+			steps -= stepsExplained + stepsByte*len(b.Arguments)
+			if steps < 0 {
+				return false
+			}
+		}
+	}
+	return true
 }

@@ -159,7 +159,8 @@ func (m *Machine) detach(s *session, how ending) {
 	m.parkAll(s)
 	s.setClient(client{})
 	s.counters().SessionsClosed++
-	s.Node, s.Incarnation, s.Left, s.Adopt = 0, 0, m.header.Stamp, 0
+	s.setNode(0)
+	s.Incarnation, s.Left, s.Adopt = 0, m.header.Stamp, 0
 	s.Crashed = how == crashed && m.header.Level >= 2
 	s.vhost.detached++
 	m.touch(s)

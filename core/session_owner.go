@@ -1,6 +1,7 @@
 package core
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -27,27 +28,41 @@ func (m *Machine) OwnedSession(vhost, user, owner, key string) (SessionInfo, boo
 	return m.NamedSession(vhost, principal(user, owner), key)
 }
 
-// HeldFrom returns the queues from which a named session has unsettled deliveries, sorted.
+// HeldFrom returns the queues from which a named session has unsettled deliveries, sorted. A node
+// that serves clients uses HeldQueues instead.
 func (m *Machine) HeldFrom(vhost, user, owner, key string) (queues []string) {
-	v := m.vhost[vhost]
-	if v == nil {
+	queues = m.HeldQueues(vhost, user, owner, key, &Place{}, math.MaxInt)
+	slices.Sort(queues)
+	return queues
+}
+
+// HeldQueues lists the queues from which a named session has unsettled deliveries. It visits up to
+// limit deliveries. Several portions may name the same queue.
+func (m *Machine) HeldQueues(vhost, user, owner, key string, at *Place, limit int) (queues []string) {
+	v, id := m.vhost[vhost], sessionKey{principal(user, owner), key}
+	if v == nil || v.byKey[id] == nil {
+		at.ended = true
 		return nil
 	}
-	s := v.byKey[sessionKey{principal(user, owner), key}]
-	if s == nil {
-		return nil
-	}
-	seen := map[uint32]bool{}
-	for _, h := range s.channels {
-		for tag := h.flight.Next(1); tag != 0; tag = h.flight.Next(tag + 1) {
-			if id := h.flight.Get(tag).Queue; !seen[id] {
-				if seen[id] = true; v.queue[id] != nil {
-					queues = append(queues, v.queue[id].Name)
-				}
+	channels, seen := v.byKey[id].channels, map[uint32]bool{}
+	first, _ := placeIn(channels, at.in)
+	for _, h := range channels[first:] {
+		if h.number() != at.in {
+			at.in, at.tag = h.number(), 0
+		}
+		for tag := h.flight.Next(at.tag + 1); tag != 0; tag = h.flight.Next(tag + 1) {
+			if limit == 0 {
+				return queues
+			}
+			limit--
+			at.tag = tag
+			if number := h.flight.Get(tag).Queue; !seen[number] && v.queue[number] != nil {
+				seen[number] = true
+				queues = append(queues, v.queue[number].Name)
 			}
 		}
 	}
-	slices.Sort(queues)
+	at.ended = true
 	return queues
 }
 

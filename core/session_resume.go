@@ -107,7 +107,10 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 	m.returnUnreadable(s, x)
 	m.agree(s, &x.Attach)
 	s.Epoch++
-	s.Node, s.Incarnation, s.Failed, s.Crashed, s.Left, s.Adopt, s.Released = m.batch.Node, m.batch.Incarnation, false, false, 0, 0, 0
+	s.setNode(m.batch.Node)
+	s.Incarnation = m.batch.Incarnation
+	s.Failed, s.Crashed = false, false
+	s.Left, s.Adopt, s.Released = 0, 0, 0
 	for _, h := range s.channels {
 		m.reclaim(h, s.KeepInFlight && !changed, changed)
 		if h.flight.Len() > 0 || len(h.consumers) > 0 {

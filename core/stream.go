@@ -78,6 +78,8 @@ type streamState struct {
 	bytes  uint64           // of all segments
 	count  uint64           // of their messages
 	entry  uint64           // index of the entry that has brought Block
+
+	readers map[uint64]int // the number of its consumers by node; 0 is no node
 }
 
 func (s *streamState) key(dst []byte) []byte {

@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -78,22 +79,11 @@ func (m *Machine) VhostParameterRevision(vhost, component, name string) uint64 {
 }
 
 // QueueDemand counts a queue's ready messages, its consumers of priority 0 or higher, and those
-// among them that have credit for another message.
+// among them that have credit for another message. A node that serves clients uses CountDemand.
 func (m *Machine) QueueDemand(vhost, name string) (ready, consumers, waiting int) {
-	v := m.vhost[vhost]
-	if v == nil || v.queueByName[name] == nil {
-		return 0, 0, 0
-	}
-	q := v.queueByName[name]
-	for _, c := range q.consumers {
-		if c.Priority < 0 {
-			continue
-		}
-		if consumers++; c.Turn != 0 {
-			waiting++
-		}
-	}
-	return q.messages(), consumers, waiting
+	q, _ := m.Queue(vhost, name)
+	consumers, waiting = m.CountDemand(vhost, name, &Place{}, math.MaxInt)
+	return q.Ready, consumers, waiting
 }
 
 func (v *vhost) parametersOf(list []VhostParameterInfo) []VhostParameterInfo {

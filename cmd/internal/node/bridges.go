@@ -153,23 +153,10 @@ func (f *bridgeFinder) federated(group uint64, vhost string) ([]bridge.Federated
 	return list, true
 }
 
-var (
-	exchangeOf = groups.NewQuery("exchange", func(m *core.Machine, x groups.Object) (found core.ExchangeInfo) {
-		for at := (core.Place{}); !at.Ended(); {
-			for _, e := range m.Exchanges(x.Vhost, &at, sessionsAtOnce) {
-				if e.Name == x.Name {
-					return e
-				}
-			}
-		}
-		return found
-	})
-	demandOf = groups.NewQuery("queue-demand", func(m *core.Machine, x groups.Object) (d bridge.Demand) {
-		d.Ready, d.Consumers, d.Waiting = m.QueueDemand(x.Vhost, x.Name)
-		return d
-	})
-	bindingsBy = groups.NewQuery("bindings-by", func(m *core.Machine, x groups.Object) []core.BindingInfo { return m.BindingsBy(x.Vhost, x.Name) })
-)
+var exchangeOf = groups.NewQuery("exchange", func(m *core.Machine, x groups.Object) core.ExchangeInfo {
+	found, _ := m.Exchange(x.Vhost, x.Name)
+	return found
+})
 
 // bridgesLook returns the queries that bridges make. A bridge may outlast its replica by a second.
 func bridgesLook(v vhostReader, all *fragments.Service) bridge.Look {
@@ -180,8 +167,8 @@ func bridgesLook(v vhostReader, all *fragments.Service) bridge.Look {
 				for _, x := range fragments.Ask(context.Background(), all, whole, demandOf, groups.Object{Vhost: vhost, Name: name}) {
 					d.Ready, d.Consumers, d.Waiting = d.Ready+x.Ready, d.Consumers+x.Consumers, d.Waiting+x.Waiting
 				}
-			} else if ok {
-				v.groups.View(home.Group, func(m *core.Machine) { d.Ready, d.Consumers, d.Waiting = m.QueueDemand(vhost, name) })
+			} else if r := v.groups.Replica(home.Group); ok && r != nil {
+				d, _ = readDemand(r, groups.Object{Vhost: vhost, Name: name})
 			}
 			return d
 		},

@@ -51,9 +51,6 @@ var (
 	lineageOf = groups.NewQuery("lineage", func(m *core.Machine, x streamName) groups.Found[core.Lineage] {
 		return groups.Find(m.Lineage(x.Vhost, x.Stream))
 	})
-	bindingsBetween = groups.NewQuery("bindings-between", func(m *core.Machine, x bindingEnds) []core.BindingInfo {
-		return m.BindingsFrom(x.Vhost, x.Source, x.Destination, x.ToQueue)
-	})
 	firstBindingsTo = groups.NewQuery("first-bindings-to", func(m *core.Machine, x groups.Object) []core.BindingInfo {
 		return m.BindingsTo(x.Vhost, x.Name, true, &core.Place{}, 100)
 	})

@@ -17,7 +17,6 @@ type names [4]string
 
 var (
 	sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy { return m.SessionPolicy(x[0], x[1], x[2]) })
-	heldFromQuery      = groups.NewQuery("held-from", func(m *core.Machine, x names) []string { return m.HeldFrom(x[0], x[1], x[2], x[3]) })
 	traitsQuery        = groups.NewQuery("vhost-traits", (*core.Machine).Traits)
 	tracePolicyQuery   = groups.NewQuery("trace-policy", readTracePolicy)
 )

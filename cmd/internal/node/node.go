@@ -289,6 +289,7 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 		return err
 	}
 	n.groups = groups.New(n.cfg.NodeID, n.dir.Identity().Groups, n.log)
+	serveQueries(n.groups)
 	id := n.dir.Identity().ClusterID
 	n.clusterID.Store(&id)
 	n.newTasks()

@@ -1,0 +1,69 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// The answers to these queries depend on an amount of state that clients control. The replica
+// therefore reads them in portions.
+var (
+	heldFromQuery   = groups.NewServedQuery[names, []string]("held-from")
+	bindingsBy      = groups.NewServedQuery[groups.Object, []core.BindingInfo]("bindings-by")
+	bindingsBetween = groups.NewServedQuery[bindingEnds, []core.BindingInfo]("bindings-between")
+	demandOf        = groups.NewServedQuery[groups.Object, bridge.Demand]("queue-demand")
+)
+
+// serveQueries makes this node's replicas answer those queries.
+func serveQueries(set *groups.Set) {
+	heldFromQuery.Serve(set, readHeldFrom)
+	bindingsBy.Serve(set, readBindingsBy)
+	bindingsBetween.Serve(set, readBindingsBetween)
+	demandOf.Serve(set, readDemand)
+}
+
+// readHeldFrom returns the queues from which a named session has unsettled deliveries, sorted. x
+// has the vhost, user, owner and key.
+func readHeldFrom(r *groups.Replica, x names) (queues []string, err error) {
+	err = r.ViewPortions(func(m *core.Machine, at *core.Place) {
+		queues = append(queues, m.HeldQueues(x[0], x[1], x[2], x[3], at, groups.Portion)...)
+	})
+	slices.Sort(queues)
+	return slices.Compact(queues), err
+}
+
+func readBindingsBy(r *groups.Replica, exchange groups.Object) ([]core.BindingInfo, error) {
+	return readBindings(r, func(m *core.Machine, at *core.Place) []core.BindingInfo {
+		return m.BindingsOf(exchange.Vhost, exchange.Name, at, groups.Portion)
+	})
+}
+
+func readBindingsBetween(r *groups.Replica, x bindingEnds) ([]core.BindingInfo, error) {
+	return readBindings(r, func(m *core.Machine, at *core.Place) []core.BindingInfo {
+		portion := m.BindingsTo(x.Vhost, x.Destination, x.ToQueue, at, groups.Portion)
+		return slices.DeleteFunc(portion, func(b core.BindingInfo) bool { return b.Source != x.Source })
+	})
+}
+
+// readBindings joins the portions of a listing, in which a binding may occur twice.
+func readBindings(r *groups.Replica, read func(*core.Machine, *core.Place) []core.BindingInfo) ([]core.BindingInfo, error) {
+	var portions [][]core.BindingInfo
+	err := r.ViewPortions(func(m *core.Machine, at *core.Place) { portions = append(portions, read(m, at)) })
+	list := slices.Concat(portions...)
+	slices.SortFunc(list, core.BindingInfo.Compare)
+	return slices.CompactFunc(list, func(a, b core.BindingInfo) bool { return a.Compare(b) == 0 }), err
+}
+
+func readDemand(r *groups.Replica, queue groups.Object) (d bridge.Demand, err error) {
+	err = r.ViewPortions(func(m *core.Machine, at *core.Place) {
+		info, _ := m.Queue(queue.Vhost, queue.Name)
+		consumers, waiting := m.CountDemand(queue.Vhost, queue.Name, at, groups.Portion)
+		d.Ready = info.Ready
+		d.Consumers += consumers
+		d.Waiting += waiting
+	})
+	return d, err
+}
