@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -25,12 +26,18 @@ type ScopeOptions struct {
 	Regexp bool
 }
 
-// Scopes are the permissions and tags of an external user. They are immutable.
+// Scopes are the permissions and tags of an external user. They are immutable, and all logins with
+// equal scopes share one value.
 type Scopes struct {
 	permissions []permission
 	tags, used  []string
 	ignored     []api.IgnoredScope
+	byVhost     shared[string, rights]
 }
+
+// parsedScopes has the Scopes that are in use. A Scopes depends on nothing but its digest, so one
+// table serves the whole process, as that of package unique does.
+var parsedScopes shared[digest, Scopes]
 
 var _ auth.Grants = (*Scopes)(nil)
 
@@ -47,8 +54,37 @@ var operations = map[string]auth.Operation{"configure": auth.Configure, "write":
 // ParseScopes reads scopes that have no prefix. An invalid scope grants nothing, and Ignored lists
 // it.
 func ParseScopes(list []string, o ScopeOptions) *Scopes {
+	list = slices.Compact(slices.Sorted(slices.Values(list)))
+	return parsedScopes.obtain(o.digestOf(list), func() *Scopes { return parseScopes(list, o) })
+}
+
+// digestOf returns a digest of everything that the meaning of scopes depends on. Variables that
+// they do not use, such as a token's id, are left out.
+func (o ScopeOptions) digestOf(list []string) digest {
+	parts := []string{strconv.FormatBool(o.Regexp), strconv.Itoa(len(list))}
+	parts = append(parts, list...)
+	seen := map[string]bool{}
+	for _, text := range list {
+		if !strings.Contains(text, "{") {
+			continue
+		}
+		// A scope is divided before its variables are found.
+		for part := range strings.SplitSeq(text, "/") {
+			for _, match := range variable.FindAllStringSubmatch(part, -1) {
+				name := match[1]
+				if value, set := o.Variables[name]; set && !seen[name] {
+					seen[name] = true
+					parts = append(parts, name, value)
+				}
+			}
+		}
+	}
+	return digestOf(parts...)
+}
+
+func parseScopes(list []string, o ScopeOptions) *Scopes {
 	s, p := &Scopes{}, &parser{ScopeOptions: o}
-	for _, text := range slices.Compact(slices.Sorted(slices.Values(list))) {
+	for _, text := range list {
 		if err := s.add(p, text); err != nil {
 			s.ignored = append(s.ignored, api.IgnoredScope{Scope: text, Reason: err.Error()})
 		} else {
@@ -109,6 +145,14 @@ func (s *Scopes) Ignored() []api.IgnoredScope { return s.ignored }
 
 // In implements auth.Grants.
 func (s *Scopes) In(vhost string) auth.Rights {
+	if r := s.byVhost.obtain(vhost, func() *rights { return s.bind(vhost) }); r != nil {
+		return r
+	}
+	return nil
+}
+
+// bind returns the permissions that apply to a vhost, or nil if there are none.
+func (s *Scopes) bind(vhost string) *rights {
 	var r rights
 	for i := range s.permissions {
 		if p := &s.permissions[i]; p.vhost.in(vhost).matches(vhost) {
@@ -122,7 +166,7 @@ func (s *Scopes) In(vhost string) auth.Rights {
 	if r == nil {
 		return nil
 	}
-	return r
+	return &r
 }
 
 // rights are the permissions that apply to one vhost.
@@ -174,8 +218,11 @@ func (m matcher) String() string {
 
 // rightsIn lists the permissions in a vhost, for an explanation.
 func (s *Scopes) rightsIn(vhost string) (list []api.Right) {
-	r, _ := s.In(vhost).(rights)
-	for _, x := range r {
+	r := s.bind(vhost)
+	if r == nil {
+		return nil
+	}
+	for _, x := range *r {
 		row := api.Right{Vhost: vhost, Permission: x.op.String(), Name: x.name.String(), Scope: x.scope}
 		if x.key.re != nil || x.key.parts != nil {
 			row.RoutingKey = new(x.key.String())
