@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -17,7 +18,7 @@ import (
 type SignIn interface {
 	Options() []api.SignInOption
 	Begin(ctx context.Context, server, page string) (to, cookie string, err error)
-	Finish(ctx context.Context, cookie string, query url.Values) (signin.Result, error)
+	Finish(ctx context.Context, cookie string, query url.Values, peer net.Addr) (signin.Result, error)
 	LogoutURL(ctx context.Context, grant []byte) string
 }
 
@@ -74,7 +75,7 @@ func (h *Handler) finishSignIn(w http.ResponseWriter, r *http.Request) {
 	if c, err := r.Cookie(h.pendingCookieName()); err == nil {
 		pending = c.Value
 	}
-	result, err := h.o.SignIn.Finish(r.Context(), pending, r.URL.Query())
+	result, err := h.o.SignIn.Finish(r.Context(), pending, r.URL.Query(), peerOf(r))
 	secure := r.TLS != nil || result.HTTPS
 	if !errors.Is(err, signin.ErrExpired) { // a stray request must not cancel the sign-in in progress
 		h.setPending(w, "", -time.Second, secure)

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -31,6 +32,9 @@ const (
 	timeout = 8 * time.Second
 	// requestsMax bounds the sign-ins of a node that wait for a provider. Anybody can start one.
 	requestsMax = 32
+	// addressFailuresMax and nodeFailuresMax bound a burst of codes that a provider does not redeem.
+	addressFailuresMax = 20
+	nodeFailuresMax    = 100
 	// pageBytesMax bounds the URL of the web UI, which is kept in a cookie.
 	pageBytesMax = 1024
 )
@@ -47,10 +51,19 @@ var (
 type Flow struct {
 	oauth *identity.OAuth
 	slots chan struct{}
+	// Anybody can make up a cookie and a code, so the codes that yield no token are limited.
+	failuresByAddress, failuresOfNode *auth.Throttle
 }
 
 // New returns a Flow.
-func New(oauth *identity.OAuth) *Flow { return &Flow{oauth, make(chan struct{}, requestsMax)} }
+func New(oauth *identity.OAuth) *Flow {
+	return &Flow{
+		oauth:             oauth,
+		slots:             make(chan struct{}, requestsMax),
+		failuresByAddress: auth.NewThrottle(auth.Limit{Burst: addressFailuresMax, Every: time.Second}),
+		failuresOfNode:    auth.NewThrottle(auth.Limit{Burst: nodeFailuresMax, Every: time.Second / 5}),
+	}
+}
 
 // pending is a sign-in in progress. The browser keeps it in a cookie that scripts cannot read.
 type pending struct {
@@ -181,8 +194,9 @@ type Result struct {
 	HTTPS bool   // whether the browser reaches the page over HTTPS
 }
 
-// Finish redeems the code in the query of the provider's redirect. cookie is the value from Begin.
-func (f *Flow) Finish(ctx context.Context, cookie string, query url.Values) (r Result, err error) {
+// Finish redeems the code in the query of the provider's redirect. cookie is the value from Begin,
+// and peer is the browser's address, or nil.
+func (f *Flow) Finish(ctx context.Context, cookie string, query url.Values, peer net.Addr) (r Result, err error) {
 	var p pending
 	text, err := base64.RawURLEncoding.DecodeString(cookie)
 	if err != nil || json.Unmarshal(text, &p) != nil || p.State == "" || !pageURL.MatchString(p.Page) {
@@ -210,9 +224,14 @@ func (f *Flow) Finish(ctx context.Context, cookie string, query url.Values) (r R
 	if iss := query.Get("iss"); iss != "" && c.Issuer != "" && strings.TrimSuffix(iss, "/") != strings.TrimSuffix(c.Issuer, "/") { // RFC 9207
 		return r, fmt.Errorf("%w: the code is from %.200q, not from %s", ErrRefused, iss, c.Issuer)
 	}
+	if f.failuresByAddress.Check("", peer) != nil || f.failuresOfNode.Check("", nil) != nil {
+		return r, fmt.Errorf("%w: too many sign-ins have failed at the provider: try again in a few seconds", ErrUnavailable)
+	}
 	token, err := c.config(p.Page).Exchange(context.WithValue(ctx, oauth2.HTTPClient, c.http), query.Get("code"),
 		parameters(c.TokenEndpointParams, oauth2.VerifierOption(p.Verifier))...)
 	if err = checkToken(token, err); err != nil {
+		f.failuresByAddress.Failed("", peer)
+		f.failuresOfNode.Failed("", nil)
 		return r, err
 	}
 	r.Token, r.Grant = token.AccessToken, encode(grant{p.Server, strings.TrimSuffix(p.Page, r.Place), token.RefreshToken})

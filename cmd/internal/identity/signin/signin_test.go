@@ -4,12 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
@@ -65,7 +68,7 @@ func TestACodeIsSentOnceWithTheClientsSettings(t *testing.T) {
 		if sent.Get("audience") != "a" || sent.Get("scope") != "openid profile" || sent.Get("code_challenge") == "" {
 			t.Errorf("%v", sent)
 		}
-		r, err := f.Finish(t.Context(), cookie, back)
+		r, err := f.Finish(t.Context(), cookie, back, nil)
 		if got := <-requests; !errors.Is(err, ErrDenied) || r.Place != "#/queues" || !r.HTTPS || got != want+"; b "+page+CallbackPath || len(requests) > 0 {
 			t.Errorf("%s: %+v, %v after %q", method, r, err, got)
 		}
@@ -92,7 +95,7 @@ func TestAProvidersBadAnswerIsClassifiedAndNotRepeated(t *testing.T) {
 	} {
 		f := start(t, "https://sso.test/in", "", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(c.status); fmt.Fprint(w, c.body) })
 		_, cookie, back := begin(t, f)
-		_, finished := f.Finish(t.Context(), cookie, back)
+		_, finished := f.Finish(t.Context(), cookie, back, nil)
 		_, _, renewed := f.Renew(t.Context(), encode(grant{"mq", page, "hunter2"}))
 		if !errors.Is(finished, c.want) || errors.As(renewed, new(api.Unavailable)) != (c.want == ErrUnavailable) || renewed == nil ||
 			strings.Contains(fmt.Sprint(finished, renewed), "hunter2") {
@@ -123,14 +126,14 @@ func TestFewSignInsWaitForAProvider(t *testing.T) {
 		f.slots <- struct{}{}
 	}
 	var all sync.WaitGroup
-	all.Go(func() { _, _ = f.Finish(t.Context(), cookie, back) })
+	all.Go(func() { _, _ = f.Finish(t.Context(), cookie, back, nil) })
 	<-waiting
-	if _, err := f.Finish(t.Context(), cookie, back); !errors.Is(err, ErrUnavailable) {
+	if _, err := f.Finish(t.Context(), cookie, back, nil); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("one more: %v", err)
 	}
 	close(release)
 	all.Wait()
-	if r, err := f.Finish(t.Context(), cookie, back); err != nil || r.Token != token || f.Renewable(r.Grant) {
+	if r, err := f.Finish(t.Context(), cookie, back, nil); err != nil || r.Token != token || f.Renewable(r.Grant) {
 		t.Errorf("afterwards, without a refresh token: %+v, %v", r, err)
 	}
 }
@@ -149,4 +152,61 @@ func TestWrongSettingsAreRefused(t *testing.T) {
 			t.Errorf("%s: %v, want %q", settings, err, want)
 		}
 	}
+}
+
+// inMemory is a provider's transport that needs no network, so that time can be simulated.
+type inMemory http.HandlerFunc
+
+func (handle inMemory) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Content-Type", "application/json")
+	handle(w, r)
+	return w.Result(), nil
+}
+
+func TestMadeUpCodesReachTheProviderAtALimitedRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		oauth := identity.New(identity.Options{}).OAuth()
+		oauth.Configure([]byte(`{"resource_server_id":"mq","jwks_uri":"https://sso.test/keys","sign_in":{"client_id":"ui"},
+			"authorization_endpoint":"https://sso.test/in","token_endpoint":"https://sso.test/token"}`))
+		_, web, err := oauth.Discover(t.Context(), "mq")
+		if err != nil {
+			t.Fatal(err)
+		}
+		refused := 0
+		web.Transport = inMemory(func(w http.ResponseWriter, r *http.Request) {
+			if r.FormValue("code") == "issued" {
+				fmt.Fprintf(w, `{"access_token":%q}`, token)
+				return
+			}
+			refused++
+			w.WriteHeader(http.StatusBadRequest)
+		})
+		f := New(oauth)
+		_, cookie, back := begin(t, f)
+		finish := func(host int, code string) error {
+			back.Set("code", code)
+			_, err := f.Finish(t.Context(), cookie, back, &net.TCPAddr{IP: net.IPv4(192, 0, 2, byte(host))})
+			return err
+		}
+		for range 2 * nodeFailuresMax {
+			_ = finish(1, "made up")
+			if err := finish(2, "issued"); err != nil {
+				t.Fatalf("another address: %v", err)
+			}
+		}
+		if refused != addressFailuresMax {
+			t.Errorf("one address has caused %d requests", refused)
+		}
+		for host := range 2 * nodeFailuresMax {
+			_ = finish(host, "made up")
+		}
+		if refused != nodeFailuresMax {
+			t.Errorf("all addresses have caused %d requests", refused)
+		}
+		time.Sleep(time.Second)
+		if err := finish(1, "issued"); err != nil {
+			t.Errorf("a second later: %v", err)
+		}
+	})
 }
