@@ -1,10 +1,11 @@
 package identity
 
 import (
+	"bytes"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -14,6 +15,13 @@ const clockSkew = time.Minute
 
 // claims are the payload of a token.
 type claims map[string]any
+
+// UnmarshalJSON keeps numbers as json.Number, because a float64 would merge large user ids.
+func (c *claims) UnmarshalJSON(text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	return d.Decode((*map[string]any)(c))
+}
 
 func (c claims) text(name string) string {
 	s, _ := c[name].(string)
@@ -57,31 +65,19 @@ func (r *Rules) serverFor(c claims, t *Trace) (*server, error) {
 	case len(lenient) == 1:
 		t.Pass("audience", "not checked: resource server %q has verify_aud false", lenient[0].id)
 		return lenient[0], nil
+	case len(audience) == 0:
+		return nil, t.Fail("audience", "the token has no aud, which must contain one of %q; verify_aud false would allow that", ids)
 	}
 	return nil, t.Fail("audience", "aud is %.200q, but must contain one of %q", strings.Join(audience, " "), ids)
-}
-
-// checkIssuer returns the name of the issuer that owns the token's sessions.
-func (p *provider) checkIssuer(c claims, t *Trace) (string, error) {
-	issuer := c.text("iss")
-	accepted := slices.DeleteFunc(slices.Concat([]string{p.Issuer}, p.AlsoIssuers), func(s string) bool { return s == "" })
-	switch {
-	case len(accepted) == 0:
-		t.Pass("issuer", "not checked: the rules name no issuer")
-		return p.id + ":" + issuer, nil
-	case !slices.Contains(accepted, issuer):
-		return "", t.Fail("issuer", "iss is %.200q, but must be one of %q; also_issuers adds one", issuer, accepted)
-	}
-	t.Pass("issuer", "%q", issuer)
-	return accepted[0], nil
 }
 
 // timeOf returns a claim that is a time, in whole seconds. ok is false if it is not a number.
 func (c claims) timeOf(name string) (at time.Time, there, ok bool) {
 	const year9999 = 253402300799
 	value, there := c[name]
-	seconds, ok := value.(float64)
-	return time.Unix(int64(min(max(seconds, 0), year9999)), 0).UTC(), there, ok
+	number, _ := value.(json.Number)
+	seconds, err := number.Float64()
+	return time.Unix(int64(min(max(seconds, 0), year9999)), 0).UTC(), there, err == nil
 }
 
 // checkTimes returns the expiry, which is zero for a token that has none.
@@ -107,21 +103,6 @@ func (s *server) checkTimes(c claims, t *Trace) (time.Time, error) {
 	}
 	t.Pass("expiry", "%s, in %s", until.Format(time.RFC3339), until.Sub(now).Round(time.Second))
 	return until, nil
-}
-
-func (s *server) userOf(c claims, t *Trace) (string, error) {
-	for _, claim := range s.nameClaims {
-		switch name := c.text(claim); {
-		case name == "":
-		case len(name) > nameBytesMax || strings.ContainsFunc(name, unicode.IsControl):
-			return "", t.Fail("user", "the claim %s has a control character or more than %d bytes", claim, nameBytesMax)
-		default:
-			t.Pass("user", "%q, from the claim %s", name, claim)
-			return name, nil
-		}
-	}
-	t.Pass("user", `"unknown": the token has none of the claims %q`, s.nameClaims)
-	return "unknown", nil
 }
 
 // scopesAt returns the scopes at a path of claims. A list on the way stands for each of its items.
@@ -189,21 +170,24 @@ func (s *server) identityOf(c claims, t *Trace) (*auth.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkKind(c, t); err != nil {
+		return nil, err
+	}
 	who := &auth.Identity{}
 	if who.Expires, err = s.checkTimes(c, t); err != nil {
 		return nil, err
 	}
-	if who.User, err = s.userOf(c, t); err != nil {
+	subject, err := s.subjectOf(c, t)
+	if err != nil {
+		return nil, err
+	}
+	if who.User, err = s.userOf(c, subject, t); err != nil {
 		return nil, err
 	}
 	scopes, err := s.scopesOf(c, t)
 	if err != nil {
 		return nil, err
 	}
-	subject := c.text("sub")
-	if subject == "" {
-		subject = c.text("client_id")
-	}
-	who.Owner, who.Grants, who.Tags = Owner(OAuthName, issuer, subject), scopes, scopes.Tags()
+	who.Owner, who.Grants, who.Tags = subject.owner(issuer), scopes, scopes.Tags()
 	return who, nil
 }

@@ -1,7 +1,6 @@
 package identity
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -150,38 +151,20 @@ func (p *provider) get(ctx context.Context, address string, into any) error {
 	return nil
 }
 
-// Discovery has the addresses of a provider. Those in the rules override the provider's own.
-type Discovery struct {
-	Issuer                string `json:"issuer"`
-	AuthorizationEndpoint string `json:"authorization_endpoint"`
-	TokenEndpoint         string `json:"token_endpoint"`
-	EndSessionEndpoint    string `json:"end_session_endpoint"`
-	JWKSURI               string `json:"jwks_uri"`
-}
-
-func (p *provider) discover(ctx context.Context) (d Discovery, err error) {
-	address, err := p.discoveryURL()
-	if p.AuthorizationEndpoint != "" && p.TokenEndpoint != "" && (p.JWKSURI != "" || err != nil) {
-		err = nil // the rules say all that is needed
-	} else if err != nil {
-		err = fmt.Errorf("issuer: %w", err)
-	} else {
-		err = p.get(ctx, address, &d)
-	}
-	return Discovery{
-		Issuer: cmp.Or(p.Issuer, d.Issuer), JWKSURI: cmp.Or(p.JWKSURI, d.JWKSURI), TokenEndpoint: cmp.Or(p.TokenEndpoint, d.TokenEndpoint),
-		AuthorizationEndpoint: cmp.Or(p.AuthorizationEndpoint, d.AuthorizationEndpoint),
-		EndSessionEndpoint:    cmp.Or(p.EndSessionEndpoint, d.EndSessionEndpoint),
-	}, err
-}
-
-// fetchKeys returns the keys that the provider publishes now.
-func (p *provider) fetchKeys(ctx context.Context) (keySet, error) {
+// fetchKeys returns the keys that the provider publishes now. It logs a warning if the provider
+// announces an issuer that the rules do not accept.
+func (p *provider) fetchKeys(ctx context.Context, log *slog.Logger) (keySet, error) {
 	address := p.JWKSURI
 	if address == "" {
-		d, err := p.discover(ctx)
+		d, err := p.document(ctx)
 		if err != nil {
 			return nil, err
+		}
+		if d.Issuer != "" && !slices.Contains(p.issuers(), d.Issuer) {
+			p.warned.Do(func() {
+				log.Warn("the OAuth 2 provider announces another issuer, whose tokens are refused: add it to also_issuers",
+					"announced", fmt.Sprintf("%.200s", d.Issuer), "accepted", p.issuers())
+			})
 		}
 		if address = d.JWKSURI; address == "" {
 			return nil, fmt.Errorf("%.200s has no jwks_uri", p.source)

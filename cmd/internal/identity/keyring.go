@@ -60,8 +60,14 @@ type fetchState struct {
 type fetch struct {
 	began time.Time
 	done  chan struct{}
-	// wanted is the unknown key id that caused it; "" for a regular fetch.
-	wanted string
+	// wanted is the unknown key that caused it; zero for a regular fetch.
+	wanted keyName
+}
+
+// keyName is how a token refers to its key.
+type keyName struct {
+	id  string
+	alg algorithm
 }
 
 func newKeyring(log *slog.Logger, changed func()) *keyring {
@@ -70,12 +76,17 @@ func newKeyring(log *slog.Logger, changed func()) *keyring {
 	return k
 }
 
-// find returns a provider's key, or nil.
-func (k *keyring) find(p *provider, id string) *key {
+// find returns a provider's keys with an id, or nil.
+func (k *keyring) find(p *provider, id string) []*key {
 	if static := p.static[id]; static != nil {
 		return static
 	}
 	return (*k.sets.Load())[p.source][id]
+}
+
+// lacks reports whether a fetch might bring a key. No fetch replaces a key of the rules.
+func (k *keyring) lacks(p *provider, name keyName) bool {
+	return p.source != "" && p.static[name.id] == nil && !suits(k.find(p, name.id), name.alg)
 }
 
 // state returns a provider's state. The caller holds k.mu, as it does for put and start.
@@ -100,7 +111,7 @@ func (k *keyring) put(source string, set keySet, fetched int64) bool {
 }
 
 // start begins a fetch, unless one is running. It ends by the client's timeout at the latest.
-func (k *keyring) start(p *provider, wanted string) *fetch {
+func (k *keyring) start(p *provider, wanted keyName) *fetch {
 	s := k.state(p)
 	if s.running != nil {
 		return s.running
@@ -111,7 +122,7 @@ func (k *keyring) start(p *provider, wanted string) *fetch {
 		defer close(f.done)
 		var set keySet
 		err := panics.Try(k.log, panics.Task, func() (err error) {
-			set, err = p.fetchKeys(context.Background())
+			set, err = p.fetchKeys(context.Background(), k.log)
 			return err
 		})
 		if k.finish(p, f, set, err) {
@@ -132,7 +143,7 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 		k.log.Warn("cannot fetch the signing keys of the OAuth 2 provider; the known keys stay valid", "error", err)
 	}
 	s.running, s.err = nil, err
-	if f.wanted != "" && set[f.wanted] == nil { // only a provider can cause a fetch that finds its key
+	if f.wanted.id != "" && !suits(set[f.wanted.id], f.wanted.alg) { // only a provider can cause a fetch that finds its key
 		s.notBefore = time.Now().Add(unknownInterval)
 	}
 	known, began := k.versions[p.source], f.began.UnixMilli()
@@ -144,37 +155,34 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 
 var errFetchSlow = errors.New("the provider does not answer in time")
 
-// seek returns a key that find does not know, after a fetch if one is allowed now. Without a key it
-// returns the error of the last fetch, which may be nil.
-func (k *keyring) seek(ctx context.Context, p *provider, id string) (*key, error) {
-	for asked := time.Now(); p.source != ""; {
-		f, err := k.join(p, id)
+// seek waits for a fetch of a key that the node lacks, if one is allowed now. If none is, it returns
+// the error of the last fetch, which may be nil.
+func (k *keyring) seek(ctx context.Context, p *provider, name keyName) error {
+	for asked := time.Now(); time.Since(asked) <= fetchWait; {
+		f, err := k.join(p, name)
 		if f == nil {
-			return k.find(p, id), err
+			return err
 		}
 		select {
 		case <-f.done:
 		case <-time.After(time.Until(f.began.Add(fetchWait))):
-			return k.find(p, id), errFetchSlow
+			return errFetchSlow
 		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-		if time.Since(asked) > fetchWait {
-			break
+			return ctx.Err()
 		}
 	}
-	return k.find(p, id), nil
+	return nil
 }
 
 // join returns the fetch to wait for, or nil and the last fetch's error.
-func (k *keyring) join(p *provider, id string) (*fetch, error) {
+func (k *keyring) join(p *provider, name keyName) (*fetch, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.state(p)
-	if k.find(p, id) != nil || s.running == nil && time.Now().Before(s.notBefore) {
+	if !k.lacks(p, name) || s.running == nil && time.Now().Before(s.notBefore) {
 		return nil, s.err
 	}
-	return k.start(p, id), nil
+	return k.start(p, name), nil
 }
 
 // refresh starts a fetch if one is due. Every node fetches keys that it lacks; the leader also
@@ -188,7 +196,7 @@ func (k *keyring) refresh(p *provider, leads bool) {
 		interval = unknownInterval
 	}
 	if (missing || leads) && (s.last.IsZero() || time.Since(s.last) >= interval) {
-		k.start(p, "")
+		k.start(p, keyName{})
 	}
 }
 
@@ -198,7 +206,7 @@ func (k *keyring) probe(ctx context.Context, p *provider) error {
 	s := k.state(p)
 	f := s.running
 	if s.err != nil {
-		f = k.start(p, "")
+		f = k.start(p, keyName{})
 	}
 	k.mu.Unlock()
 	if f == nil {

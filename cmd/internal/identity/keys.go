@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	keysMax         = 100 // of one provider
+	keysMax         = 100  // of one provider
+	rsaBitsMin      = 2048 // as RFC 7518 requires
 	rsaBitsMax      = 8192
 	symmetricKeyMin = 32 // bytes, as RFC 7518 requires for HS256
 	defaultKeyID    = "default"
@@ -48,10 +49,29 @@ type key struct {
 	declared   algorithm // "" if the key does not name one
 	algorithms []algorithm
 	digest     string // identifies the material
+	// fault says why the key verifies no token, or is nil. Such a key is kept, so that it does not
+	// invalidate stored rules, and its tokens are refused with the reason.
+	fault error
 }
 
-// keySet has keys by id. It is immutable.
-type keySet map[string]*key
+func (k *key) equal(other *key) bool { return k.digest == other.digest && k.declared == other.declared }
+
+// keySet has keys by id. A provider may give one id to several keys, or list one key once for each
+// algorithm. It is immutable.
+type keySet map[string][]*key
+
+// suits reports whether one of some keys is for an algorithm.
+func suits(keys []*key, alg algorithm) bool {
+	return slices.ContainsFunc(keys, func(k *key) bool { return slices.Contains(k.algorithms, alg) })
+}
+
+// verifies reports whether the members use and key_ops of a JSON Web Key allow it to verify.
+func verifies(value json.RawMessage) bool {
+	var jwk claims
+	_ = json.Unmarshal(value, &jwk) // a PEM text has no members
+	use := jwk.text("use")
+	return (use == "" || use == "sig") && (jwk["key_ops"] == nil || slices.Contains(words(jwk["key_ops"]), "verify"))
+}
 
 func newKey(material any, declared string) (*key, error) {
 	k := &key{material: material, declared: cmp.Or(uaaAlgorithms[declared], algorithm(declared))}
@@ -60,6 +80,9 @@ func newKey(material any, declared string) (*key, error) {
 	case *rsa.PublicKey:
 		if k.algorithms = rsaAlgorithms; m.N.BitLen() > rsaBitsMax {
 			return nil, fmt.Errorf("it has more than %d bits", rsaBitsMax)
+		}
+		if bits := m.N.BitLen(); bits < rsaBitsMin {
+			k.fault = fmt.Errorf("it has %d bits: replace it with an RSA key of at least %d", bits, rsaBitsMin)
 		}
 	case *ecdsa.PublicKey:
 		k.algorithms = []algorithm{map[int]algorithm{256: jose.ES256, 384: jose.ES384, 521: jose.ES512}[m.Params().BitSize]}
@@ -97,7 +120,10 @@ func readKeys(values map[string]json.RawMessage) (keySet, error) {
 		if err != nil {
 			return nil, fmt.Errorf("signing key %.64q: %w", id, err)
 		}
-		set[id] = k
+		if !verifies(values[id]) {
+			k.fault = errors.New("its use or key_ops does not allow it to verify signatures: give a signing key")
+		}
+		set[id] = []*key{k}
 	}
 	return set, nil
 }
@@ -175,35 +201,45 @@ type jwks struct {
 
 // publicKeys returns the public signing keys of a set. It skips all others, as RFC 7517 asks.
 func (j jwks) publicKeys() (keySet, error) {
-	set := keySet{}
+	set, count := keySet{}, 0
 	for _, value := range j.Keys {
-		var head struct{ Kid, Use string }
-		if json.Unmarshal(value, &head) != nil || head.Use != "" && head.Use != "sig" || len(head.Kid) > keyIDBytesMax {
+		var head struct{ Kid string }
+		if json.Unmarshal(value, &head) != nil || !verifies(value) || len(head.Kid) > keyIDBytesMax {
 			continue
 		}
-		if k, err := readKey(value); err == nil && !slices.Contains(hmacAlgorithms, k.algorithms[0]) {
-			set[cmp.Or(head.Kid, defaultKeyID)] = k
+		k, err := readKey(value)
+		if err != nil || slices.Contains(hmacAlgorithms, k.algorithms[0]) {
+			continue
+		}
+		id := cmp.Or(head.Kid, defaultKeyID)
+		count -= len(set[id])
+		set[id] = append(slices.DeleteFunc(set[id], k.equal), k)
+		if count += len(set[id]); count > keysMax {
+			return nil, fmt.Errorf("the key set has more than %d keys", keysMax)
 		}
 	}
-	switch {
-	case len(set) == 0:
+	if count == 0 {
 		return nil, errors.New("the key set has no public signing key")
-	case len(set) > keysMax:
-		return nil, fmt.Errorf("the key set has more than %d keys", keysMax)
 	}
 	return set, nil
 }
 
-// encode returns public keys in a canonical form.
+// encode returns public keys in the order of their ids. Keys with the same id keep the provider's
+// order, because older versions use only the last one.
 func (s keySet) encode() (j jwks) {
 	for _, id := range slices.Sorted(maps.Keys(s)) {
-		if text, err := json.Marshal(jose.JSONWebKey{Key: s[id].material, KeyID: id, Algorithm: string(s[id].declared)}); err == nil {
-			j.Keys = append(j.Keys, text)
+		for _, k := range s[id] {
+			if text, err := json.Marshal(jose.JSONWebKey{Key: k.material, KeyID: id, Algorithm: string(k.declared)}); err == nil {
+				j.Keys = append(j.Keys, text)
+			}
 		}
 	}
 	return j
 }
 
+// equal reports whether two sets have the same keys, in any order.
 func (s keySet) equal(other keySet) bool {
-	return maps.EqualFunc(s, other, func(a, b *key) bool { return a.digest == b.digest && a.declared == b.declared })
+	return maps.EqualFunc(s, other, func(a, b []*key) bool {
+		return len(a) == len(b) && !slices.ContainsFunc(a, func(k *key) bool { return !slices.ContainsFunc(b, k.equal) })
+	})
 }

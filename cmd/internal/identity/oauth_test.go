@@ -361,7 +361,7 @@ func TestKeysAreFetchedByVerifiedHTTPSAndBounded(t *testing.T) {
 	for _, c := range []struct{ path, ca, want string }{{"/", ca, "<nil> 1"}, {"/", "", "certificate"}, {"/large", ca, "more than"}} {
 		rules := ProviderRules{JWKSURI: server.URL + c.path}
 		rules.HTTPS.CACertificates = c.ca
-		if set, err := must(newProvider("", rules)).fetchKeys(t.Context()); !strings.Contains(fmt.Sprint(err, " ", len(set)), c.want) {
+		if set, err := must(newProvider("", rules)).fetchKeys(t.Context(), nil); !strings.Contains(fmt.Sprint(err, " ", len(set)), c.want) {
 			t.Errorf("%s: %d keys, %v; want %q", c.path, len(set), err, c.want)
 		}
 	}

@@ -31,16 +31,6 @@ func (o *OAuth) admit(rules *Rules, s *server, c claims, v verified, t *Trace) (
 	return who, err
 }
 
-var errKeyWithdrawn = errors.New("the token's signing key was withdrawn")
-
-// checkKey returns an error if the provider no longer has the key that signed a token.
-func (o *OAuth) checkKey(p *provider, v verified) error {
-	if k := o.keys.find(p, v.KeyID); k == nil || k.digest != v.KeyDigest || p.checkAlgorithm(v.Algorithm, v.KeyID, k, nil) != nil {
-		return errKeyWithdrawn
-	}
-	return nil
-}
-
 // reread applies the present rules to a token that was verified earlier.
 func (o *OAuth) reread(v verified) (who *auth.Identity, err error) {
 	errRules := errors.New("the login rules no longer accept the token")

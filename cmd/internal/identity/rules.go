@@ -12,8 +12,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/core/entry"
 )
 
 // Rules are the value of the global parameter oauth2. The keys are those of RabbitMQ's
@@ -47,6 +50,8 @@ type ScopeRules struct {
 	Syntax         string           `json:"scope_pattern_syntax,omitempty"`
 	MoreScopes     Words            `json:"additional_scopes_key,omitempty"`
 	NameClaims     Words            `json:"preferred_username_claims,omitempty"`
+	OwnerClaims    Words            `json:"owner_claims,omitempty"`
+	AcceptIDTokens *bool            `json:"accept_id_tokens,omitempty"`
 }
 
 // ProviderRules say who issues tokens, and where the keys come from.
@@ -89,6 +94,8 @@ type server struct {
 	aliases                       map[string]Words
 	regexp                        bool
 	moreScopes, nameClaims        []string
+	ownerClaims                   []string
+	acceptIDTokens                bool
 }
 
 // provider is a validated ProviderRules.
@@ -99,12 +106,54 @@ type provider struct {
 	// source is the URL of the keys or of the discovery document; "" if no keys are fetched.
 	source string
 	client *http.Client
+	all    []*provider // of the same rules, including this one
+
+	lastRequest atomic.Pointer[documentRequest] // of a sign-in
+	warned      sync.Once                       // of an issuer that the rules do not accept
 }
 
-// CheckOAuth returns an error if a value of the parameter oauth2 is invalid.
+// CheckOAuth returns an error if a new value of the parameter oauth2 is invalid. Unlike ParseRules,
+// which also reads the rules that an older version has stored, it refuses unusable keys.
 func CheckOAuth(value []byte) error {
-	_, err := ParseRules(value)
-	return err
+	r, err := ParseRules(value)
+	if err != nil {
+		return err
+	}
+	return r.checkStaticKeys()
+}
+
+// checkStaticKeys returns an error that names each of the signing_keys that verifies no token.
+func (r *Rules) checkStaticKeys() error {
+	var faults []error
+	for _, p := range r.providers {
+		for _, id := range slices.Sorted(maps.Keys(p.static)) {
+			if fault := p.static[id][0].fault; fault != nil {
+				faults = append(faults, fmt.Errorf("signing key %.64q: %w", id, fault))
+			}
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// keyLevels has the feature level of each key of the rules that is newer than the rules themselves.
+// Older versions reject rules with such a key, even if its value is null, and then admit nobody.
+var keyLevels = map[string]uint64{"owner_claims": entry.LevelReports, "accept_id_tokens": entry.LevelReports}
+
+// Level returns the feature level from which all members can read a value of the parameter oauth2.
+// Keys are compared without case, as encoding/json does.
+func (o *OAuth) Level(rules []byte) uint64 {
+	level := uint64(entry.LevelGuards)
+	d := json.NewDecoder(bytes.NewReader(rules))
+	d.UseNumber()
+	for token, err := d.Token(); err == nil; token, err = d.Token() {
+		text, _ := token.(string)
+		for key, needed := range keyLevels {
+			if strings.EqualFold(text, key) {
+				level = max(level, needed)
+			}
+		}
+	}
+	return level
 }
 
 // ParseRules reads and validates a value of the parameter oauth2. Its errors contain no key.
@@ -136,6 +185,9 @@ func ParseRules(value []byte) (*Rules, error) {
 	if len(r.servers) == 0 {
 		return nil, errors.New("resource_server_id is missing: it is the audience of the tokens")
 	}
+	for _, p := range r.providers {
+		p.all = r.providers
+	}
 	for _, id := range slices.Sorted(maps.Keys(r.Providers)) { // also the unused ones
 		if _, err := newProvider(id, r.Providers[id]); err != nil {
 			return nil, err
@@ -161,6 +213,7 @@ func (r *Rules) addServer(own ResourceServer) (err error) {
 		verifyAudience: *cmp.Or(own.VerifyAudience, r.VerifyAudience, new(true)),
 		requireExpiry:  *cmp.Or(own.RequireExpiry, r.RequireExpiry, new(true)),
 		prefix:         *cmp.Or(own.Prefix, r.Prefix, new(own.ID+".")),
+		acceptIDTokens: *cmp.Or(own.AcceptIDTokens, r.AcceptIDTokens, new(false)),
 		aliases:        own.Aliases, moreScopes: own.MoreScopes, nameClaims: own.NameClaims,
 	}
 	if s.aliases == nil {
@@ -172,7 +225,15 @@ func (r *Rules) addServer(own ResourceServer) (err error) {
 	if s.nameClaims == nil {
 		s.nameClaims = r.NameClaims
 	}
-	s.nameClaims = slices.Concat(s.nameClaims, []string{"sub", "client_id"})
+	s.ownerClaims = defaultOwnerClaims
+	for _, list := range []Words{r.OwnerClaims, own.OwnerClaims} {
+		if list != nil {
+			s.ownerClaims = list
+		}
+	}
+	if len(s.ownerClaims) == 0 || slices.Contains(s.ownerClaims, "") {
+		return errors.New("owner_claims must name the claims that identify a user: remove it to use sub and client_id")
+	}
 	switch syntax := cmp.Or(own.Syntax, r.Syntax); syntax {
 	case "", "wildcard":
 	case "regex", "regexpr":

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -95,6 +96,15 @@ func (s *Service) Check(name string, value []byte) (isRules bool, err error) {
 	return true, b.Check(value)
 }
 
+// Level returns the feature level that a valid global parameter of a backend needs. A backend whose
+// rules have gained keys since entry.LevelGuards has a method Level.
+func (s *Service) Level(name string, value []byte) uint64 {
+	if b, ok := s.backend(name).(interface{ Level(rules []byte) uint64 }); ok {
+		return b.Level(value)
+	}
+	return entry.LevelGuards
+}
+
 // Update takes the values of Parameters, and reports whether any has changed. The caller must then
 // have the sessions checked again.
 func (s *Service) Update(values map[string]string) (changed bool) {
@@ -108,6 +118,11 @@ func (s *Service) Update(values map[string]string) (changed bool) {
 			}
 			b.Configure(rules)
 			s.probes.soon()
+		}
+	}
+	if rules := s.oauth.Rules(); rules != nil && values[OAuthName] != s.values[OAuthName] {
+		if err := rules.checkStaticKeys(); err != nil {
+			s.o.Host.Logger.Warn("the global parameter oauth2 has unusable keys, whose tokens are refused", "error", err)
 		}
 	}
 	if value := values[KeysParameter]; value != s.values[KeysParameter] {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -38,45 +40,99 @@ func parseToken(token string, t *Trace) (u unverified, err error) {
 	return u, nil
 }
 
-// checkHeader refuses a token that brings its own key, or an algorithm that no key may have.
-func (p *provider) checkHeader(header claims, t *Trace) error {
-	if alg := header.text("alg"); !slices.Contains(algorithms, algorithm(alg)) {
+// checkHeader refuses a token that brings its own key, has an algorithm that the rules do not
+// allow, or has the type of another kind of token.
+func (p *provider) checkHeader(u unverified, t *Trace) error {
+	switch alg := u.header.text("alg"); {
+	case !slices.Contains(algorithms, algorithm(alg)):
 		return t.Fail("algorithm", "%.32q is not a supported signature algorithm", alg)
+	case !p.allows(algorithm(alg)):
+		return t.Fail("algorithm", "the token has %s, but the rules allow only %v", alg, p.Algorithms)
 	}
-	for _, name := range []string{"jku", "jwk", "x5u"} {
-		// UAA names its key set in every token.
-		if _, there := header[name]; there && (name != "jku" || p.JWKSURI == "" || header.text(name) != p.JWKSURI) {
+	for _, name := range []string{"jwk", "x5u"} {
+		if _, there := u.header[name]; there {
 			return t.Fail("key", "the header %s names a key, but only the rules may do that", name)
 		}
 	}
-	return nil
+	if _, there := u.header["jku"]; there && !p.isOwnKeySet(u.header.text("jku"), u.claims.text("iss")) {
+		return t.Fail("key", "the header jku names other keys than the rules do: if they are the provider's, set jwks_uri to their URL")
+	}
+	return checkType(u.header, t)
 }
 
-// checkAlgorithm lets the key and the rules decide the algorithm.
-func (p *provider) checkAlgorithm(alg algorithm, id string, k *key, t *Trace) error {
-	switch {
-	case !slices.Contains(k.algorithms, alg):
-		return t.Fail("algorithm", "the token has %s, but the key %q is for %v", alg, id, k.algorithms)
-	case len(p.Algorithms) > 0 && !slices.Contains(p.Algorithms, string(alg)):
-		return t.Fail("algorithm", "the token has %s, but the rules allow only %v", alg, p.Algorithms)
+// isOwnKeySet reports whether a token's jku is the URL of the rules, or that of a UAA on the host of
+// the token's issuer. UAA names its key set in every token. The URL is never requested.
+func (p *provider) isOwnKeySet(jku, issuer string) bool {
+	if jku != "" && jku == p.JWKSURI {
+		return true
 	}
-	t.Pass("algorithm", "%s", alg)
-	return nil
+	keys, keysErr := url.Parse(jku)
+	home, homeErr := url.Parse(issuer)
+	return keysErr == nil && homeErr == nil && keys.Hostname() == home.Hostname() && strings.HasSuffix(keys.Path, "/token_keys")
 }
 
-// keyFor returns the key with an id. With fetch it may ask the provider.
-func (o *OAuth) keyFor(ctx context.Context, p *provider, id string, fetch bool, t *Trace) (k *key, err error) {
-	if k = o.keys.find(p, id); k == nil && fetch {
-		k, err = o.keys.seek(ctx, p, id)
+func (p *provider) allows(alg algorithm) bool {
+	return len(p.Algorithms) == 0 || slices.Contains(p.Algorithms, string(alg))
+}
+
+// keysFor returns the keys that may have signed a token. The keys decide the algorithm. With fetch
+// it may ask the provider.
+func (o *OAuth) keysFor(ctx context.Context, p *provider, name keyName, fetch bool, t *Trace) ([]*key, error) {
+	var err error
+	if fetch && o.keys.lacks(p, name) {
+		err = o.keys.seek(ctx, p, name)
 	}
+	known := o.keys.find(p, name.id)
 	switch {
-	case k != nil:
-		t.Pass("key", "%q", id)
-		return k, nil
-	case err != nil:
-		return nil, t.Fail("key", "no key has the id %.100q, and the provider's keys cannot be fetched: %v", id, err)
+	case known == nil && err != nil:
+		return nil, t.Fail("key", "no key has the id %.100q, and the provider's keys cannot be fetched: %v", name.id, err)
+	case known == nil:
+		return nil, t.Fail("key", "no key has the id %.100q and is meant for signatures", name.id)
 	}
-	return nil, t.Fail("key", "no key has the id %.100q", id)
+	t.Pass("key", "%q", name.id)
+	var suitable []*key
+	var offered []algorithm
+	for _, k := range known {
+		if offered = append(offered, k.algorithms...); slices.Contains(k.algorithms, name.alg) {
+			suitable = append(suitable, k)
+		}
+	}
+	if suitable == nil {
+		return nil, t.Fail("algorithm", "the token has %s, but the key %q is for %v", name.alg, name.id, offered)
+	}
+	t.Pass("algorithm", "%s", name.alg)
+	return suitable, nil
+}
+
+// checkSignature returns the one of some keys that has signed a token. It does not pass on the
+// errors of the library, whose texts may quote the token.
+func checkSignature(token string, name keyName, keys []*key, t *Trace) (*key, error) {
+	if signed, err := jose.ParseSignedCompact(token, []algorithm{name.alg}); err == nil {
+		for _, k := range keys {
+			if _, err := signed.Verify(k.material); err == nil && k.fault == nil {
+				t.Pass("signature", "valid")
+				return k, nil
+			}
+		}
+	}
+	for _, k := range keys {
+		if k.fault != nil {
+			return nil, t.Fail("signature", "the key %q is unusable, because %v", name.id, k.fault)
+		}
+	}
+	return nil, t.Fail("signature", "the token is not signed with the key %q", name.id)
+}
+
+var errKeyWithdrawn = errors.New("the token's signing key was withdrawn")
+
+// checkKey returns an error if the provider no longer has the key that signed a token.
+func (o *OAuth) checkKey(p *provider, v verified) error {
+	for _, k := range o.keys.find(p, v.KeyID) {
+		if k.digest == v.KeyDigest && k.fault == nil && slices.Contains(k.algorithms, v.Algorithm) && p.allows(v.Algorithm) {
+			return nil
+		}
+	}
+	return errKeyWithdrawn
 }
 
 // verify checks a token. With fetch an unknown key id may cause a request to the provider.
@@ -96,25 +152,18 @@ func (o *OAuth) verify(ctx context.Context, token string, fetch bool, t *Trace) 
 		return nil, err
 	}
 	p := s.provider
-	if err := p.checkHeader(u.header, t); err != nil {
+	if err := p.checkHeader(u, t); err != nil {
 		return nil, err
 	}
-	v := verified{Claims: u.payload, KeyID: cmp.Or(u.header.text("kid"), p.DefaultKey, defaultKeyID), Algorithm: algorithm(u.header.text("alg"))}
-	k, err := o.keyFor(ctx, p, v.KeyID, fetch, t)
+	name := keyName{cmp.Or(u.header.text("kid"), p.DefaultKey, defaultKeyID), algorithm(u.header.text("alg"))}
+	keys, err := o.keysFor(ctx, p, name, fetch, t)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.checkAlgorithm(v.Algorithm, v.KeyID, k, t); err != nil {
+	k, err := checkSignature(token, name, keys, t)
+	if err != nil {
 		return nil, err
 	}
-	signed, err := jose.ParseSignedCompact(token, []algorithm{v.Algorithm})
-	if err == nil {
-		_, err = signed.Verify(k.material)
-	}
-	if err != nil { // whose text may quote the token
-		return nil, t.Fail("signature", "the token is not signed with the key %q", v.KeyID)
-	}
-	t.Pass("signature", "valid")
-	v.KeyDigest = k.digest
+	v := verified{Claims: u.payload, KeyID: name.id, KeyDigest: k.digest, Algorithm: name.alg}
 	return o.admit(rules, s, u.claims, v, t)
 }

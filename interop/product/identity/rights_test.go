@@ -293,7 +293,7 @@ func readRecorded(t *testing.T) map[string]string {
 // differences are the tokens to which Understudy gives other rights, with those rights.
 var differences = map[string]string{
 	// Stricter checks.
-	"another issuer": "refused", "valid tomorrow": "refused", "no expiry": "refused",
+	"another issuer": "refused", "valid tomorrow": "refused", "no expiry": "refused", "no name": "refused",
 	// RabbitMQ reads a claim's value as a pattern, and replaces a missing claim with its name.
 	"scope read:shop/{star}": "shop:", "scope read:shop/{orders}": "nothing",
 	// RabbitMQ's manual says that sub follows the preferred claims, but it names the user

@@ -261,6 +261,7 @@ func TestSingleSignOnBehindABalancer(t *testing.T) {
 	callback = other.authorize("mallory")
 	p.Set(oidc.Down)
 	other.finish(callback, "../?sign-in=unavailable#/queues")
+	b.use(p, "confidential") // with new rules, the nodes ask for the provider's endpoints at once
 	other.expect(503, "POST", "sign-in", `{"id":"rabbitmq","page":"`+b.url+`"}`, "provider is unavailable")
 }
 
