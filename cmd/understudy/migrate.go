@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/migrate"
@@ -30,11 +32,14 @@ func checkMigration() *cobra.Command {
 		Short: "Check a running RabbitMQ for migration blockers and differences; read-only, and exits with 1 if there are blockers",
 		Args:  arguments(cobra.ExactArgs(1)),
 	}
-	cmd.Example = "  understudy migrate check http://rabbit.example:15672 --user admin:PASSWORD"
+	cmd.Example = "  understudy migrate check http://rabbit.example:15672 --user admin:PASSWORD\n" +
+		"  understudy migrate check http://rabbit.example:15672 --rabbitmq-conf rabbitmq.conf --try-token - < token.jwt"
 	c.credentials(cmd)
 	cmd.Flags().BoolVar(&c.json, "json", false, "print the findings as JSON")
 	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's settings file, whose OAuth 2 and LDAP settings are then translated; its API does not show them")
 	to := cmd.Flags().String("write-logins", "", "new file for the translated global parameters, with their secrets, for 'definitions import'")
+	var try sampleFlags
+	try.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u, err := url.Parse(args[0])
 		if err != nil || u.Host == "" {
@@ -46,7 +51,15 @@ func checkMigration() *cobra.Command {
 		}
 		c.url, c.timeout, c.out = u.String(), importTimeout, cmd.OutOrStdout()
 		c.status, c.activity = reporterFor(cmd), "querying RabbitMQ"
-		logins, err := translateLogins(*conf, *to)
+		samples, err := try.read(cmd.InOrStdin(), *conf)
+		if err != nil {
+			return err
+		}
+		logins, err := translateLogins(cmd.Context(), *conf, *to)
+		if err != nil {
+			return err
+		}
+		tried, err := try.logins(logins)
 		if err != nil {
 			return err
 		}
@@ -56,6 +69,9 @@ func checkMigration() *cobra.Command {
 		}
 		if err != nil {
 			return err
+		}
+		for _, sample := range samples {
+			r.Try(cmd.Context(), tried, sample)
 		}
 		if c.json {
 			e := json.NewEncoder(c.out)
@@ -73,7 +89,7 @@ func checkMigration() *cobra.Command {
 }
 
 // translateLogins translates the login settings of a rabbitmq.conf. It returns nil without a file.
-func translateLogins(conf, to string) (*rabbitconf.Translation, error) {
+func translateLogins(ctx context.Context, conf, to string) (*rabbitconf.Translation, error) {
 	if conf == "" && to != "" {
 		return nil, usageError{errors.New("--write-logins requires --rabbitmq-conf")}
 	} else if conf == "" {
@@ -83,7 +99,8 @@ func translateLogins(conf, to string) (*rabbitconf.Translation, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--rabbitmq-conf: %w", err)
 	}
-	return rabbitconf.Translate(text), nil
+	ask := func(rules identity.ProviderRules) (string, error) { return identity.AnnouncedIssuer(ctx, rules) }
+	return rabbitconf.TranslateAsking(text, ask), nil
 }
 
 // writeLogins never replaces a file: its owner may have completed the rules in it.
@@ -116,6 +133,7 @@ func printReport(out io.Writer, from string, r *migrate.Report) error {
 	if r.Logins != nil && len(r.Logins.Parameters) > 0 {
 		fmt.Fprint(out, "\n", r.Logins)
 	}
+	err = errors.Join(err, printTrials(out, r.Trials))
 	if len(r.Clients) == 0 {
 		return err
 	}

@@ -27,6 +27,10 @@ type Report struct {
 	Seconds  float64   `json:"seconds"`
 	// Logins are the translated login settings, if RabbitMQ's settings file was given.
 	Logins *rabbitconf.Translation `json:"logins,omitempty"`
+	// Trials are the results of Try.
+	Trials []Trial `json:"trials,omitempty"`
+
+	defined api.Definitions // RabbitMQ's
 }
 
 // Finding is one thing that needs somebody's attention.
@@ -72,6 +76,7 @@ func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*R
 		return nil, err
 	}
 	r := &Report{Version: about.Version, Queues: len(queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(connections)}
+	r.defined = d.Definitions
 	for _, fault := range plan.LeftOut {
 		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with definitions import --skip-refused"})
 	}

@@ -135,7 +135,7 @@ func TestLoginPluginsAreBlockersUntilTheirSettingsAreTranslated(t *testing.T) {
 	}
 	const oauth = "auth_oauth2.resource_server_id = mq\nauth_oauth2.issuer = https://sso.example.org\n"
 	r, err := Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth))
-	if err != nil || len(r.InTheWay) > 0 || len(r.Differs) != 1 || !strings.Contains(r.Differs[0].What, "LDAP") || r.Logins.Parameters["oauth2"] == nil {
+	if err != nil || len(r.InTheWay) > 0 || len(r.Differs) != 3 || !strings.Contains(r.Differs[0].What, "LDAP") || r.Logins.Parameters["oauth2"] == nil {
 		t.Errorf("with OAuth 2 alone: %+v, %v", r, err)
 	}
 	r, err = Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth+"auth_ldap.queries.tags = []\n"))

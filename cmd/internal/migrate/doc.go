@@ -3,7 +3,8 @@
 //
 // Guarantees: Check sends only GET requests, so it changes nothing. It validates definitions with
 // the same code as the import. Follow with Finish returns nil only after RabbitMQ has reported that
-// every queue of every vhost is empty and that no client is connected.
+// every queue of every vhost is empty and that no client is connected. Report.Try uses the login
+// code of a node, and puts no token or password into the report.
 //
 // Not guaranteed: that Check finds every blocker. It cannot see a client that is not connected at
 // the time.

@@ -4,7 +4,8 @@
 //
 // Guarantees: every login setting of the file is either carried over, or named with the reason. A
 // parameter that the broker would refuse is a blocker. RabbitMQ's LDAP queries are never guessed,
-// so the result grants no LDAP user a permission. Only Translation.Definitions contains secrets.
+// so the result grants no LDAP user a permission. Only the methods Definitions, Secrets and
+// Directory of a Translation return secrets. Translate contacts no server.
 //
 // Not guaranteed: anything that is set in advanced.config, or by environment variables.
 //

@@ -30,6 +30,7 @@ func (t *Translation) oauth2() object {
 	for _, name := range t.names(root + "oauth_providers.") {
 		p := object{}
 		t.provider(p, root+"oauth_providers."+name+".")
+		t.issuer(p, root+"oauth_providers."+name+".issuer")
 		providers[unescaped(name)] = p
 	}
 	for _, name := range t.names(root + "resource_servers.") {
@@ -41,6 +42,14 @@ func (t *Translation) oauth2() object {
 	put(rules, "oauth_providers", providers)
 	put(rules, "resource_servers", servers)
 	t.signIn(rules, servers)
+	issuerKey := root + "issuer"
+	for _, key := range t.keys("management.") {
+		if t.Lines[key] == "issuer "+inOAuth {
+			issuerKey = key
+		}
+	}
+	t.issuer(rules, issuerKey)
+	t.stricterTokenChecks()
 	return rules
 }
 

@@ -30,6 +30,7 @@ type Translation struct {
 
 	values  map[string]string // of those keys
 	secrets map[string]json.RawMessage
+	ask     AskIssuer // may be nil
 }
 
 // Finding is a setting that needs attention, and what to do about it.
@@ -48,10 +49,13 @@ func IsSecret(key string) bool { return secretKey.MatchString(key) }
 
 // Translate translates the text of a rabbitmq.conf. It reads the files with public keys and CA
 // certificates that the text names, because the parameter oauth2 holds their content.
-func Translate(text string) *Translation {
+func Translate(text string) *Translation { return TranslateAsking(text, nil) }
+
+// TranslateAsking is Translate, but learns from each OAuth 2 provider which issuer its tokens have.
+func TranslateAsking(text string, ask AskIssuer) *Translation {
 	t := &Translation{
 		Settings: map[string]string{}, Parameters: map[string]json.RawMessage{}, Lines: map[string]string{},
-		values: parse(text), secrets: map[string]json.RawMessage{},
+		values: parse(text), secrets: map[string]json.RawMessage{}, ask: ask,
 	}
 	use := t.backends()
 	if t.wanted(use.ldap, "auth_ldap.") {
