@@ -192,6 +192,6 @@ func TestMigrateCheckTriesASampleLoginAtTheDirectory(t *testing.T) {
 	const password = "uid=alice,dc=xhunter2"
 	m.check(password, 0, "^mine$", conf, "--try-login=alice", "--try-password-file", m.file("password", password))
 	m.check("wrong hunter2", 1, "the login of 'alice' would be refused", conf, "--try-login=alice")
-	m.check(password, 1, "only for users without a local password", conf, "--try-login=bob")
+	m.check(password, 1, "only users without a local password", conf, "--try-login=bob")
 	m.check(password, 1, "the global parameter ldap is invalid", "--rabbitmq-conf", m.file("groups.conf", settings), "--try-login=alice")
 }

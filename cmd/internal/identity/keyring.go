@@ -84,8 +84,8 @@ func (k *keyring) find(p *provider, id string) []*key {
 	return (*k.sets.Load())[p.source][id]
 }
 
-// lacks reports whether a fetch might bring a key. No fetch replaces a key of the rules.
-func (k *keyring) lacks(p *provider, name keyName) bool {
+// missing reports whether a fetch might bring a key. No fetch replaces a key of the rules.
+func (k *keyring) missing(p *provider, name keyName) bool {
 	return p.source != "" && p.static[name.id] == nil && !suits(k.find(p, name.id), name.alg)
 }
 
@@ -179,7 +179,7 @@ func (k *keyring) join(p *provider, name keyName) (*fetch, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.state(p)
-	if !k.lacks(p, name) || s.running == nil && time.Now().Before(s.notBefore) {
+	if !k.missing(p, name) || s.running == nil && time.Now().Before(s.notBefore) {
 		return nil, s.err
 	}
 	return k.start(p, name), nil

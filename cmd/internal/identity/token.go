@@ -79,7 +79,7 @@ func (p *provider) allows(alg algorithm) bool {
 // it may ask the provider.
 func (o *OAuth) keysFor(ctx context.Context, p *provider, name keyName, fetch bool, t *Trace) ([]*key, error) {
 	var err error
-	if fetch && o.keys.lacks(p, name) {
+	if fetch && o.keys.missing(p, name) {
 		err = o.keys.seek(ctx, p, name)
 	}
 	known := o.keys.find(p, name.id)

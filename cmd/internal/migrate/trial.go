@@ -50,7 +50,7 @@ func (r *Report) Try(ctx context.Context, logins Logins, sample identity.Secret)
 		failed := trial.Checks[len(trial.Checks)-1]
 		remedy := failed.Name + ": " + failed.Detail
 		if trial.Backend == identity.LocalName && logins.Parameters[ldap.Parameter] != "" {
-			remedy += "; the directory is asked only for users without a local password, so clear that of this user"
+			remedy += "; the directory checks only users without a local password, so clear that of this user"
 		}
 		r.InTheWay = append(r.InTheWay, Finding{trial.Sample + " would be refused", remedy})
 	case len(trial.Tags)+len(trial.Rights) == 0:

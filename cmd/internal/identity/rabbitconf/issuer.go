@@ -44,7 +44,7 @@ func spellings(issuer string) []string {
 // announced returns the issuer in the discovery document of a translated provider.
 func (t *Translation) announced(provider object) (string, error) {
 	if t.ask == nil {
-		return "", errors.New("the provider was not asked")
+		return "", errors.New("the provider was not queried")
 	}
 	var rules identity.ProviderRules
 	if err := json.Unmarshal(jsontext.Marshal(provider), &rules); err != nil {
