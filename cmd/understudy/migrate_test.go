@@ -42,8 +42,10 @@ func newMigration(t *testing.T) *migration {
 		case "/api/overview":
 			fmt.Fprint(w, `{"rabbitmq_version":"4.2.5"}`)
 		case "/api/definitions":
-			fmt.Fprintf(w, `{"vhosts":[{"name":"shop"}],"permissions":[{"user":"alice","vhost":"shop","configure":"","write":"","read":"^mine$"}],
-				"users":[{"name":"alice","password_hash":"","tags":[]},{"name":"bob","password_hash":%q,"tags":[]}]}`, auth.HashPassword("local"))
+			fmt.Fprintf(w, `{"vhosts":[{"name":"shop"}],
+				"permissions":[{"user":"alice","vhost":"shop","configure":"","write":"","read":"^mine$"}],
+				"users":[{"name":"alice","password_hash":"","tags":[]},
+					{"name":"bob","password_hash":%q,"tags":[]}]}`, auth.HashPassword("local"))
 		default:
 			fmt.Fprint(w, `[]`)
 		}
@@ -67,7 +69,8 @@ func (m *migration) token(claims string) string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	signed, err := signer.Sign(fmt.Appendf(nil, `{"iss":"%s/uaa/oauth/token","aud":"mq","exp":%d,%s}`, m.url, time.Now().Unix()+3600, claims))
+	payload := fmt.Appendf(nil, `{"iss":"%s/uaa/oauth/token","aud":"mq","exp":%d,%s}`, m.url, time.Now().Unix()+3600, claims)
+	signed, err := signer.Sign(payload)
 	if err != nil {
 		m.t.Fatal(err)
 	}

@@ -155,8 +155,8 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 
 var errFetchSlow = errors.New("the provider does not answer in time")
 
-// seek waits for a fetch of a key that the node lacks, if one is allowed now. If none is, it returns
-// the error of the last fetch, which may be nil.
+// seek waits for a fetch of a missing key, if one is allowed now. If none is, it returns the
+// error of the last fetch, which may be nil.
 func (k *keyring) seek(ctx context.Context, p *provider, name keyName) error {
 	for asked := time.Now(); time.Since(asked) <= fetchWait; {
 		f, err := k.join(p, name)

@@ -66,7 +66,8 @@ func TestEachOfTheKeysWithOneIDVerifiesItsTokens(t *testing.T) {
 			standby.set(KeysParameter, primary.values[KeysParameter])
 			must(standby.login(first))
 			must(standby.login(second))
-			if _, err := primary.login(signAs(jose.RS384, keys[0], nil)); !strings.Contains(reasonOf(err), "algorithm: the token has RS384") {
+			_, err = primary.login(signAs(jose.RS384, keys[0], nil))
+			if !strings.Contains(reasonOf(err), "algorithm: the token has RS384") {
 				t.Errorf("%s, an algorithm that no key has: %v", name, err)
 			}
 			primary.publish(keys[0])

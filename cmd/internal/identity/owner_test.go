@@ -76,9 +76,14 @@ func TestNumericSubjectsAreKeptApartOnEveryNode(t *testing.T) {
 
 // Named sessions are stored under these values. The releases computed the same for a text sub.
 func TestUsersAndOwnersKeepTheirStoredForm(t *testing.T) {
-	const keys = `"jwks_uri":"https://id.example.com/keys"`
+	const (
+		keys          = `"jwks_uri":"https://id.example.com/keys"`
+		longDigest    = "f37a6c699b51a425ca822922db5dc4dd6f48871a8538bc3a3483015acbef23af"
+		controlDigest = "f3365549b9c86fd877aec74567ddfb98882c84d460ef2607beabf3f13aa372fb"
+	)
 	rules := must(ParseRules([]byte(`{"require_exp":false,"preferred_username_claims":["name"],"resource_server_id":"top",` + keys + `,
-		"resource_servers":{"named":{"oauth_provider_id":"named"},"aliased":{"oauth_provider_id":"aliased"},"free":{"oauth_provider_id":"p"}},
+		"resource_servers":{"named":{"oauth_provider_id":"named"},"aliased":{"oauth_provider_id":"aliased"},
+			"free":{"oauth_provider_id":"p"}},
 		"oauth_providers":{"named":{"issuer":"https://a/x","also_issuers":["b"]},"aliased":{"also_issuers":["c","d"],` + keys + `},
 			"p":{` + keys + `}}}`)))
 	long := strings.Repeat("x", 250)
@@ -91,8 +96,8 @@ func TestUsersAndOwnersKeepTheirStoredForm(t *testing.T) {
 		`"aud":"top","iss":"https://a#b","sub":"alice"`:              "alice oauth2::https://a%23b#alice",
 		`"aud":"top","sub":"alice"`:                                  "alice oauth2::#alice",
 		`"aud":"free","iss":"e","sub":"alice"`:                       "alice oauth2:p:e#alice",
-		`"aud":"named","iss":"b","name":"n","sub":"` + long + `"`:    "n oauth2:%sha256:f37a6c699b51a425ca822922db5dc4dd6f48871a8538bc3a3483015acbef23af",
-		`"aud":"named","iss":"b","name":"n","sub":"line\nbreak"`:     "n oauth2:%sha256:f3365549b9c86fd877aec74567ddfb98882c84d460ef2607beabf3f13aa372fb",
+		`"aud":"named","iss":"b","name":"n","sub":"` + long + `"`:    "n oauth2:%sha256:" + longDigest,
+		`"aud":"named","iss":"b","name":"n","sub":"line\nbreak"`:     "n oauth2:%sha256:" + controlDigest,
 		`"aud":"named","iss":"b","client_id":"app"`:                  "app oauth2:https://a/x#client_id#app",
 		`"aud":"named","iss":"b","sub":1001`:                         "1001 oauth2:https://a/x#sub#number#1001",
 	} {
@@ -111,8 +116,8 @@ func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 	digest := strings.TrimPrefix(Owner(OAuthName, "a", long), OAuthName+":")
 	values := []string{
 		`"a"`, `"a#a"`, `"a%23a"`, `"#a"`, `"client_id#a"`, `"id#a"`, `"sub#number#1"`, `"number#1"`, `"1"`, `1`, `1.0000000000000000001`,
-		`9007199254740992`, `9007199254740993`, `"\ud800"`, `"\ud801"`, "\"\xff\"", `"a\u0000"`, `"a\u0001"`, `"` + long + `"`, `"` + long + `y"`,
-		`"` + digest + `"`, `["a"]`, `["b"]`, `{"a":1}`, `true`, `false`,
+		`9007199254740992`, `9007199254740993`, `"\ud800"`, `"\ud801"`, "\"\xff\"", `"a\u0000"`, `"a\u0001"`,
+		`"` + long + `"`, `"` + long + `y"`, `"` + digest + `"`, `["a"]`, `["b"]`, `{"a":1}`, `true`, `false`,
 	}
 	issuers := []string{`""`, `"a"`, `":a"`, `"a:"`, `"a:a"`, `"a:a:a"`, `"a#a"`, `"a#client_id"`, `"` + digest + `"`}
 	admitted := 0
@@ -127,7 +132,8 @@ func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 		}
 		issuerOf["top"] = `""`
 		rules := must(ParseRules(must(json.Marshal(map[string]any{
-			"resource_server_id": "top", "jwks_uri": testIssuer, "require_exp": false, "oauth_providers": providers, "resource_servers": servers,
+			"resource_server_id": "top", "jwks_uri": testIssuer, "require_exp": false,
+			"oauth_providers": providers, "resource_servers": servers,
 			"owner_claims": []string{"sub", "client_id", "id", "sub#number"}, "preferred_username_claims": "name",
 		}))))
 		audiences, users := slices.Sorted(maps.Keys(issuerOf)), map[string]string{}
@@ -160,7 +166,8 @@ func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 }
 
 func TestOwnerClaimsAreInheritedAndMustNotBeEmpty(t *testing.T) {
-	rules := must(ParseRules([]byte(withRules(`"require_exp":false,"owner_claims":"oid","resource_servers":{"heir":{},"own":{"owner_claims":["uid"]}},`))))
+	rules := must(ParseRules([]byte(withRules(`"require_exp":false,"owner_claims":"oid",
+		"resource_servers":{"heir":{},"own":{"owner_claims":["uid"]}},`))))
 	for audience, want := range map[string]string{"rabbitmq": "o", "heir": "o", "own": "u"} {
 		who, err := identify(rules, `{"aud":"`+audience+`","iss":"`+testIssuer+`","sub":"s","oid":"o","uid":"u"}`)
 		if err != nil || !strings.HasSuffix(who.Owner, "id#"+want) {
@@ -178,7 +185,8 @@ func TestNewKeysNeedTheirFeatureLevelInEverySpelling(t *testing.T) {
 	s := newSite(&directory{})
 	for rules, want := range map[string]uint64{
 		``: entry.LevelGuards, `"also_issuers":["a"],`: entry.LevelGuards,
-		`"owner_claims":["a"],`: entry.LevelReports, `"Owner_\u0063laims":"a",`: entry.LevelReports, `"accept_id_tokens":null,`: entry.LevelReports,
+		`"owner_claims":["a"],`: entry.LevelReports, `"Owner_\u0063laims":"a",`: entry.LevelReports,
+		`"accept_id_tokens":null,`:                                    entry.LevelReports,
 		`"resource_servers":{"a":{"accept_id_tokens":false},"a":{}},`: entry.LevelReports,
 	} {
 		value := []byte(withRules(rules))

@@ -75,7 +75,10 @@ var shapes = map[string]shape{
 		issuer: realm, keysURL: realm + "/protocol/openid-connect/certs", header: `"typ":"JWT","kid":"k"`,
 		keys: `{"kid":"e","alg":"RSA-OAEP","use":"enc",OTHER},{"kid":"k","alg":"RS256","use":"sig",KEY,"x5c":["MIIC"],"x5t#S256":"d"},
 			{"kid":"k","alg":"RS512","use":"sig",KEY}`,
-		access: []string{realmUser + `"typ":"Bearer",` + realmScopes, realmUser + `"typ":"Bearer","nonce":"before version 25",` + realmScopes},
+		access: []string{
+			realmUser + `"typ":"Bearer",` + realmScopes,
+			realmUser + `"typ":"Bearer","nonce":"as in older versions",` + realmScopes,
+		},
 		others: map[string]string{
 			"an ID token":     realmUser + `"typ":"ID","extra_scope":"rabbitmq.configure:*/*"`,
 			"a refresh token": realmUser + `"typ":"Refresh",` + realmScopes,
@@ -95,20 +98,23 @@ var shapes = map[string]shape{
 	"Auth0": {
 		rules: `"resource_server_id":"rabbitmq","issuer":"https://shop.eu.auth0.com/","additional_scopes_key":"permissions",
 			"preferred_username_claims":["https://shop.example/name"]`,
-		issuer: "https://shop.eu.auth0.com", announced: "https://shop.eu.auth0.com/", keysURL: "https://shop.eu.auth0.com/.well-known/jwks.json",
-		header: `"typ":"JWT","kid":"k"`, keys: `{"use":"sig",KEY,"kid":"k","x5t":"t","x5c":["MIIC"],"alg":"RS256"}`,
+		issuer: "https://shop.eu.auth0.com", announced: "https://shop.eu.auth0.com/",
+		keysURL: "https://shop.eu.auth0.com/.well-known/jwks.json",
+		header:  `"typ":"JWT","kid":"k"`, keys: `{"use":"sig",KEY,"kid":"k","x5t":"t","x5c":["MIIC"],"alg":"RS256"}`,
 		access: []string{`"aud":["rabbitmq","https://shop.eu.auth0.com/userinfo"],"sub":"auth0|64ab","azp":"Ui1",
 			"https://shop.example/name":"alice","scope":"openid rabbitmq.tag:monitoring","permissions":["rabbitmq.configure:*/*"]`},
 		others: map[string]string{"an ID token": `"aud":"rabbitmq","sub":"auth0|64ab","sid":"s","nonce":"n","nickname":"alice"`},
 	},
 	"Cognito": {
 		rules: `"resource_server_id":"rabbitmq","issuer":"` + pool + `","verify_aud":false,"scope_prefix":"rabbitmq/",
-			"additional_scopes_key":"cognito:groups","scope_aliases":{"ops":"rabbitmq/configure:*/*"},"preferred_username_claims":["username"]`,
+			"additional_scopes_key":"cognito:groups","scope_aliases":{"ops":"rabbitmq/configure:*/*"},
+			"preferred_username_claims":["username"]`,
 		issuer: pool, keysURL: pool + "/.well-known/jwks.json", header: `"kid":"a+b/c="`,
 		keys: `{"alg":"RS256","kid":"d+e/f=","use":"sig",OTHER},{"alg":"RS256","kid":"a+b/c=","use":"sig",KEY}`,
 		access: []string{`"sub":"5f2a","token_use":"access","client_id":"7ui","version":2,"username":"alice","cognito:groups":["ops"],
 			"scope":"openid rabbitmq/tag:monitoring"`},
-		others: map[string]string{"an ID token": `"sub":"5f2a","token_use":"id","aud":"7ui","cognito:username":"alice","cognito:groups":["ops"]`},
+		others: map[string]string{"an ID token": `"sub":"5f2a","token_use":"id","aud":"7ui","cognito:username":"alice",
+			"cognito:groups":["ops"]`},
 	},
 	"UAA": {
 		rules: `"resource_server_id":"rabbitmq","issuer":"https://uaa:8443","also_issuers":["https://localhost:8443/oauth/token"],
@@ -237,7 +243,8 @@ func TestRabbitMQsDocumentedSettingsAdmitTheirUserOrHaveABlocker(t *testing.T) {
 	} {
 		x := shapes[c.provider]
 		m := x.serve(t)
-		if err := os.WriteFile("ca.pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: m.Certificate().Raw}), 0o600); err != nil {
+		ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: m.Certificate().Raw})
+		if err := os.WriteFile("ca.pem", ca, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		ask := func(rules identity.ProviderRules) (string, error) {

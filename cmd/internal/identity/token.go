@@ -60,8 +60,8 @@ func (p *provider) checkHeader(u unverified, t *Trace) error {
 	return checkType(u.header, t)
 }
 
-// isOwnKeySet reports whether a token's jku is the URL of the rules, or that of a UAA on the host of
-// the token's issuer. UAA names its key set in every token. The URL is never requested.
+// isOwnKeySet reports whether a token's jku is the URL of the rules, or that of a UAA on the host
+// of the token's issuer. UAA names its key set in every token. The URL is never requested.
 func (p *provider) isOwnKeySet(jku, issuer string) bool {
 	if jku != "" && jku == p.JWKSURI {
 		return true
