@@ -252,6 +252,29 @@ func TestAnOutageKeepsConnectionsAndLocalUsersAndIsAProblem(t *testing.T) {
 	}
 }
 
+func TestAnEmptyReplicaIsSkippedAndDisconnectsNobody(t *testing.T) {
+	t.Parallel()
+	empty, full := slapd.Start(t), slapd.Start(t, shop)
+	// Without a CA no TLS is used on loopback. The two servers have different certificates.
+	n := start(t, []string{"--ldap-servers", empty.URL + "," + full.URL, "--ldap-bind-dn", slapd.BindDN, "--ldap-bind-password-file", full.PasswordFile},
+		byPattern, groups)
+	ch := channel(t, dial(t, n, "alice"))
+	for _, lookup := range []string{bySearch, byPattern} {
+		before := len(aboutUsers.FindAllString(full.Log(), -1))
+		setRules(t, n, lookup, groups, `"refresh_seconds":1`)
+		eventually(t, func() error {
+			if queries := len(aboutUsers.FindAllString(full.Log(), -1)) - before; queries < 10 {
+				return fmt.Errorf("%d queries are not yet two readings of the groups", queries)
+			}
+			return nil
+		})
+		expect(t, explain(t, n, "alice", password), accepted, full.URL)
+		expect(t, explain(t, n, "nobody", password), refused, `"name":"directory"`)
+		_, err := ch.QueueDeclare("orders", true, false, false, false, nil)
+		must(t, err)
+	}
+}
+
 func contains(text, part string) error {
 	if !strings.Contains(text, part) {
 		return fmt.Errorf("no %s in %s", part, text)

@@ -131,7 +131,7 @@ func resultCode(err error) uint16 {
 // could repeat a password.
 func (c *conn) describe(err error) error {
 	if code := resultCode(err); code != 0 {
-		return fmt.Errorf("result code %d (%s)", code, goldap.LDAPResultCodeMap[code])
+		return fmt.Errorf("result code %d (%s)%s", code, goldap.LDAPResultCodeMap[code], c.advise(code))
 	}
 	if failure := c.socket.failure.Load(); failure != nil && !errors.Is(*failure, net.ErrClosed) {
 		err = *failure
@@ -140,6 +140,19 @@ func (c *conn) describe(err error) error {
 		return fmt.Errorf("no answer within %v", c.dialer.timeout)
 	}
 	return err
+}
+
+// advise returns the remedy for a result code that a setting of the node causes, or "".
+func (c *conn) advise(code uint16) string {
+	switch code {
+	case goldap.LDAPResultStrongAuthRequired, goldap.LDAPResultConfidentialityRequired:
+		return ": the server requires TLS, so use ldaps:// or set --ldap-tls-ca"
+	case goldap.LDAPResultOperationsError, goldap.LDAPResultInsufficientAccessRights, goldap.LDAPResultInappropriateAuthentication:
+		if c.asAccount && c.dialer.bindDN == "" {
+			return ": the server allows no anonymous search, so set --ldap-bind-dn and --ldap-bind-password-file"
+		}
+	}
+	return ""
 }
 
 // bindAccount binds as the bind account, or anonymously if there is none.
@@ -155,7 +168,8 @@ func (c *conn) bindAccount() (err error) {
 	}
 	c.begin()
 	if _, err := c.ldap.SimpleBind(request); resultCode(err) == goldap.LDAPResultInvalidCredentials {
-		return fmt.Errorf("it refuses the bind account %s: check --ldap-bind-dn and --ldap-bind-password-file", request.Username)
+		return fmt.Errorf("it refuses the bind account %s%s: check --ldap-bind-dn and --ldap-bind-password-file",
+			request.Username, bindReason(err))
 	} else if err != nil {
 		return c.describe(err)
 	}
@@ -174,7 +188,7 @@ func (c *conn) bindUser(dn, password string) error {
 			return nil
 		}
 	case goldap.LDAPResultInvalidCredentials:
-		return refuse("the directory refuses the password of %s", dn)
+		return refuse("the directory refuses the password of %s%s", dn, bindReason(err))
 	case goldap.LDAPResultReferral:
 		return errReferral(dn)
 	case goldap.LDAPResultOperationsError, goldap.LDAPResultProtocolError, goldap.LDAPResultTimeLimitExceeded, goldap.LDAPResultBusy,
@@ -187,34 +201,4 @@ func (c *conn) bindUser(dn, password string) error {
 
 func errReferral(dn string) error {
 	return refuse("the directory refers to another server for %s, and referrals are not followed", dn)
-}
-
-// The errors of search that callers tell apart.
-var (
-	errNoBase  = errors.New("no such entry")
-	errTooMany = errors.New("too many entries")
-)
-
-// search returns at most limit entries, as the bind account. References to other servers among the
-// results are ignored. Errors: errNoBase, errTooMany, a *Refusal, or a failure of the server.
-func (c *conn) search(base string, scope int, filter string, limit int, attribute string) ([]*goldap.Entry, error) {
-	if err := c.bindAccount(); err != nil {
-		return nil, err
-	}
-	c.begin()
-	result, err := c.ldap.Search(&goldap.SearchRequest{
-		BaseDN: base, Scope: scope, DerefAliases: goldap.NeverDerefAliases, Filter: filter, Attributes: []string{attribute},
-		SizeLimit: limit, EnforceSizeLimit: true,
-	})
-	switch code := resultCode(err); {
-	case err == nil:
-		return result.Entries, nil
-	case code == goldap.LDAPResultNoSuchObject, code == goldap.LDAPResultInvalidDNSyntax:
-		return nil, errNoBase
-	case code == goldap.LDAPResultSizeLimitExceeded, code == goldap.LDAPResultAdminLimitExceeded, errors.Is(err, goldap.ErrSizeLimitExceeded):
-		return nil, errTooMany
-	case code == goldap.LDAPResultReferral:
-		return nil, errReferral(base)
-	}
-	return nil, fmt.Errorf("searching %s: %w", base, c.describe(err))
 }

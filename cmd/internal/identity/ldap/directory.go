@@ -54,6 +54,8 @@ type Directory struct {
 	rules   *Rules // nil if there are none
 	members map[string]*member
 	logins  map[string]cachedLogin // by the name in lower case
+	// accounts has the DN of the entry that a name has led to, by the folded name.
+	accounts map[string]string
 }
 
 var _ identity.Backend = (*Directory)(nil)
@@ -82,7 +84,7 @@ func New(host identity.Host, s Settings) (*Directory, error) {
 	}
 	d := &Directory{
 		host: host, now: time.Now, salt: []byte(rand.Text()), wake: make(chan struct{}, 1),
-		members: map[string]*member{}, logins: map[string]cachedLogin{},
+		members: map[string]*member{}, logins: map[string]cachedLogin{}, accounts: map[string]string{},
 	}
 	d.servers = &servers{dialer: dial, slots: make(chan struct{}, connectionsMax), now: func() time.Time { return d.now() }, log: host.Logger}
 	for _, url := range s.Servers {
@@ -123,6 +125,7 @@ func (d *Directory) Configure(text []byte) {
 	sameLookup := old != nil && d.rules != nil && old.Lookup == d.rules.Lookup
 	if !sameLookup {
 		clear(d.logins)
+		clear(d.accounts)
 	}
 	for _, m := range d.members {
 		if d.rules == nil || old.Authorization != d.rules.Authorization {
@@ -165,12 +168,18 @@ func (d *Directory) Probe(ctx context.Context) error {
 // Login implements identity.Backend.
 func (d *Directory) Login(_ context.Context, name, password string, t *identity.Trace) (*auth.Identity, error) {
 	who, err := d.login(name, password, t)
-	if isRefusal(err) {
-		return nil, t.Fail("directory", "user '%s' - %v", name, err)
-	} else if err != nil {
-		return nil, identity.Unavailable{Err: err}
+	return who, loginError(name, err, t)
+}
+
+// loginError converts an error to those of identity.Backend.
+func loginError(name string, err error, t *identity.Trace) error {
+	switch {
+	case err == nil:
+		return nil
+	case isRefusal(err):
+		return t.Fail("directory", "user '%s' - %v", name, err)
 	}
-	return who, nil
+	return identity.Unavailable{Err: err}
 }
 
 func (d *Directory) login(name, password string, t *identity.Trace) (*auth.Identity, error) {
@@ -200,6 +209,23 @@ func (d *Directory) login(name, password string, t *identity.Trace) (*auth.Ident
 	return d.identityOf(r, m, name)
 }
 
+// loginAgain is login for a user who has logged in before. A local user who has taken the name
+// since then is another user, and does not end the login.
+func (d *Directory) loginAgain(name, password string) (*auth.Identity, error) {
+	r := d.currentRules()
+	if r == nil || r.Authorization == ByLocal {
+		return d.login(name, password, nil)
+	}
+	if err := checkCredentials(name, password); err != nil {
+		return nil, err
+	}
+	m, err := d.verify(r, name, password)
+	if err != nil {
+		return nil, err
+	}
+	return m.identity()
+}
+
 func checkCredentials(name, password string) error {
 	switch {
 	case password == "":
@@ -215,20 +241,34 @@ func checkCredentials(name, password string) error {
 // identityOf returns the identity of a member who has logged in by a name.
 func (d *Directory) identityOf(r *Rules, m *member, name string) (*auth.Identity, error) {
 	if r.Authorization == ByLocal {
-		u, known := d.host.Local(name)
-		if !known {
-			return nil, refuse("the local user was deleted")
-		}
-		return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
+		return d.localIdentity(r, m, name)
 	}
 	if u, known := d.host.Local(m.name); known && u.PasswordHash != "" {
 		return nil, refuse("the directory spells the name '%s', which belongs to a local user with a password", m.name)
 	}
-	who, err := m.Current(nil)
-	if err != nil {
-		return nil, refuse("%v", err)
+	return m.identity()
+}
+
+// localIdentity returns the local user of a name. The directory accepts many spellings of a name,
+// and local users differ by case, so an account must not choose among the local users that it fits.
+func (d *Directory) localIdentity(r *Rules, m *member, name string) (*auth.Identity, error) {
+	u, known := d.host.Local(name)
+	if !known {
+		return nil, refuse("the local user was deleted")
 	}
-	return who, nil
+	preferred := []string{foldName(name)}
+	if r.readsEntry() {
+		preferred = []string{m.name, foldName(m.name), foldName(name)}
+	}
+	for _, other := range preferred {
+		if other == name {
+			break
+		}
+		if namesake, known := d.host.Local(other); known && namesake.PasswordHash == "" {
+			return nil, refuse("the account belongs to the local user '%s': log in with that name, or delete that user", other)
+		}
+	}
+	return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
 }
 
 // verify checks a password by the cache or by the directory. Equal logins at the same time share
@@ -285,7 +325,11 @@ func (d *Directory) store(r *Rules, key string, c cachedLogin, e entry, err erro
 }
 
 func (d *Directory) authenticate(r *Rules, name, password string, t *identity.Trace) (entry, error) {
-	return d.lookUp(func(c *conn) (entry, error) { return r.authenticate(c, name, password, t) })
+	e, err := d.lookUp(func(c *conn) (entry, error) { return r.authenticate(c, name, password, t) })
+	if r.readsEntry() {
+		d.noteAccount(name, e.dn)
+	}
+	return e, err
 }
 
 // lookUp runs requests about a user. Several callers may wait for the result, so it is not bound to

@@ -2,6 +2,7 @@ package ldap
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -116,7 +117,7 @@ func TestNewRulesApplyToConnectedUsersAtOnce(t *testing.T) {
 		if got, requests := describe(alice.Current()), w.taken(""); got != "alice [management monitoring]" || len(requests) > 0 {
 			t.Errorf("%s after %q", got, requests)
 		}
-		w.setRules(strings.Replace(standard, "ou=people", "ou=others", 1))
+		w.setRules(strings.Replace(standard, "uid=", "uid=other-", 1))
 		synctest.Wait()
 		if _, err := alice.Current(); err == nil {
 			t.Error("a user stays whom the new rules do not find")
@@ -253,13 +254,68 @@ func TestTheBindPasswordIsReloadedAndProbed(t *testing.T) {
 		w.expect("alice", "alice-secret", "unavailable", "--ldap-bind-password-file")
 		w.with(func() { w.passwordFile = "rotated-secret" })
 		w.expect("alice", "alice-secret", "alice [monitoring]")
-		w.setRules(strings.ReplaceAll(standard, "dc=x", "dc=y"))
-		if err := w.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "check group_lookup_base") {
-			t.Errorf("with a wrong base: %v", err)
+		for key, rules := range map[string]string{
+			"user_dn_pattern":   strings.Replace(standard, "ou=people", "ou=others", 1),
+			"dn_lookup_base":    `"dn_lookup_base":"dc=y","dn_lookup_attribute":"uid","scopes":["tag:x"]`,
+			"group_lookup_base": `"user_dn_pattern":"uid=${username},dc=x","group_lookup_base":"dc=y","groups":{"cn=a,dc=y":["tag:x"]}`,
+		} {
+			w.setRules(rules)
+			if err := w.Probe(t.Context()); err == nil || !strings.Contains(err.Error(), "check "+key) {
+				t.Errorf("with a wrong %s: %v", key, err)
+			}
 		}
 		bare := newWorld(t, standard, func(s *Settings) { *s = Settings{} })
 		if err := bare.Probe(t.Context()); !bare.Enabled() || err == nil || !strings.Contains(err.Error(), "set --ldap-servers") {
 			t.Errorf("without servers: %v", err)
 		}
 	})
+}
+
+func TestTheConnectionsOfAUserShareTheirScopesAndOneReading(t *testing.T) {
+	simulated(t, standard+`,"cache_seconds":0,"scopes":["read:*/{username}.*"]`, func(t *testing.T, w *world) {
+		first := w.attach("alice")
+		if second := w.attach("alice"); second != first {
+			t.Error("a second login has its own identity")
+		}
+		w.with(func() {
+			w.connected, w.changes = slices.Repeat(w.connected[:1], 5000), 0
+			w.groups = map[string][]string{}
+		})
+		w.taken("")
+		time.Sleep(5 * time.Minute)
+		if requests := w.taken(""); len(requests) != 3 || describe(first.Current()) != "alice []" {
+			t.Errorf("want one bind, one entry and one search for groups: %q", requests)
+		}
+		w.with(func() {
+			if w.changes != 1 {
+				t.Errorf("the sessions were notified %d times", w.changes)
+			}
+		})
+		w.Directory.mu.Lock() // Current runs under a group's lock, and must wait for nothing
+		defer w.Directory.mu.Unlock()
+		if allocations := testing.AllocsPerRun(100, func() { _, _ = first.Current() }); allocations > 0 {
+			t.Errorf("Current makes %v allocations", allocations)
+		}
+	})
+}
+
+func TestAPasswordRecordHoldsOnlyWhileTheDirectoryAcceptsThePassword(t *testing.T) {
+	for _, rules := range []string{standard, `"user_dn_pattern":"uid=${username},ou=people,dc=x","authorization":"local"`} {
+		simulated(t, rules, func(t *testing.T, w *world) {
+			w.local["alice"] = auth.User{Name: "alice", Tags: []string{"monitoring"}}
+			w.attach("alice")
+			expect := func(want string) {
+				t.Helper()
+				if got := describe(w.Restore(PasswordRecord("alice", "alice-secret"))); !strings.HasPrefix(got, want) {
+					t.Errorf("%s, want %s", got, want)
+				}
+			}
+			w.with(func() { w.passwords[person("alice")] = "new-secret" })
+			expect("alice [monitoring]")
+			time.Sleep(time.Minute)
+			expect("refused")
+			w.script(unresponsive, "one", "two")
+			expect("unavailable")
+		})
+	}
 }

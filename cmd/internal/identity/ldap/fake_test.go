@@ -21,7 +21,7 @@ import (
 )
 
 // These tests use a scripted server over pipes, so that time is simulated and the server can
-// misbehave. interop/product/ldap runs against OpenLDAP.
+// misbehave. interop/product/ldap runs against OpenLDAP, and interop/product/samba against Samba.
 
 const (
 	people   = "ou=people,dc=x"
@@ -40,6 +40,8 @@ type world struct {
 	mu        sync.Mutex
 	passwords map[string]string   // by DN
 	groups    map[string][]string // the members by DN
+	entries   map[string]fields   // further entries, and further attributes of those above, by DN
+	pageSize  int                 // the most entries in one answer; 0 for a server without pages
 	local     map[string]auth.User
 	connected []*auth.Identity
 	changes   int
@@ -62,6 +64,7 @@ func newWorld(t *testing.T, rules string, change ...func(*Settings)) *world {
 		t: t, remote: net.IPv4(127, 0, 0, 1), scripts: map[string]script{}, local: map[string]auth.User{},
 		passwords: map[string]string{account: "account-secret", person("alice"): "alice-secret", person("bob"): "bob-secret"},
 		groups:    map[string][]string{"cn=ops,dc=x": {person("alice")}},
+		entries:   map[string]fields{"": {}, "dc=x": {}, people: {}},
 	}
 	s := Settings{Servers: []string{"ldap://one", "ldap://two"}, BindDN: account}
 	s.Password = func() (password string, _ error) {
@@ -225,15 +228,20 @@ func (w *world) serve(host string, c net.Conn) {
 		switch {
 		case s != nil && s(c, id, request):
 		case request.Tag == goldap.ApplicationBindRequest:
-			code := goldap.LDAPResultInvalidCredentials
+			dn, password := strings.Map(lower, text(request.Children[1])), text(request.Children[2])
+			code, data := goldap.LDAPResultInvalidCredentials, "52e"
 			w.with(func() {
-				if dn := strings.ToLower(text(request.Children[1])); w.passwords[dn] == text(request.Children[2]) || text(request.Children[2]) == "" {
+				if w.passwords[dn] == password && w.entries[dn]["userAccountControl"] == "514" {
+					data = "533"
+				} else if w.passwords[dn] == password || password == "" {
 					code, bound = 0, dn
 				}
 			})
-			reply(c, id, request, code, "wrong password "+text(request.Children[2]))
+			reply(c, id, request, code, "AcceptSecurityContext error, data "+data+", wrong password "+password)
 		case request.Tag == goldap.ApplicationSearchRequest && bound == account:
-			w.search(c, id, request)
+			w.search(c, id, p)
+		case request.Tag == goldap.ApplicationSearchRequest:
+			reply(c, id, request, goldap.LDAPResultOperationsError, "")
 		case request.Tag == goldap.ApplicationExtendedRequest && w.tls != nil:
 			reply(c, id, request, 0, "")
 			c = tls.Server(c, w.tls)
@@ -254,42 +262,23 @@ func summary(request *ber.Packet) string {
 	return "starttls"
 }
 
-// search answers the two kinds of search that user_dn_pattern leads to.
-func (w *world) search(c net.Conn, id int64, request *ber.Packet) {
-	var found []string
-	base, code := strings.ToLower(text(request.Children[0])), 0
-	w.with(func() {
-		if request.Children[1].Value.(int64) == goldap.ScopeBaseObject {
-			if found = []string{base}; w.passwords[base] == "" && base != "" && base != "dc=x" {
-				found, code = nil, goldap.LDAPResultNoSuchObject
-			}
-			return
-		}
-		for group, members := range w.groups {
-			if slices.ContainsFunc(request.Children[6].Children, func(term *ber.Packet) bool { return slices.Contains(members, text(term.Children[1])) }) {
-				found = append(found, group)
-			}
-		}
-	})
-	for _, dn := range found {
-		sendEntry(c, id, dn)
-	}
-	reply(c, id, request, code, "")
-}
-
 func octets(s string) *ber.Packet {
 	return ber.NewString(ber.ClassUniversal, ber.TypePrimitive, ber.TagOctetString, s, "")
 }
 
 func send(c net.Conn, id int64, tag ber.Tag, fields ...*ber.Packet) bool {
+	_, err := c.Write(messageOf(id, tag, fields...).Bytes())
+	return err == nil
+}
+
+func messageOf(id int64, tag ber.Tag, fields ...*ber.Packet) *ber.Packet {
 	message, body := ber.NewSequence(""), ber.Encode(ber.ClassApplication, ber.TypeConstructed, tag, nil, "")
 	for _, f := range fields {
 		body.AppendChild(f)
 	}
 	message.AppendChild(ber.NewInteger(ber.ClassUniversal, ber.TypePrimitive, ber.TagInteger, id, ""))
 	message.AppendChild(body)
-	_, err := c.Write(message.Bytes())
-	return err == nil
+	return message
 }
 
 func sendEntry(c net.Conn, id int64, dn string) bool {
@@ -301,5 +290,9 @@ func reply(c net.Conn, id int64, request *ber.Packet, code int, diagnostic strin
 	if request.Tag == goldap.ApplicationSearchRequest {
 		tag = goldap.ApplicationSearchResultDone
 	}
-	return send(c, id, tag, ber.NewInteger(ber.ClassUniversal, ber.TypePrimitive, ber.TagEnumerated, code, ""), octets(""), octets(diagnostic))
+	return send(c, id, tag, result(code, diagnostic)...)
+}
+
+func result(code int, diagnostic string) []*ber.Packet {
+	return []*ber.Packet{ber.NewInteger(ber.ClassUniversal, ber.TypePrimitive, ber.TagEnumerated, code, ""), octets(""), octets(diagnostic)}
 }

@@ -26,7 +26,7 @@ const (
 // member is a user of the directory who has logged in. All the user's identities have it as their
 // origin, so one reading of the groups updates them all.
 type member struct {
-	name, dn string // the DN is normalized
+	name, dn string // the DN is that of ownerDN
 	standing atomic.Pointer[standing]
 
 	// The following fields are guarded by Directory.mu.
@@ -43,8 +43,7 @@ type standing struct {
 var _ auth.Origin = (*member)(nil)
 
 func newMember(r *Rules, e entry) *member {
-	m := &member{name: e.name, groups: e.groups}
-	m.dn, _ = normalize(e.dn)
+	m := &member{name: e.name, dn: ownerDN(e.dn), groups: e.groups}
 	m.grant(r)
 	return m
 }
@@ -74,15 +73,33 @@ func (m *member) Current(*auth.Identity) (*auth.Identity, error) {
 	return s.who, s.err
 }
 
+// identity is Current for a login.
+func (m *member) identity() (*auth.Identity, error) {
+	who, err := m.Current(nil)
+	if err != nil {
+		return nil, refuse("%v", err)
+	}
+	return who, nil
+}
+
 // record names a member to another node, which reads the groups itself.
 type record struct {
 	Name string `json:"name"`
 	DN   string `json:"dn"`
+	// Password is set only by PasswordRecord.
+	Password []byte `json:"password,omitempty"`
+}
+
+// PasswordRecord returns a record with which Restore checks a password again that the directory has
+// accepted before. Unlike the record of an auth.Origin it is a secret.
+func PasswordRecord(name, password string) []byte {
+	text, _ := json.Marshal(record{Name: name, Password: []byte(password)}) // strings cannot fail
+	return text
 }
 
 // Record implements auth.Origin.
 func (m *member) Record() []byte {
-	text, _ := json.Marshal(record{m.name, m.dn}) // strings cannot fail
+	text, _ := json.Marshal(record{Name: m.name, DN: m.dn}) // strings cannot fail
 	return text
 }
 
@@ -94,7 +111,7 @@ func (d *Directory) update(r *Rules, e entry, began time.Time) (*member, error) 
 		return nil, &Unavailable{"its rules have just changed"}
 	}
 	m := d.members[e.name]
-	if dn, _ := normalize(e.dn); m != nil && m.dn != dn {
+	if m != nil && m.dn != ownerDN(e.dn) {
 		d.remove(m, errReplaced)
 		m = nil
 	}
@@ -122,11 +139,16 @@ func (d *Directory) remove(m *member, reason error) {
 }
 
 // Restore implements identity.Backend. It reads the user's groups unless they are recent. If the
-// directory is unavailable, the last known groups hold, as they do for a connection.
+// directory is unavailable, the last known groups hold, as they do for a connection. For a
+// PasswordRecord it has the errors of Login.
 func (d *Directory) Restore(text []byte) (*auth.Identity, error) {
 	var of record
 	if err := json.Unmarshal(text, &of); err != nil {
 		return nil, err
+	}
+	if of.Password != nil {
+		who, err := d.loginAgain(of.Name, string(of.Password))
+		return who, loginError(of.Name, err, nil)
 	}
 	d.mu.Lock()
 	r, m := d.rules, d.members[of.Name]
@@ -168,7 +190,7 @@ func (r *Rules) interval() time.Duration { return min(seconds(r.RefreshSeconds)/
 func (d *Directory) reread(r *Rules, name string) (*member, error) {
 	result, err, _ := d.flights.Do("read "+name, func() (any, error) {
 		began := d.now()
-		e, err := d.lookUp(func(c *conn) (entry, error) { return r.read(c, name) })
+		e, err := d.lookUp(func(c *conn) (entry, error) { return r.read(c, name, began) })
 		if err == nil && e.name != name {
 			err = refuse("the directory now spells the name '%s'", e.name)
 		}
@@ -182,7 +204,7 @@ func (d *Directory) reread(r *Rules, name string) (*member, error) {
 			m.retryAt = d.now().Add(r.interval())
 		case d.rules.Lookup == r.Lookup && !began.Before(m.readAt):
 			d.host.Logger.Info("an LDAP user has lost access", "user", name, "reason", err)
-			d.remove(m, errors.New("the directory no longer lists the user; the log has the reason"))
+			d.remove(m, errors.New("the account is disabled or no longer in the directory; the log has the reason"))
 		}
 		return nil, err
 	})

@@ -224,20 +224,3 @@ func (l *Lookup) patternIsDN() bool {
 func (l *Lookup) fill(name string) string {
 	return strings.Replace(l.UserDNPattern, Placeholder, name, 1)
 }
-
-// normalize returns a form of a DN that is equal for all its spellings.
-func normalize(dn string) (string, bool) {
-	parsed, err := goldap.ParseDN(dn)
-	if err != nil || len(parsed.RDNs) == 0 {
-		return "", false
-	}
-	for _, rdn := range parsed.RDNs {
-		for _, a := range rdn.Attributes {
-			if !attributeName.MatchString(a.Type) && strings.Trim(a.Type, "0123456789.") != "" {
-				return "", false
-			}
-			a.Value = strings.ToLower(a.Value)
-		}
-	}
-	return parsed.String(), true
-}

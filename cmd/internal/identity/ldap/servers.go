@@ -30,7 +30,12 @@ type Unavailable struct{ Reason string }
 func (u *Unavailable) Error() string { return "the LDAP directory is unavailable: " + u.Reason }
 
 // Refusal is a final answer about a user, which another server would repeat.
-type Refusal struct{ Reason string }
+type Refusal struct {
+	Reason string
+	// fromEmpty is set if the server has no users at all. The refusal is then final only if every
+	// server gives it.
+	fromEmpty bool
+}
 
 func (r *Refusal) Error() string { return r.Reason }
 
@@ -100,12 +105,18 @@ func (s *servers) ask(ctx context.Context, request func(*conn) error) error {
 		return &Unavailable{context.Cause(ctx).Error()}
 	}
 	var failures []string
+	var empty []*Refusal
 	for _, at := range s.inOrder() {
 		err := s.askOne(ctx, at, request)
-		if err == nil || isRefusal(err) {
+		if r := (*Refusal)(nil); errors.As(err, &r) && r.fromEmpty {
+			empty = append(empty, r)
+		} else if err == nil || r != nil {
 			return err
 		}
 		failures = append(failures, fmt.Sprintf("%s: %v", at.url, err))
+	}
+	if len(empty) == len(s.list) {
+		return empty[0]
 	}
 	return &Unavailable{strings.Join(failures, "; ")}
 }

@@ -201,3 +201,62 @@ func TestServerURLsAreChecked(t *testing.T) {
 		}
 	}
 }
+
+// replica returns the script of a server that accepts the bind account and has only some entries.
+// It answers a search from any other base with the code.
+func replica(code int, has ...string) script {
+	return func(c net.Conn, id int64, request *ber.Packet) bool {
+		switch {
+		case request.Tag != goldap.ApplicationSearchRequest:
+			return false
+		case slices.Contains(has, text(request.Children[0])):
+			return reply(c, id, request, 0, "")
+		}
+		return reply(c, id, request, code, "")
+	}
+}
+
+func TestAnEmptyReplicaIsSkippedAndDisconnectsNobody(t *testing.T) {
+	const bySearch = inDomain + `"dn_lookup_attribute":"uid"`
+	for lookup, rules := range map[string]string{"by pattern": uncached, "by search": bySearch + `,"cache_seconds":0`} {
+		for state, empty := range map[string]script{
+			"no entries":      replica(goldap.LDAPResultNoSuchObject),
+			"only containers": replica(goldap.LDAPResultNoSuchObject, "dc=x", people),
+			"only a referral": replica(goldap.LDAPResultReferral),
+		} {
+			t.Run(lookup+" with "+state, func(t *testing.T) {
+				simulated(t, rules, func(t *testing.T, w *world) {
+					alice, bob := w.attach("alice"), w.attach("bob")
+					w.script(empty, "one")
+					w.expect("alice", "alice-secret", "alice [monitoring]")
+					w.with(func() { delete(w.passwords, person("bob")) })
+					time.Sleep(5 * time.Minute)
+					if _, err := bob.Current(); err == nil {
+						t.Error("a deleted user stays")
+					}
+					w.script(unresponsive, "two")
+					w.expect("alice", "alice-secret", "unavailable")
+					time.Sleep(10 * time.Minute)
+					if got := describe(alice.Current()); got != "alice [monitoring]" {
+						t.Error(got)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestAMissingUserIsRefusedByTheFirstServerThatHasUsersOrByAll(t *testing.T) {
+	simulated(t, standard, func(t *testing.T, w *world) {
+		alice := w.attach("alice")
+		w.expect("nobody", "guessed-secret", "refused", "finds no entry")
+		if requests := w.taken("two "); len(requests) > 0 {
+			t.Errorf("a server that may lag was asked: %q", requests)
+		}
+		w.with(func() { w.passwords = map[string]string{account: "account-secret"} })
+		time.Sleep(5 * time.Minute)
+		if _, err := alice.Current(); err == nil {
+			t.Error("the directory's last user stays after its deletion")
+		}
+	})
+}
