@@ -9,7 +9,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
 )
 
-const inLDAP = "in the global parameter ldap"
+const (
+	inLDAP      = "in the global parameter ldap"
+	dnPattern   = "auth_ldap.user_dn_pattern"
+	bindPattern = "auth_ldap.user_bind_pattern"
+)
 
 // ldap translates auth_ldap.* to node settings, and returns the rules.
 func (t *Translation) ldap(use backends) object {
@@ -35,11 +39,6 @@ func (t *Translation) ldap(use backends) object {
 	if ms, err := strconv.Atoi(t.values["auth_cache.cache_ttl"]); err == nil && use.cached {
 		rules["cache_seconds"], t.Lines["auth_cache.cache_ttl"] = ms/1000, "cache_seconds "+inLDAP
 	}
-	for _, key := range []string{"auth_ldap.user_bind_pattern", "auth_ldap.user_dn_pattern"} {
-		if strings.Contains(t.values[key], "${ad_") {
-			t.block(key, `names of the form DOMAIN\USER are not split: have users log in as USER or USER@DOMAIN, and search for that with dn_lookup_attribute`)
-		}
-	}
 	for _, name := range []string{"timeout", "idle_timeout", "connection_pool_size"} {
 		t.take("auth_ldap."+name, nothingToSet+": each lookup has its own connection, and waits 2 s for an answer")
 	}
@@ -52,28 +51,55 @@ func (t *Translation) ldapForPasswords(rules object) {
 	rules["authorization"] = ldap.ByLocal
 	delete(rules, "group_lookup_base")
 	t.dismiss("auth_ldap.queries.", nothingToSet+": local users have the permissions")
-	pattern, _ := t.take("auth_ldap.user_bind_pattern", "user_dn_pattern "+inLDAP+", unless the user is searched for")
-	if searchesFirst := t.Settings["ldap-bind-dn"] != "" || t.values["auth_ldap.dn_lookup_bind"] == "anon"; searchesFirst && rules["dn_lookup_attribute"] != nil {
+	pattern, _ := t.take(bindPattern, "user_dn_pattern "+inLDAP+", unless the user is searched for")
+	searchesFirst := t.values["auth_ldap.dn_lookup_bind.user_dn"] != "" || t.values["auth_ldap.dn_lookup_bind"] == "anon"
+	if searchesFirst && rules["dn_lookup_attribute"] != nil {
+		t.ldapDomainNames(rules, dnPattern)
 		return
 	}
 	delete(rules, "dn_lookup_base") // RabbitMQ searches after the bind, for a DN that only queries need
 	delete(rules, "dn_lookup_attribute")
 	if pattern != "" && pattern != "none" {
 		rules["user_dn_pattern"] = pattern
-	} else if rules["user_dn_pattern"] == nil {
+		t.ldapDomainNames(rules, bindPattern)
+		return
+	}
+	if rules["user_dn_pattern"] == nil {
 		rules["user_dn_pattern"] = ldap.Placeholder
+	}
+	t.ldapDomainNames(rules, dnPattern)
+}
+
+// ldapDomainNames translates the variables for names of the form DOMAIN\USER in the key that has
+// become user_dn_pattern.
+func (t *Translation) ldapDomainNames(rules object, key string) {
+	attribute, _ := rules["dn_lookup_attribute"].(string)
+	switch pattern := t.values[key]; {
+	case !strings.Contains(pattern, "${ad_"):
+	case pattern == `${ad_domain}\${ad_user}` && attribute == "", pattern == "${ad_user}" && strings.EqualFold(attribute, ldap.AccountName):
+		rules["user_dn_pattern"] = ldap.Placeholder
+	default:
+		t.block(key, `a pattern cannot split DOMAIN\USER: set user_dn_pattern to ${username} `+inLDAP+
+			`. Active Directory accepts such names in a bind, and a search with dn_lookup_attribute sAMAccountName finds them`)
 	}
 }
 
 // ldapForPermissions completes the rules for a directory whose groups give the permissions.
 func (t *Translation) ldapForPermissions(rules object) {
 	rules["groups"] = object{}
-	t.take("auth_ldap.user_bind_pattern", nothingToSet+": the user binds with the DN of the entry")
+	t.take(bindPattern, nothingToSet+": the user binds with the DN of the entry")
+	t.ldapDomainNames(rules, dnPattern)
 	for _, key := range t.keys("auth_ldap.queries.") {
 		t.block(key, `queries are not run: map groups to scopes `+inLDAP+`, such as "groups": {"cn=ops,dc=example,dc=org": ["tag:monitoring", "read:*/*"]}`)
 	}
-	if t.Settings["ldap-bind-dn"] == "" {
-		t.Differences = append(t.Differences, Finding{"auth_ldap names no account for searches",
+	const noAccount = "auth_ldap names no account for searches"
+	switch {
+	case t.Settings["ldap-bind-dn"] != "":
+	case ldap.IsLogonAttribute(t.values["auth_ldap.dn_lookup_attribute"]):
+		t.Blockers = append(t.Blockers, Finding{noAccount,
+			"searches never run as the user, and Active Directory refuses anonymous ones: set ldap-bind-dn and ldap-bind-password-file"})
+	default:
+		t.Differences = append(t.Differences, Finding{noAccount,
 			"searches never run as the user: set ldap-bind-dn and ldap-bind-password-file, unless the directory allows anonymous searches"})
 	}
 }
