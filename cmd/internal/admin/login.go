@@ -15,6 +15,8 @@ type Logins interface {
 	// BeginLogin returns the secret of a new login of an authenticated caller; "" for one who needs
 	// none. grant is that of a sign-in at a provider, or nil.
 	BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) (secret string)
+	// BeginPasswordLogin is BeginLogin for a caller who has given a password.
+	BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) (secret string)
 	// LoggedIn answers whose login a secret is; false where it is over, or never was.
 	LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool)
 	EndLogin(ctx context.Context, secret string) (grant []byte)
@@ -94,7 +96,7 @@ func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	if secret := h.o.Logins.BeginLogin(r.Context(), caller, nil); secret != "" {
+	if secret := h.o.Logins.BeginPasswordLogin(r.Context(), caller, l.Password); secret != "" {
 		h.setCookie(w, secret, api.LoginLasts, r.TLS != nil)
 	}
 	if form {

@@ -16,6 +16,10 @@ func (f *fake) BeginLogin(_ context.Context, caller api.Whoami, _ []byte) string
 	return "secret-of-" + caller.Name
 }
 
+func (f *fake) BeginPasswordLogin(ctx context.Context, caller api.Whoami, _ string) string {
+	return f.BeginLogin(ctx, caller, nil)
+}
+
 func (f *fake) EndLogin(_ context.Context, secret string) []byte {
 	f.ended = append(f.ended, secret)
 	return nil

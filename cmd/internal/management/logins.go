@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"log/slog"
 	"maps"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -22,18 +24,22 @@ import (
 const (
 	loginLasts      = api.LoginLasts
 	loginIdles      = time.Hour
-	loginsMax       = 1000        // that are known at once: the one that was used longest ago makes way
+	loginsMax       = 1000        // that are known at once; see logins.surplus
 	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
 )
 
 // login is a login of the web page, as nodes tell each other of it. They tell ages: their clocks may differ.
 type login struct {
-	Hash   string `json:"hash"`           // of its secret, which the browser alone has
-	User   string `json:"user,omitempty"` // "" asks what the other knows of it
+	Hash   string `json:"hash"`            // of its secret, which the browser alone has
+	User   string `json:"user,omitempty"`  // "" asks what the other knows of it
+	Owner  string `json:"owner,omitempty"` // of a token or LDAP user; members at feature level 3 omit it
 	Proof  string `json:"proof,omitempty"`
 	AgeMS  int64  `json:"age_ms,omitempty"`
 	IdleMS int64  `json:"idle_ms,omitempty"`
 	Ended  bool   `json:"ended,omitempty"`
+	// Password is the one that a directory has accepted. It is encrypted with the cookie's secret,
+	// which no node stores. Members at feature level 3 omit it.
+	Password []byte `json:"password,omitempty"`
 	// External can be large, so it is sent only when it is new, or requested.
 	External *external `json:"external,omitempty"`
 }
@@ -53,10 +59,21 @@ type logins struct {
 
 type knownLogin struct {
 	user, proof string // the proof is of the password and tags that it was begun with
+	owner       string // "" for a local user
+	password    []byte // see login.Password
 	begun, used time.Time
 	ended       bool
 	external    *external // of a token or LDAP user
 	leaseEnd    time.Time // until then a request is renewing this version of external
+	recheckAt   time.Time // until then the directory is not asked about password, because it has failed
+}
+
+// principal returns the value that tells the login's user from all others.
+func (l *knownLogin) principal() string {
+	if l.proof == externalProof {
+		return cmp.Or(l.owner, externalProof+":"+l.user) // an older member's report has only the name
+	}
+	return auth.Principal(l.user, "")
 }
 
 func (l *knownLogin) over(now time.Time) bool {
@@ -85,14 +102,20 @@ func (l *logins) exchange(now time.Time, told []login) (answer []login) {
 // merged returns a login as it is with another node's report of it.
 func (l *knownLogin) merged(now time.Time, x login) knownLogin {
 	is := knownLogin{
-		user: x.User, proof: x.Proof, ended: x.Ended || l.ended,
+		user: x.User, owner: cmp.Or(l.owner, x.Owner), proof: x.Proof, ended: x.Ended || l.ended, recheckAt: l.recheckAt,
 		begun: now.Add(-time.Duration(x.AgeMS) * time.Millisecond), used: now.Add(-time.Duration(x.IdleMS) * time.Millisecond),
 	}
 	if l.used.After(is.used) {
 		is.used = l.used
 	}
 	if !is.ended {
-		is.external = newer(l.external, x.External)
+		is.external, is.password = newer(l.external, x.External), l.password
+		if is.password == nil {
+			is.password = x.Password
+		}
+	}
+	if x.External != nil {
+		is.owner = x.External.Owner
 	}
 	if is.external == l.external {
 		is.leaseEnd = l.leaseEnd
@@ -101,7 +124,10 @@ func (l *knownLogin) merged(now time.Time, x login) knownLogin {
 }
 
 func (l *knownLogin) told(now time.Time, hash string) login {
-	return login{Hash: hash, User: l.user, Proof: l.proof, AgeMS: now.Sub(l.begun).Milliseconds(), IdleMS: now.Sub(l.used).Milliseconds(), Ended: l.ended}
+	return login{
+		Hash: hash, User: l.user, Owner: l.owner, Proof: l.proof, Password: l.password,
+		AgeMS: now.Sub(l.begun).Milliseconds(), IdleMS: now.Sub(l.used).Milliseconds(), Ended: l.ended,
+	}
 }
 
 // keep makes room where that is needed. The caller holds the lock.
@@ -114,14 +140,30 @@ func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 		maps.DeleteFunc(l.known, func(_ string, x knownLogin) bool { return now.Sub(x.begun) >= loginLasts })
 	}
 	if len(l.known) > loginsMax {
-		oldest := slices.MinFunc(slices.Collect(maps.Keys(l.known)), func(a, b string) int {
-			return cmp.Or(l.known[a].used.Compare(l.known[b].used), strings.Compare(a, b))
-		})
-		if x := l.known[oldest]; !x.over(now) {
+		surplus := l.surplus(now)
+		if x := l.known[surplus]; !x.over(now) {
 			limits.Logins.Report(l.log, "user '"+x.user+"'")
 		}
-		delete(l.known, oldest)
+		delete(l.known, surplus)
 	}
+}
+
+// surplus returns the hash of the login that makes way for another. That is an idle one, or else
+// the least recently used one of the principal that has the most, so that a user who logs in very
+// often displaces nobody else. The caller holds the lock.
+func (l *logins) surplus(now time.Time) string {
+	counts, weights := map[string]int{}, make(map[string]int, len(l.known))
+	for _, x := range l.known {
+		counts[x.principal()]++
+	}
+	for hash, x := range l.known {
+		if weights[hash] = counts[x.principal()]; now.Sub(x.used) >= loginIdles {
+			weights[hash] = math.MaxInt
+		}
+	}
+	return slices.MinFunc(slices.Collect(maps.Keys(l.known)), func(a, b string) int {
+		return cmp.Or(cmp.Compare(weights[b], weights[a]), l.known[a].used.Compare(l.known[b].used), strings.Compare(a, b))
+	})
 }
 
 // use answers a login that is not over, and takes note that it is used.
@@ -184,14 +226,29 @@ func proofOf(u auth.User) string {
 // BeginLogin returns the secret of a new login of an authenticated caller, or "" if the caller is
 // no user of the cluster. grant is that of a sign-in at a provider, or nil.
 func (c *Cluster) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) string {
+	return c.beginLogin(ctx, caller, grant, "")
+}
+
+// BeginPasswordLogin is BeginLogin for a caller who has given a password. If a directory has checked
+// the password, the login lasts only while the directory accepts it.
+func (c *Cluster) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
+	return c.beginLogin(ctx, caller, nil, password)
+}
+
+func (c *Cluster) beginLogin(ctx context.Context, caller api.Whoami, grant []byte, password string) string {
 	secret := rand.Text()
 	x := login{Hash: hashOf(secret), User: caller.Name}
+	var byDirectory bool
 	if caller.External != nil {
 		x.Proof, x.External = externalProof, c.externalOf(caller.External, secret, grant, 0)
+		byDirectory = x.External.Backend == ldap.Parameter
 	} else if u, there := c.accounts.Registry().User(caller.Name); there {
-		x.Proof = proofOf(u)
+		x.Proof, byDirectory = proofOf(u), u.PasswordHash == ""
 	} else {
 		return ""
+	}
+	if byDirectory && password != "" {
+		x.Password = loginCipher(secret, forPassword).Seal(nil, nil, []byte(password), nil)
 	}
 	c.tellLogins(ctx, []login{x})
 	return secret
@@ -205,6 +262,9 @@ func (c *Cluster) LoggedIn(ctx context.Context, secret string, peer net.Addr) (a
 	}
 	if x.external != nil {
 		who, err := c.externalUser(ctx, secret, x)
+		if err == nil && x.password != nil {
+			err = c.recheckPassword(ctx, secret, x)
+		}
 		if err != nil {
 			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
 			return api.Whoami{}, false
@@ -218,6 +278,12 @@ func (c *Cluster) LoggedIn(ctx context.Context, secret string, peer net.Addr) (a
 	}
 	if !same || !u.MayComeFrom(peer) {
 		return api.Whoami{}, false
+	}
+	if u.PasswordHash == "" { // a directory has checked the password
+		if err := c.recheckPassword(ctx, secret, x); err != nil {
+			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
+			return api.Whoami{}, false
+		}
 	}
 	return api.Whoami{Name: u.Name, Tags: u.Tags}, true
 }

@@ -72,3 +72,61 @@ func TestWhoHasGoneWaitsForNoAnswerAboutALogin(t *testing.T) {
 		t.Error("a secret that nobody knows is taken")
 	}
 }
+
+func TestAUserWhoLogsInVeryOftenDisplacesNobodyElse(t *testing.T) {
+	users := []login{
+		{User: "alice", Proof: "of a local password"},
+		{User: "alice", Proof: externalProof, External: &external{Owner: "ldap:uid=alice"}},
+		{User: "alice", Proof: externalProof, External: &external{Owner: "oauth2:a#1"}},
+		{User: "alice", Proof: externalProof, External: &external{Owner: "oauth2:a#2"}},
+		{User: "alice", Proof: externalProof}, // as a member at feature level 3 reports one
+	}
+	for busy, flood := range users {
+		var here, there logins
+		now := time.Now()
+		for i, x := range users {
+			x.Hash = fmt.Sprint("first of ", i)
+			here.exchange(now, []login{x})
+		}
+		there.exchange(now, here.all(now))
+		now = now.Add(time.Minute)
+		for i := range loginsMax {
+			flood.Hash, flood.Ended = fmt.Sprint(i), i%2 == 0
+			here.exchange(now, []login{flood})
+		}
+		there.exchange(now, here.all(now))
+		for _, l := range []*logins{&here, &there} {
+			for i := range users {
+				if _, known := l.known[fmt.Sprint("first of ", i)]; known == (i == busy) || len(l.known) != loginsMax {
+					t.Errorf("user %d logs in often, and the first login of user %d is known: %v", busy, i, known)
+				}
+			}
+		}
+	}
+}
+
+func TestAnIdleLoginMakesWayFirst(t *testing.T) {
+	var l logins
+	now := time.Now()
+	l.exchange(now, []login{{Hash: "idle", User: "v"}})
+	for i := range loginsMax {
+		l.exchange(now.Add(loginIdles), []login{{Hash: fmt.Sprint(i), User: "u"}})
+	}
+	if _, known := l.known["idle"]; known {
+		t.Error("a valid login has made way for an idle one")
+	}
+}
+
+func TestAnOlderMembersReportKeepsThePasswordAndTheOwner(t *testing.T) {
+	var l logins
+	now := time.Now()
+	l.exchange(now, []login{{Hash: "h", User: "u", Proof: externalProof, Owner: "ldap:uid=u", Password: []byte("sealed")}})
+	l.exchange(now, []login{{Hash: "h", User: "u", Proof: externalProof}})
+	if x := l.all(now)[0]; x.Owner != "ldap:uid=u" || string(x.Password) != "sealed" {
+		t.Errorf("%+v", x)
+	}
+	l.exchange(now, []login{{Hash: "h", User: "u", Proof: externalProof, Ended: true}})
+	if x := l.all(now)[0]; x.Password != nil {
+		t.Error("an ended login keeps its password")
+	}
+}

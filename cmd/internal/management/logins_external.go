@@ -52,8 +52,14 @@ func newer(a, b *external) *external {
 	return a
 }
 
-func grantCipher(secret string) cipher.AEAD {
-	key, _ := hkdf.Key(sha256.New, []byte(secret), nil, "grant", 32) // these sizes cannot fail
+// The purposes of the keys that are derived from a cookie's secret.
+const (
+	forGrant    = "grant"
+	forPassword = "password"
+)
+
+func loginCipher(secret, purpose string) cipher.AEAD {
+	key, _ := hkdf.Key(sha256.New, []byte(secret), nil, purpose, 32) // these sizes cannot fail
 	block, _ := aes.NewCipher(key)
 	aead, _ := cipher.NewGCMWithRandomNonce(block)
 	return aead
@@ -64,7 +70,7 @@ func (e *external) grant(secret string) []byte {
 	if e == nil {
 		return nil
 	}
-	grant, _ := grantCipher(secret).Open(nil, nil, e.Grant, nil)
+	grant, _ := loginCipher(secret, forGrant).Open(nil, nil, e.Grant, nil)
 	return grant
 }
 
@@ -73,17 +79,22 @@ func (c *Cluster) externalOf(who *auth.Identity, secret string, grant []byte, ve
 	if grant == nil {
 		return e
 	}
-	e.Grant = grantCipher(secret).Seal(nil, nil, grant, nil)
+	e.Grant = loginCipher(secret, forGrant).Seal(nil, nil, grant, nil)
 	if !who.Expires.IsZero() && c.o.Renewer.Renewable(grant) {
 		e.RenewAt = who.Expires.Add(-time.Until(who.Expires) / 4).UnixMilli()
 	}
 	return e
 }
 
+var errOtherUser = errors.New("the login rules now identify another user")
+
 func (c *Cluster) restore(e *external) (*auth.Identity, error) {
 	who, err := c.o.Restore(e.Backend, e.Record)
 	if err != nil {
 		return nil, err
+	}
+	if who.Principal() != e.Owner {
+		return nil, errOtherUser
 	}
 	return who.Current()
 }
