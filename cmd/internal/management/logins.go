@@ -229,8 +229,8 @@ func (c *Cluster) BeginLogin(ctx context.Context, caller api.Whoami, grant []byt
 	return c.beginLogin(ctx, caller, grant, "")
 }
 
-// BeginPasswordLogin is BeginLogin for a caller who has given a password. If a directory has checked
-// the password, the login lasts only while the directory accepts it.
+// BeginPasswordLogin is BeginLogin for a caller who has given a password. If a directory has
+// checked the password, the login lasts only while the directory accepts it.
 func (c *Cluster) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
 	return c.beginLogin(ctx, caller, nil, password)
 }

@@ -256,8 +256,8 @@ func TestAnEmptyReplicaIsSkippedAndDisconnectsNobody(t *testing.T) {
 	t.Parallel()
 	empty, full := slapd.Start(t), slapd.Start(t, shop)
 	// Without a CA no TLS is used on loopback. The two servers have different certificates.
-	n := start(t, []string{"--ldap-servers", empty.URL + "," + full.URL, "--ldap-bind-dn", slapd.BindDN, "--ldap-bind-password-file", full.PasswordFile},
-		byPattern, groups)
+	account := []string{"--ldap-bind-dn", slapd.BindDN, "--ldap-bind-password-file", full.PasswordFile}
+	n := start(t, append(account, "--ldap-servers", empty.URL+","+full.URL), byPattern, groups)
 	ch := channel(t, dial(t, n, "alice"))
 	for _, lookup := range []string{bySearch, byPattern} {
 		before := len(aboutUsers.FindAllString(full.Log(), -1))

@@ -36,7 +36,10 @@ var configurations = []struct{ name, conf, user, blocker string }{
 	{name: "lookup after the bind, down-level name", conf: passwordsOnly + bySAM, user: `CORP\carol`},
 	{name: "lookup after the bind, account for queries", conf: passwordsOnly + byUPN + queryAccount, user: `CORP\carol`},
 	{name: "lookup before the bind", conf: passwordsOnly + byUPN + lookupAccount, user: "carol@example.test"},
-	{name: "pattern and lookup", conf: passwordsOnly + byUPN + lookupAccount + "auth_ldap.user_dn_pattern = ${username}@example.test\n", user: "carol"},
+	{
+		name: "pattern and lookup", user: "carol",
+		conf: passwordsOnly + byUPN + lookupAccount + "auth_ldap.user_dn_pattern = ${username}@example.test\n",
+	},
 	{name: "no pattern", conf: passwordsOnly, user: dnOf("Carol")},
 	{name: "DN pattern", conf: passwordsOnly + "auth_ldap.user_dn_pattern = cn=${username},CN=Users," + base + "\n", user: "carol"},
 	{name: "bind pattern", conf: passwordsOnly + bySAM + "auth_ldap.user_bind_pattern = CORP\\${username}\n", user: "carol"},
@@ -44,8 +47,11 @@ var configurations = []struct{ name, conf, user, blocker string }{
 		name: "split name in the bind", user: `CORP\carol`,
 		conf: passwordsOnly + bySAM + "auth_ldap.user_bind_pattern = ${ad_domain}\\${ad_user}\nauth_ldap.user_dn_pattern = ${ad_user}\n",
 	},
-	{name: "split name in the lookup", conf: passwordsOnly + bySAM + lookupAccount + "auth_ldap.user_dn_pattern = ${ad_user}\n", user: `CORP\carol`},
-	{name: "rewritten name", conf: passwordsOnly + "auth_ldap.user_bind_pattern = ${ad_user}@example.test\n", blocker: "a pattern cannot split"},
+	{
+		name: "split name in the lookup", user: `CORP\carol`,
+		conf: passwordsOnly + bySAM + lookupAccount + "auth_ldap.user_dn_pattern = ${ad_user}\n",
+	},
+	{name: "rewritten name", conf: passwordsOnly + "auth_ldap.user_bind_pattern = ${ad_user}@example.test\n", blocker: "cannot split"},
 	{name: "default permissions", conf: ldapOnly + byUPN + lookupAccount, blocker: "set groups or scopes"},
 	{name: "searches as the user", conf: ldapOnly + byUPN, blocker: "Active Directory refuses anonymous ones"},
 }
@@ -69,7 +75,8 @@ func testMigration(t *testing.T, d *domain, _ node) {
 		t.Run(c.name, func(t *testing.T) {
 			conf, logins := filepath.Join(t.TempDir(), "rabbitmq.conf"), filepath.Join(t.TempDir(), "logins.json")
 			must(t, os.WriteFile(conf, []byte(servers+c.conf), 0o600))
-			check := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "check", rabbit.URL, "--rabbitmq-conf", conf, "--write-logins", logins)
+			check := exec.CommandContext(t.Context(), harness.Binary(t),
+				"migrate", "check", rabbit.URL, "--rabbitmq-conf", conf, "--write-logins", logins)
 			out, err := check.CombinedOutput()
 			report := strings.Join(strings.Fields(string(out)), " ")
 			if blocked := err != nil; blocked != (c.blocker != "") || !strings.Contains(report, c.blocker) {

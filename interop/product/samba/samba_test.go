@@ -51,14 +51,20 @@ func TestDomain(t *testing.T) {
 }
 
 func (d *domain) args(server string) []string {
-	return []string{"--ldap-servers", server, "--ldap-tls-ca", d.ca, "--ldap-bind-dn", bindName, "--ldap-bind-password-file", d.passwordFile}
+	return append(d.accountArgs(), "--ldap-servers", server, "--ldap-tls-ca", d.ca)
+}
+
+func (d *domain) accountArgs() []string {
+	return []string{"--ldap-bind-dn", bindName, "--ldap-bind-password-file", d.passwordFile}
 }
 
 func testSpellings(t *testing.T, _ *domain, n node) {
 	const owner = `"owner":"ldap:cn=smith\\, alice,cn=users,dc=example,dc=test"`
 	for rules, user := range map[string]string{byAccount: "alice", byPrincipal: "a.smith@mail.test"} {
 		n.setRules(t, rules, everybody)
-		for _, name := range []string{"ALICE", `CORP\alice`, `corp\Alice`, `example.test\alice`, "alice@example.test", "A.Smith@mail.test"} {
+		for _, name := range []string{
+			"ALICE", `CORP\alice`, `corp\Alice`, `example.test\alice`, "alice@example.test", "A.Smith@mail.test",
+		} {
 			n.expect(t, name, password, accepted, owner, `"user":"`+user+`"`)
 			id := user + " as " + name
 			session := amqp.Table{"x-session-id": id}
@@ -71,7 +77,9 @@ func testSpellings(t *testing.T, _ *domain, n node) {
 			_, err = ch.QueueDeclarePassive(id, false, false, true, false, nil) // the session's exclusive queue
 			must(t, err)
 		}
-		for _, name := range []string{`OTHER\alice`, `EXAMPLE\alice`, "alice@other.test", "alice@mail.test", `\alice`, `CORP\al*`, "Smith, Alice"} {
+		for _, name := range []string{
+			`OTHER\alice`, `EXAMPLE\alice`, "alice@other.test", "alice@mail.test", `\alice`, `CORP\al*`, "Smith, Alice",
+		} {
 			n.expect(t, name, password, refused)
 		}
 	}
@@ -174,8 +182,8 @@ func testSettings(t *testing.T, d *domain, _ node) {
 	}{
 		{"StartTLS", d.args("ldap://127.0.0.1"), accepted},
 		{"global catalog", d.args("ldaps://127.0.0.1:3269"), accepted},
-		{"no bind account", []string{"--ldap-servers=ldaps://127.0.0.1", "--ldap-tls-ca", d.ca}, "no anonymous search, so set --ldap-bind-dn"},
-		{"no TLS", []string{"--ldap-servers=ldap://127.0.0.1", "--ldap-bind-dn", bindName, "--ldap-bind-password-file", d.passwordFile}, "requires TLS"},
+		{"no bind account", []string{"--ldap-servers=ldaps://127.0.0.1", "--ldap-tls-ca", d.ca}, "no anonymous search"},
+		{"no TLS", append(d.accountArgs(), "--ldap-servers=ldap://127.0.0.1"), "requires TLS"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := startNode(t, c.args...)

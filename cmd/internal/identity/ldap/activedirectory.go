@@ -30,7 +30,7 @@ func IsLogonAttribute(name string) bool {
 // have. The user gets the name that the attribute has, and is admitted only if that name leads to
 // the same entry. Another spelling thus never admits another user.
 func (l *Lookup) findByLogonName(c *conn, name string) (e entry, found bool, err error) {
-	// A local user's plain name or address must not be claimed by an attribute that the rules do not name.
+	// An attribute that the rules do not name must not claim a local user's plain name or address.
 	if !IsLogonAttribute(l.DNLookupAttribute) || l.Authorization == ByLocal && !strings.Contains(name, `\`) {
 		return entry{}, false, nil
 	}
@@ -143,7 +143,8 @@ func stateOf(e *goldap.Entry) (s accountState) {
 	if ticks := number("accountExpires"); ticks > 0 {
 		s.expires = time.Unix(ticks/ticksPerSecond-secondsUntilUnix, 0)
 	}
-	if sid, group := e.GetEqualFoldRawAttributeValue("objectSid"), number("primaryGroupID"); len(sid) >= sidHeaderBytes+ridBytes && group > 0 {
+	sid, group := e.GetEqualFoldRawAttributeValue("objectSid"), number("primaryGroupID")
+	if len(sid) >= sidHeaderBytes+ridBytes && group > 0 {
 		s.primaryGroup = string(binary.LittleEndian.AppendUint32(slices.Clone(sid[:len(sid)-ridBytes]), uint32(group)))
 	}
 	return s

@@ -43,7 +43,9 @@ func TestEverySpellingOfAnAccountIsOneUser(t *testing.T) {
 			if err != nil || first.User != user || first.Owner != "ldap:uid=alice,ou=people,dc=x" {
 				t.Fatalf("%s: %+v, %v", rules, first, err)
 			}
-			for _, name := range []string{"alice", "ALICE", `CORP\alice`, `corp\Alice`, `x\alice`, "alice@x", "alice@CORP", "A.Smith@mail.test"} {
+			for _, name := range []string{
+				"alice", "ALICE", `CORP\alice`, `corp\Alice`, `x\alice`, "alice@x", "alice@CORP", "A.Smith@mail.test",
+			} {
 				w.expect(name, "guessed-secret", "refused", "refuses the password")
 				if w.Account(name) != w.Account(user) {
 					t.Errorf("%s: the failures of %q count for %q", rules, name, w.Account(name))
@@ -53,7 +55,9 @@ func TestEverySpellingOfAnAccountIsOneUser(t *testing.T) {
 				}
 			}
 			w.taken("")
-			for _, name := range []string{`LAB\alice`, `OTHER\alice`, "alice@other", `\alice`, `CORP\`, "@x", "alice@", `CORP\a*`, `CORP\alice@x`} {
+			for _, name := range []string{
+				`LAB\alice`, `OTHER\alice`, "alice@other", `\alice`, `CORP\`, "@x", "alice@", `CORP\a*`, `CORP\alice@x`,
+			} {
 				w.expect(name, "alice-secret", "refused")
 				if w.Account(name) == w.Account(user) {
 					t.Errorf("%s: %q shares the account's failures", rules, name)
@@ -164,7 +168,8 @@ func TestARefusalSaysWhatToDo(t *testing.T) {
 	inForest(t, byAccount, func(t *testing.T, w *world) {
 		w.expect("alice", "guessed-secret", "refused", "data 52e: the name or the password is wrong")
 		w.with(func() { w.entries[person("alice")]["userAccountControl"] = "514" })
-		if got := describe(w.Login(t.Context(), "alice", "alice-secret", &identity.Trace{})); !strings.Contains(got, "data 533: the account is disabled") {
+		got := describe(w.Login(t.Context(), "alice", "alice-secret", &identity.Trace{}))
+		if !strings.Contains(got, "data 533: the account is disabled") {
 			t.Error(got)
 		}
 		w.with(func() { w.entries[account] = fields{"userAccountControl": "514"} })

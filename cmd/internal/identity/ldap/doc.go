@@ -4,8 +4,8 @@
 //
 // Guarantees: a password leaves the host only inside verified TLS, and is in no log or error. An
 // empty password never binds. A name is escaped wherever it is used, and the user gets the
-// directory's spelling of it. All names of an account have one owner, which is never empty. A user's
-// groups are complete to depth 8, or the login is refused. An empty replica revokes no rights.
+// directory's spelling of it. All names of an account have one owner, which is never empty. A
+// user's groups are complete to depth 8, or the login is refused. An empty replica revokes nothing.
 // Referrals are never followed. The time and the size of every answer are bounded. While a server
 // answers, a connected user's rights are at most refresh_seconds old. While none does, connections
 // keep their rights, and at most one request at a time waits for each failed server.

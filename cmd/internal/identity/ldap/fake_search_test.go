@@ -21,7 +21,10 @@ type attributes map[string][]string
 // w.mu.
 func (w *world) tree() map[string]attributes {
 	tree := map[string]attributes{}
-	for _, dn := range slices.Concat(slices.Collect(maps.Keys(w.passwords)), slices.Collect(maps.Keys(w.groups)), slices.Collect(maps.Keys(w.entries))) {
+	names := slices.Collect(maps.Keys(w.passwords))
+	names = slices.AppendSeq(names, maps.Keys(w.groups))
+	names = slices.AppendSeq(names, maps.Keys(w.entries))
+	for _, dn := range names {
 		tree[dn] = attributes{"objectclass": {"top"}, "member": w.groups[dn]}
 		if name, _, ok := strings.Cut(dn, "="); ok && len(valuesOf(dn)) > 0 {
 			tree[dn][name] = valuesOf(dn)[:1]
@@ -44,8 +47,8 @@ func (a attributes) match(filter *ber.Packet) bool {
 	case goldap.FilterPresent:
 		return len(a[strings.ToLower(text(filter))]) > 0
 	}
-	want := text(filter.Children[1])
-	return slices.ContainsFunc(a[strings.ToLower(text(filter.Children[0]))], func(value string) bool { return strings.EqualFold(value, want) })
+	values, want := a[strings.ToLower(text(filter.Children[0]))], text(filter.Children[1])
+	return slices.ContainsFunc(values, func(value string) bool { return strings.EqualFold(value, want) })
 }
 
 // search answers a search. Like Samba it ignores the request's size limit.

@@ -29,8 +29,8 @@ func foldName(name string) string { return strings.Map(lower, strings.Join(strin
 // normalize returns a form of a DN that is equal for all its spellings.
 func normalize(dn string) (string, bool) { return mapDN(dn, lower) }
 
-// ownerDN returns the form of a DN that a user's owner has, or "" if dn is no DN. Named sessions are
-// stored under owners, so this form must never change.
+// ownerDN returns the form of a DN that a user's owner has, or "" if dn is no DN. Named sessions
+// are stored under owners, so this form must never change.
 func ownerDN(dn string) string {
 	owner, _ := mapDN(dn, unicode.ToLower)
 	return owner

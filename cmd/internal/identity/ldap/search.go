@@ -46,7 +46,8 @@ func (c *conn) search(base string, scope int, filter string, limit int, attribut
 		return entries, nil
 	case code == goldap.LDAPResultNoSuchObject, code == goldap.LDAPResultInvalidDNSyntax:
 		return nil, errNoBase
-	case code == goldap.LDAPResultSizeLimitExceeded, code == goldap.LDAPResultAdminLimitExceeded, errors.Is(err, goldap.ErrSizeLimitExceeded):
+	case code == goldap.LDAPResultSizeLimitExceeded, code == goldap.LDAPResultAdminLimitExceeded,
+		errors.Is(err, goldap.ErrSizeLimitExceeded):
 		return nil, errTooMany
 	case code == goldap.LDAPResultReferral:
 		return nil, errElsewhere
