@@ -216,6 +216,15 @@ func (s *Service) loginByToken(ctx context.Context, x Secret, t *Trace) (*auth.I
 	return who, err
 }
 
+// accountOf returns the key under which the failed logins of a directory's user are counted. A
+// Directory that knows which names belong to one account has a method Account.
+func (s *Service) accountOf(name string) string {
+	if d, ok := s.o.Directory.(interface{ Account(name string) string }); ok {
+		return d.Account(name)
+	}
+	return strings.ToLower(strings.Join(strings.Fields(name), " ")) // as directories compare names
+}
+
 func (s *Service) loginByDirectory(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
 	if u, _ := s.o.Host.Local(x.User); !u.MayComeFrom(x.Peer) {
 		return nil, t.Fail("address", "user '%s' can only connect via localhost", x.User)
@@ -226,12 +235,11 @@ func (s *Service) loginByDirectory(ctx context.Context, x Secret, t *Trace) (*au
 	case <-ctx.Done():
 		return nil, Unavailable{errors.New("too many logins wait for the directory")}
 	}
-	account := strings.ToLower(strings.Join(strings.Fields(x.User), " ")) // as directories compare names
-	if err := s.directoryFailures.Check(account, x.Peer); err != nil {
+	if err := s.directoryFailures.Check(s.accountOf(x.User), x.Peer); err != nil {
 		return nil, err
 	}
 	who, err := s.o.Directory.Login(ctx, x.User, x.Password, t)
-	switch {
+	switch account := s.accountOf(x.User); { // the login may have found the name's entry
 	case err == nil:
 		s.directoryFailures.Succeeded(account, x.Peer)
 	case errors.As(err, new(*auth.Refusal)):

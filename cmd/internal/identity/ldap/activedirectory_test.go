@@ -3,6 +3,7 @@ package ldap
 import (
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,29 @@ func TestEverySpellingOfAnAccountIsOneUser(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheSpellingsOfAnAccountShareTheLimitOfFailedLogins(t *testing.T) {
+	inForest(t, byAccount, func(t *testing.T, w *world) {
+		s, logins := identity.New(identity.Options{Host: w.host, Directory: w.Directory}), 0
+		login := func(name, password string) string {
+			logins++ // each from another address, so that only the account's limit counts
+			peer := &net.TCPAddr{IP: net.IPv4(192, 0, 2, byte(logins))}
+			return describe(s.Login(t.Context(), identity.Secret{User: name, Password: password, Peer: peer}, nil))
+		}
+		names := []string{"Alice", `CORP\alice`, "alice@x", "a.smith@mail.test"}
+		for _, name := range slices.Repeat(names, 25) {
+			login(name, "guessed-secret")
+		}
+		for _, name := range names {
+			if got := login(name, "alice-secret"); !strings.Contains(got, "too many failed attempts") {
+				t.Errorf("%s after 100 failures: %s", name, got)
+			}
+		}
+		if got := login(`CORP\bob`, "bob-secret"); got != "bob []" {
+			t.Errorf("another account: %s", got)
+		}
+	})
 }
 
 func TestAnotherSpellingAdmitsNobodyWhomTheRulesExclude(t *testing.T) {
