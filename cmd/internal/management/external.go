@@ -24,6 +24,7 @@ import (
 type LoginRules interface {
 	Parameters() []string
 	Check(name string, value []byte) (isRules bool, err error)
+	Level(name string, value []byte) uint64
 	Update(values map[string]string) (changed bool)
 }
 
@@ -51,7 +52,7 @@ func (a *Accounts) checkRules(name string, value json.RawMessage) error {
 		return fmt.Errorf("parameter '%s': %w", name, err)
 	}
 	if isRules {
-		a.o.View(func(m *core.Machine) { err = readable(entry.LevelGuards, m) })
+		a.o.View(func(m *core.Machine) { err = readable(a.rules.Level(name, value), m) })
 	}
 	return err
 }
