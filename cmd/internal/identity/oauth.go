@@ -38,9 +38,18 @@ type OAuth struct {
 	keys    *keyring
 	invalid atomic.Pointer[error] // why the stored rules cannot be used, if there are any
 	rules   atomic.Pointer[Rules]
+	tokens  *shared[digest, tokenOrigin] // in use, by the digest of their text
+	turns   turns
 }
 
 var _ Backend = (*OAuth)(nil)
+
+func newOAuth(host Host, store KeyStore) *OAuth {
+	return &OAuth{
+		host: host, store: store, keys: newKeyring(host.Logger, host.Changed),
+		tokens: new(shared[digest, tokenOrigin]), turns: newTurns(),
+	}
+}
 
 // Name implements Backend.
 func (o *OAuth) Name() string { return OAuthName }
@@ -79,7 +88,7 @@ func (o *OAuth) Restore(record []byte) (*auth.Identity, error) {
 	if err := json.Unmarshal(record, &v); err != nil {
 		return nil, errors.New("the record of a token is malformed")
 	}
-	return o.reread(v)
+	return (&tokenOrigin{verified: v, oauth: o}).identity()
 }
 
 // fetched returns the providers whose keys are fetched.

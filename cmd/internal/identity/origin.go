@@ -3,6 +3,7 @@ package identity
 import (
 	"encoding/json"
 	"errors"
+	"sync"
 
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -15,54 +16,70 @@ type verified struct {
 	Algorithm algorithm       `json:"algorithm"`
 }
 
-// tokenOrigin is the auth.Origin of a token, as one version of the rules has read it.
+// tokenOrigin is the auth.Origin of a token. All connections that hold the token share one, so new
+// rules are applied to its claims once.
 type tokenOrigin struct {
 	verified
-	oauth  *OAuth
-	rules  *Rules
-	server *server
+	oauth *OAuth
+
+	mu     sync.Mutex
+	rules  *Rules         // that were applied last
+	server *server        // the token's resource server under those rules
+	who    *auth.Identity // nil if those rules refuse the token
 }
 
-func (o *OAuth) admit(rules *Rules, s *server, c claims, v verified, t *Trace) (*auth.Identity, error) {
+// admit applies the rules to the claims of a token whose signature is valid.
+func (o *OAuth) admit(rules *Rules, s *server, c claims, v verified, t *Trace) (*tokenOrigin, error) {
 	who, err := s.identityOf(c, t)
-	if err == nil {
-		who.Origin = &tokenOrigin{v, o, rules, s}
-	}
-	return who, err
-}
-
-// reread applies the present rules to a token that was verified earlier.
-func (o *OAuth) reread(v verified) (who *auth.Identity, err error) {
-	errRules := errors.New("the login rules no longer accept the token")
-	rules := o.Rules()
-	var c claims
-	if rules == nil || json.Unmarshal(v.Claims, &c) != nil {
-		return nil, errRules
-	}
-	s, err := rules.serverFor(c, nil)
 	if err != nil {
-		return nil, errRules
-	}
-	if err := o.checkKey(s.provider, v); err != nil {
 		return nil, err
 	}
-	if who, err = o.admit(rules, s, c, v, nil); err != nil {
-		return nil, errRules
-	}
-	return who, nil
+	origin := &tokenOrigin{verified: v, oauth: o, rules: rules, server: s, who: who}
+	who.Origin = origin
+	return origin, nil
 }
 
-func (x *tokenOrigin) Backend() string { return OAuthName }
+var errRulesChanged = errors.New("the login rules no longer accept the token")
 
-func (x *tokenOrigin) Current(who *auth.Identity) (*auth.Identity, error) {
-	if x.oauth.Rules() != x.rules {
-		return x.oauth.reread(x.verified)
+// identity returns the token's identity under the present rules and keys. It returns the same value
+// until the rules change.
+func (x *tokenOrigin) identity() (*auth.Identity, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if rules := x.oauth.Rules(); rules != x.rules {
+		x.server, x.who = x.apply(rules)
+		x.rules = rules
+	}
+	if x.who == nil {
+		return nil, errRulesChanged
 	}
 	if err := x.oauth.checkKey(x.server.provider, x.verified); err != nil {
 		return nil, err
 	}
-	return who, nil
+	return x.who, nil
 }
+
+// apply reads the claims under some rules. The identity is nil if the rules refuse the token.
+func (x *tokenOrigin) apply(rules *Rules) (*server, *auth.Identity) {
+	var c claims
+	if rules == nil || json.Unmarshal(x.Claims, &c) != nil {
+		return nil, nil
+	}
+	s, err := rules.serverFor(c, nil)
+	if err != nil {
+		return nil, nil
+	}
+	who, err := s.identityOf(c, nil)
+	if err != nil {
+		return nil, nil
+	}
+	who.Origin = x
+	return s, who
+}
+
+func (x *tokenOrigin) Backend() string { return OAuthName }
+
+func (x *tokenOrigin) Current(*auth.Identity) (*auth.Identity, error) { return x.identity() }
 
 func (x *tokenOrigin) Record() []byte {
 	text, _ := json.Marshal(x.verified) // the claims were parsed as JSON

@@ -51,7 +51,7 @@ type Service struct {
 // New returns a Service whose backends have no rules yet.
 func New(o Options) *Service {
 	s := &Service{
-		o: o, oauth: &OAuth{host: o.Host, store: o.Keys, keys: newKeyring(o.Host.Logger, o.Host.Changed)},
+		o: o, oauth: newOAuth(o.Host, o.Keys),
 		tokenFailures: auth.NewThrottle(auth.Limit{}), directoryFailures: auth.NewThrottle(auth.Limit{}),
 		directoryTurns: make(chan struct{}, directoryLoginsMax), logins: map[string]*tally{LocalName: {}},
 		probes: probes{wake: make(chan struct{}, 1)},

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -75,17 +76,13 @@ func (p *provider) allows(alg algorithm) bool {
 	return len(p.Algorithms) == 0 || slices.Contains(p.Algorithms, string(alg))
 }
 
-// keysFor returns the keys that may have signed a token. The keys decide the algorithm. With fetch
-// it may ask the provider.
-func (o *OAuth) keysFor(ctx context.Context, p *provider, name keyName, fetch bool, t *Trace) ([]*key, error) {
-	var err error
-	if fetch && o.keys.missing(p, name) {
-		err = o.keys.seek(ctx, p, name)
-	}
+// keysFor returns the keys that may have signed a token. The keys decide the algorithm. fetchErr is
+// the error of a request for the provider's keys, or nil.
+func (o *OAuth) keysFor(p *provider, name keyName, fetchErr error, t *Trace) ([]*key, error) {
 	known := o.keys.find(p, name.id)
 	switch {
-	case known == nil && err != nil:
-		return nil, t.Fail("key", "no key has the id %.100q, and the provider's keys cannot be fetched: %v", name.id, err)
+	case known == nil && fetchErr != nil:
+		return nil, t.Fail("key", "no key has the id %.100q, and the provider's keys cannot be fetched: %v", name.id, fetchErr)
 	case known == nil:
 		return nil, t.Fail("key", "no key has the id %.100q and is meant for signatures", name.id)
 	}
@@ -135,8 +132,34 @@ func (o *OAuth) checkKey(p *provider, v verified) error {
 	return errKeyWithdrawn
 }
 
-// verify checks a token. With fetch an unknown key id may cause a request to the provider.
+// verify checks a token, or finds it among those in use. With fetch an unknown key id may cause a
+// request to the provider. Errors: *auth.Refusal, Unavailable.
 func (o *OAuth) verify(ctx context.Context, token string, fetch bool, t *Trace) (*auth.Identity, error) {
+	turn := o.turns.of(token)
+	if err := turn.take(ctx); err != nil {
+		return nil, err
+	}
+	defer turn.release()
+	key := digestOf(token)
+	if known := o.tokens.find(key); known != nil && t == nil {
+		if who, err := known.identity(); err == nil && (who.Expires.IsZero() || time.Now().Before(who.Expires)) {
+			return who, nil
+		}
+	}
+	origin, err := o.check(ctx, token, fetch, turn, t)
+	if err != nil {
+		return nil, err
+	}
+	checked := origin.who
+	// Equal tokens that waited for a key together all get here.
+	if who, err := o.tokens.add(key, origin).identity(); err == nil && t == nil {
+		return who, nil
+	}
+	return checked, nil
+}
+
+// check makes every check of a token. It gives up its turn while it waits for the provider.
+func (o *OAuth) check(ctx context.Context, token string, fetch bool, turn *turn, t *Trace) (*tokenOrigin, error) {
 	rules := o.Rules()
 	if why := o.invalid.Load(); rules == nil && why != nil && *why != nil {
 		return nil, t.Fail("rules", "the global parameter %s is invalid: %v", OAuthName, *why)
@@ -156,7 +179,15 @@ func (o *OAuth) verify(ctx context.Context, token string, fetch bool, t *Trace) 
 		return nil, err
 	}
 	name := keyName{cmp.Or(u.header.text("kid"), p.DefaultKey, defaultKeyID), algorithm(u.header.text("alg"))}
-	keys, err := o.keysFor(ctx, p, name, fetch, t)
+	var fetchErr error
+	if fetch && o.keys.missing(p, name) {
+		turn.release()
+		fetchErr = o.keys.seek(ctx, p, name)
+		if err := turn.take(ctx); err != nil {
+			return nil, err
+		}
+	}
+	keys, err := o.keysFor(p, name, fetchErr, t)
 	if err != nil {
 		return nil, err
 	}

@@ -43,6 +43,10 @@ func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer ne
 
 func (s *Service) renew(lease *auth.Lease, c Credentials) error {
 	who, err := s.Authenticate(context.Background(), c)
+	// The client does not repeat a refresh, so its token waits for as long as the old one holds.
+	for errors.Is(err, identity.ErrBusy) && lease.Check() == nil {
+		who, err = s.Authenticate(context.Background(), c)
+	}
 	if err != nil {
 		return err
 	}
