@@ -133,9 +133,14 @@ type Options struct {
 	// Denied receives refusals, except consecutive repeats within a session. May be nil. Safe from
 	// any goroutine.
 	Denied func(user, vhost, text string)
+	// DeniedTo, if set, replaces Denied. principal is that of auth.Principal.
+	DeniedTo func(user, principal, vhost, text string)
 	// Elsewhere counts a user's connections and channels on other nodes; nil means none. Safe from
 	// any goroutine.
 	Elsewhere func(user string) (connections, channels int)
+	// OwnedElsewhere, if set, replaces Elsewhere. It leaves out other users of the same name. owner
+	// is auth.Identity.Owner, which is "" for a local user.
+	OwnedElsewhere func(user, owner string) (connections, channels int)
 	// Admit returns nil if clients may connect now, and otherwise an *Error. It may block until ctx
 	// ends. A nil Admit admits everyone. Safe from any goroutine.
 	Admit func(ctx context.Context) error
@@ -177,7 +182,7 @@ type Broker struct {
 	groups  atomic.Pointer[map[uint64]*group] // AddGroup replaces the map
 	access  *auth.Registry
 	topics  func(vhost, exchange string) bool
-	denied  func(user, vhost, text string)
+	denied  func(user, principal, vhost, text string)
 	usage   *usage
 	flow    Flow
 	admit   func(context.Context) error
@@ -233,7 +238,7 @@ type attempt struct {
 
 // New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
-	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.Denied, usage: newUsage(o.Elsewhere)}
+	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.DeniedTo, usage: newUsage(&o)}
 	b.level, b.trace, b.log, b.reports, b.pull = o.Level, o.Trace, o.Logger, o.Reports, o.Pull
 	b.exchangeType, b.heldFrom, b.reach, b.fragments = o.ExchangeType, o.HeldFrom, o.Enter, o.Fragments
 	b.admit, b.bounds.expiry, b.bounds.sessions = o.Admit, o.ExpiryMax, o.SessionsMax
@@ -241,7 +246,11 @@ func New(o Options) *Broker {
 		b.topics = func(string, string) bool { return true }
 	}
 	if b.denied == nil {
-		b.denied = func(string, string, string) {}
+		b.denied = func(user, _, vhost, text string) {
+			if o.Denied != nil {
+				o.Denied(user, vhost, text)
+			}
+		}
 	}
 	if b.admit == nil {
 		b.admit = func(context.Context) error { return nil }
@@ -420,7 +429,7 @@ func (b *Broker) enter(s *Session, part bool) error {
 	} else if refusal = s.takeConnection(b.usage); refusal == nil {
 		return nil
 	}
-	b.denied(s.user, s.vhost, refusal.Text)
+	b.denied(s.user, s.principal(), s.vhost, refusal.Text)
 	return refusal
 }
 

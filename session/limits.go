@@ -8,33 +8,41 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// usage counts the connections and channels that this node's sessions use, by user. Over the cluster a limit is kept as well as the node knows of the
-// others: what is opened on several nodes in the same moment may exceed it.
+// usage counts the connections and channels of this node's sessions, by principal: users of the same
+// name have the same limits, but each has its own count. Connections and channels that are opened
+// on several nodes at the same moment may exceed a limit.
 type usage struct {
-	elsewhere func(user string) (connections, channels int)
+	elsewhere func(user, owner string) (connections, channels int)
 
-	mu     sync.Mutex
-	byUser map[string]*used
+	mu          sync.Mutex
+	byPrincipal map[string]*used
 }
 
 type used struct{ connections, channels int }
 
-func newUsage(elsewhere func(string) (int, int)) *usage {
+func newUsage(o *Options) *usage {
+	elsewhere := o.OwnedElsewhere
 	if elsewhere == nil {
-		elsewhere = func(string) (int, int) { return 0, 0 }
+		elsewhere = func(user, _ string) (int, int) {
+			if o.Elsewhere == nil {
+				return 0, 0
+			}
+			return o.Elsewhere(user)
+		}
 	}
-	return &usage{elsewhere: elsewhere, byUser: map[string]*used{}}
+	return &usage{elsewhere: elsewhere, byPrincipal: map[string]*used{}}
 }
 
 // add counts, unless that would exceed a limit; a limit below 0 is none.
-func (u *usage) add(user string, limits, more used) bool {
+func (u *usage) add(s *Session, limits, more used) bool {
 	var others used
 	if limits.connections >= 0 || limits.channels >= 0 {
-		others.connections, others.channels = u.elsewhere(user)
+		others.connections, others.channels = u.elsewhere(s.user, s.owner())
 	}
+	principal := s.principal()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	own := u.byUser[user]
+	own := u.byPrincipal[principal]
 	if own == nil {
 		own = &used{}
 	}
@@ -43,20 +51,20 @@ func (u *usage) add(user string, limits, more used) bool {
 		exceeds(limits.channels, more.channels, own.channels, others.channels) {
 		return false
 	}
-	u.byUser[user] = own
+	u.byPrincipal[principal] = own
 	own.connections += more.connections
 	own.channels += more.channels
 	return true
 }
 
-func (u *usage) remove(user string, less used) {
+func (u *usage) remove(principal string, less used) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	own := u.byUser[user]
+	own := u.byPrincipal[principal]
 	own.connections -= less.connections
 	own.channels -= less.channels
 	if *own == (used{}) {
-		delete(u.byUser, user)
+		delete(u.byPrincipal, principal)
 	}
 }
 
@@ -71,7 +79,7 @@ type share struct {
 // takeConnection counts the session among its user's connections, if there may be one more.
 func (s *Session) takeConnection(u *usage) *Error {
 	limit := s.access.Limits().Connections
-	if !u.add(s.user, used{limit, -1}, used{connections: 1}) {
+	if !u.add(s, used{limit, -1}, used{connections: 1}) {
 		return &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("connection refused for user '%s': user connection limit (%d) is reached", s.user, limit)}
 	}
 	s.share.usage = u
@@ -91,7 +99,7 @@ func (s *Session) release() {
 	defer x.mu.Unlock()
 	if !x.over {
 		x.over = true
-		x.usage.remove(s.user, used{1, len(x.channels)})
+		x.usage.remove(s.principal(), used{1, len(x.channels)})
 	}
 }
 
@@ -111,7 +119,7 @@ func (s *Session) authorizeChannel(cmd entry.Addressed) string {
 			return ""
 		}
 		limit := s.access.Limits().Channels
-		if !x.usage.add(s.user, used{-1, limit}, used{channels: 1}) {
+		if !x.usage.add(s, used{-1, limit}, used{channels: 1}) {
 			return fmt.Sprintf("number of channels opened for user '%s' has reached the maximum allowed user limit of (%d)", s.user, limit)
 		}
 		if x.channels == nil {
@@ -121,7 +129,7 @@ func (s *Session) authorizeChannel(cmd entry.Addressed) string {
 	case *entry.ChannelClose:
 		if open && !x.over {
 			delete(x.channels, number)
-			x.usage.remove(s.user, used{channels: 1})
+			x.usage.remove(s.principal(), used{channels: 1})
 		}
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // limit sets user u's limits.
@@ -34,7 +35,7 @@ func TestAUsersConnectionsAreLimited(t *testing.T) {
 func TestConnectionsOfOtherNodesCount(t *testing.T) {
 	_, _, b, _ := guarded(t, core.PermissionInfo{})
 	limit(b, 2, 3, -1)
-	b.usage.elsewhere = func(string) (int, int) { return 2, 0 }
+	b.usage.elsewhere = newUsage(&Options{Elsewhere: func(string) (int, int) { return 2, 0 }}).elsewhere
 	if _, err := b.Attach(t.Context(), Attach{Vhost: "/", User: "u"}, &fakeEndpoint{}); err == nil {
 		t.Error("a fourth connection is let in")
 	}
@@ -62,8 +63,8 @@ func TestAUsersChannelsAreLimited(t *testing.T) {
 		t.Errorf("with one closed: %q", got)
 	}
 	s.Detach()
-	if len(b.usage.byUser) != 0 {
-		t.Errorf("still counted: %+v", b.usage.byUser["u"])
+	if len(b.usage.byPrincipal) != 0 {
+		t.Errorf("still counted: %+v", b.usage.byPrincipal["local:u"])
 	}
 }
 
@@ -73,9 +74,32 @@ func TestAPanicWhileAttachingCountsNoConnection(t *testing.T) {
 	g := b.group(1)
 	g.submitter = nil
 	defer func() {
-		if recover() == nil || len(b.usage.byUser) != 0 || len(g.attaching) != 0 {
-			t.Errorf("want a panic that leaves nothing, got the usage %+v and %d attempts", b.usage.byUser["u"], len(g.attaching))
+		if recover() == nil || len(b.usage.byPrincipal) != 0 || len(g.attaching) != 0 {
+			t.Errorf("want a panic that leaves nothing, got the usage %+v and %d attempts", b.usage.byPrincipal["local:u"], len(g.attaching))
 		}
 	}()
 	_, _ = b.Attach(t.Context(), Attach{Vhost: "/", User: "u"}, &fakeEndpoint{})
+}
+
+func TestUsersOfOneNameAreCountedApart(t *testing.T) {
+	u := newUsage(&Options{OwnedElsewhere: func(_, owner string) (int, int) { return map[string]int{"ldap:far": 1}[owner], 0 }})
+	type grants struct{ auth.Grants }
+	admits := func(user, owner string) bool {
+		s := &Session{user: user}
+		if owner != "" {
+			s.external = &external{lease: auth.NewLease(&auth.Identity{User: user, Owner: owner, Grants: grants{}})}
+		}
+		return u.add(s, used{1, -1}, used{connections: 1})
+	}
+	for _, x := range []struct {
+		user, owner string
+		want        bool
+	}{
+		{"u", "ldap:a", true}, {"u", "", true}, {"u", "ldap:b", true}, {"v", "", true},
+		{"u", "", false}, {"u", "ldap:a", false}, {"alias", "ldap:a", false}, {"u", "ldap:far", false},
+	} {
+		if got := admits(x.user, x.owner); got != x.want {
+			t.Errorf("%+v: admitted: %v", x, got)
+		}
+	}
 }

@@ -63,7 +63,7 @@ type Session struct {
 	links      bool // Client.Links
 	share      share
 	reports    Reports // may be nil
-	denied     func(user, vhost, text string)
+	denied     func(user, principal, vhost, text string)
 	lastTold   string                                       // last denial reported; suppresses repeats
 	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
 	level      func(group uint64) (uint64, string)          // nil means the newest feature level
@@ -105,6 +105,9 @@ func (s *Session) Epoch() uint64 { return s.epoch }
 
 // User returns the authenticated user.
 func (s *Session) User() string { return s.user }
+
+// principal returns the value that tells the session's user from all others of the same name.
+func (s *Session) principal() string { return auth.Principal(s.user, s.owner()) }
 
 // Vhost returns the session's virtual host.
 func (s *Session) Vhost() string { return s.vhost }
@@ -208,7 +211,7 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 func (s *Session) tell(text string) {
 	if text != s.lastTold {
 		s.lastTold = text
-		s.denied(s.user, s.vhost, text)
+		s.denied(s.user, s.principal(), s.vhost, text)
 	}
 }
 
