@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 func (s *Server) listen(l net.Listener) bool {
@@ -123,6 +124,16 @@ func (s *Server) Users() map[string]int {
 func (s *Server) CloseConnectionsOf(user, reason string) {
 	for _, c := range s.endpoints() {
 		if c.User() == user {
+			c.Close(reason)
+		}
+	}
+}
+
+// CloseConnectionsOfPrincipal is CloseConnectionsOf for one of the users with a name: see
+// auth.Principal.
+func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
+	for _, c := range s.endpoints() {
+		if c.User() == user && auth.Principal(user, c.Info().Owner) == principal {
 			c.Close(reason)
 		}
 	}

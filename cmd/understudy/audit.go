@@ -12,8 +12,12 @@ func auditCommand() *cobra.Command {
 	var count int
 	var changes bool
 	cmd := verb("audit", "Show the audit log of all nodes, newest first: logins, denials and changes", cobra.NoArgs, func(c *client, _ []string) error {
-		return list(c, fmt.Sprintf("/api/audit?count=%d&changes=%v", count, changes), []string{"TIME", "NODE", "EVENT", "BY", "ABOUT", "VHOST", "FROM", "TEXT"}, func(x api.AuditLine) []any {
-			return []any{moment(x.Time.UnixMilli()), x.Node, x.Event, orDash(x.By), orDash(x.User), orDash(x.Vhost), orDash(x.Peer), orDash(x.Text)}
+		columns := []string{"TIME", "NODE", "EVENT", "BY", "ABOUT", "VHOST", "FROM", "PRINCIPAL", "TEXT"}
+		return list(c, fmt.Sprintf("/api/audit?count=%d&changes=%v", count, changes), columns, func(x api.AuditLine) []any {
+			return []any{
+				moment(x.Time.UnixMilli()), x.Node, x.Event, orDash(x.By), orDash(x.User), orDash(x.Vhost), orDash(x.Peer),
+				orDash(x.Principal), orDash(x.Text),
+			}
 		})
 	})
 	cmd.Flags().IntVar(&count, "count", 100, "number of entries, at most 1000")

@@ -49,6 +49,8 @@ type Cluster interface {
 	History(ctx context.Context, from int64) api.History
 	// Audit lists what the nodes have on record of who did what, the newest first.
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
+	// Record writes a line without details to the audit log.
+	Record(ctx context.Context, by, event string)
 	// LoginAttempts are those at the node of that name. Errors: NotFound, Unavailable.
 	LoginAttempts(ctx context.Context, node string) ([]api.LoginAttempts, error)
 	AddMember(ctx context.Context, by string, m api.NewMember) error

@@ -115,6 +115,8 @@ func (f *fake) LoginAttempts(_ context.Context, node string) ([]api.LoginAttempt
 	}
 	return []api.LoginAttempts{{Protocol: "http", All: 3, Failed: 1, Succeeded: 2}}, nil
 }
+func (f *fake) Record(context.Context, string, string) {}
+
 func (f *fake) AddMember(_ context.Context, _ string, m api.NewMember) error {
 	id, address := m.ID, m.Address
 	return f.called("add %d=%s", id, address)

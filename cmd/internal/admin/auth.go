@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -23,7 +24,7 @@ type callerKey struct{}
 func (h *Handler) authenticated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if api.IsLocal(r.Context()) {
-			next.ServeHTTP(w, by(r, api.Whoami{Name: api.LocalCaller, Tags: api.Tags{api.TagAdministrator}}))
+			next.ServeHTTP(w, by(r, api.Whoami{Name: api.LocalCaller, Tags: api.Tags{api.TagAdministrator}, System: audit.Socket}))
 			return
 		}
 		if caller, relayed := r.Context().Value(relayedKey{}).(api.Whoami); relayed {
@@ -44,8 +45,12 @@ func (h *Handler) authenticated(next http.Handler) http.Handler {
 	})
 }
 
+// by attributes a request to its caller. Handlers pass on the caller's name for display; rights and
+// the audit log's principal come from the context.
 func by(r *http.Request, caller api.Whoami) *http.Request {
-	return r.WithContext(context.WithValue(auth.NewContext(r.Context(), caller.External), callerKey{}, caller))
+	ctx := auth.NewContext(r.Context(), caller.External)
+	ctx = audit.NewContext(ctx, caller.Principal())
+	return r.WithContext(context.WithValue(ctx, callerKey{}, caller))
 }
 
 // byHeader is authenticate for the Authorization header. A caller without one is checked as nobody.

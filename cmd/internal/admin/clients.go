@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Connections are the clients of all nodes. Those of a node that does not answer are missing.
@@ -15,8 +16,8 @@ type Connections interface {
 	ConnectionsByUser(ctx context.Context) map[string]int
 	// CloseConnection closes one by its name, wherever it is; false if there is none.
 	CloseConnection(ctx context.Context, name, reason string) (bool, error)
-	// CloseConnectionsOf closes all of a user's.
-	CloseConnectionsOf(ctx context.Context, user, reason string) error
+	// CloseConnectionsOf closes those with a user name and, unless it is "", a principal.
+	CloseConnectionsOf(ctx context.Context, user, principal, reason string) error
 }
 
 func (h *Handler) clientRoutes() router {
@@ -49,7 +50,7 @@ func (h *Handler) clients(r *http.Request) []api.Connection {
 func (h *Handler) countClients(r *http.Request) (count int) {
 	byUser := h.o.Connections.ConnectionsByUser(r.Context())
 	if !seesAll(r) {
-		if byUser[caller(r).Name] == 0 {
+		if caller(r).External == nil && byUser[caller(r).Name] == 0 { // an external user may have several names
 			return 0
 		}
 		return len(h.clients(r)) // without those of another user with the same name
@@ -112,27 +113,22 @@ func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 	done(w, err)
 }
 
-// closeConnectionsOf closes all connections with a user name. Other callers than administrators
-// close only their own.
+// closeConnectionsOf closes the connections with a user name. Administrators close those of all
+// users with that name, unless ?owner= selects one. Other callers close only their own.
 func (h *Handler) closeConnectionsOf(w http.ResponseWriter, r *http.Request) {
-	user := r.PathValue("user")
-	if user != caller(r).Name && !has(caller(r), api.TagAdministrator) {
-		h.forbidden(w, r, "Not administrator user")
-		return
+	user, query := r.PathValue("user"), r.URL.Query()
+	principal := ""
+	if query.Has("owner") {
+		principal = auth.Principal(user, query.Get("owner"))
 	}
-	all := h.o.Connections.Connections(r.Context())
-	namesake := func(c api.Connection) bool { return c.User == user && !caller(r).Is(c.User, c.Owner) }
-	if has(caller(r), api.TagAdministrator) || caller(r).External == nil && !slices.ContainsFunc(all, namesake) {
-		done(w, h.o.Connections.CloseConnectionsOf(r.Context(), user, closeReason(r)))
-		return
-	}
-	var err error
-	for _, c := range all {
-		if err == nil && caller(r).Is(c.User, c.Owner) {
-			_, err = h.o.Connections.CloseConnection(r.Context(), c.Name, closeReason(r))
+	if who := caller(r); !has(who, api.TagAdministrator) {
+		if user != who.Name || principal != "" && principal != who.Principal() {
+			h.forbidden(w, r, "Not administrator user")
+			return
 		}
+		principal = who.Principal()
 	}
-	done(w, err)
+	done(w, h.o.Connections.CloseConnectionsOf(r.Context(), user, principal, closeReason(r)))
 }
 
 // closeReason is what a client is told.

@@ -31,7 +31,7 @@ func (f *fake) ConnectionsByUser(ctx context.Context) map[string]int {
 	return users
 }
 
-func (f *fake) CloseConnectionsOf(_ context.Context, user, reason string) error {
+func (f *fake) CloseConnectionsOf(_ context.Context, user, _, reason string) error {
 	return f.called("close those of %s: %s", user, reason)
 }
 

@@ -97,7 +97,7 @@ func (h *Handler) rebalance(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (h *Handler) whoami(w http.ResponseWriter, r *http.Request) {
-	answerRow(w, r, api.Account{Whoami: caller(r), Internal: caller(r).External == nil})
+	answerRow(w, r, api.Account{Whoami: caller(r), Internal: caller(r).External == nil, Principal: caller(r).Principal()})
 }
 
 func (h *Handler) cluster(w http.ResponseWriter, r *http.Request) {
@@ -124,6 +124,11 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request) {
 
 // auditDefault and auditMax are how many lines of the record one answer has.
 const auditDefault, auditMax = 100, 1000
+
+// record writes the caller's request to the audit log, before it is carried out.
+func (h *Handler) record(r *http.Request, event string) {
+	h.o.Cluster.Record(r.Context(), caller(r).Name, event)
+}
 
 func (h *Handler) audit(w http.ResponseWriter, r *http.Request) {
 	q := numbers{query: r.URL.Query()}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -9,7 +10,7 @@ import (
 // Drills test a copy of a standby.
 type Drills interface {
 	// BeginDrill starts a drill on this node. Errors: Conflict.
-	BeginDrill(by string, n api.NewDrill) (api.Drill, error)
+	BeginDrill(ctx context.Context, by string, n api.NewDrill) (api.Drill, error)
 	Drill() api.Drill
 	// DrillReport returns the JSON of the newest finished drill, or nil.
 	DrillReport() []byte
@@ -24,7 +25,7 @@ func (h *Handler) beginDrill(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
-	d, err := h.o.Drills.BeginDrill(caller(r).Name, n)
+	d, err := h.o.Drills.BeginDrill(r.Context(), caller(r).Name, n)
 	if err != nil {
 		done(w, err)
 		return

@@ -34,7 +34,7 @@ func (h *Handler) failoverRoutes() router {
 				if c.Force {
 					event += "_forced"
 				}
-				h.o.Link.Witness(caller(r).Name, event)
+				h.record(r, event)
 				err = run(r.Context(), c)
 			}
 			done(w, err)

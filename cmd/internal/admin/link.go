@@ -23,8 +23,6 @@ type Link interface {
 	Promotion() (api.Promotion, bool)
 	// HasPublish says whether this cluster has taken a publish of a lost tail: api.Yes, No or Unknown.
 	HasPublish(api.LostPublish) string
-	// Witness puts on record that somebody has asked for something.
-	Witness(by, event string)
 }
 
 func (h *Handler) linkRoutes() router {
@@ -55,7 +53,7 @@ func (h *Handler) linkPlan(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) cancelSwitchover(w http.ResponseWriter, r *http.Request) {
-	h.o.Link.Witness(caller(r).Name, "switchover_cancelled")
+	h.record(r, "switchover_cancelled")
 	done(w, h.o.Link.Cancel(r.Context()))
 }
 
@@ -85,7 +83,7 @@ func (h *Handler) promote(w http.ResponseWriter, r *http.Request) {
 	if force {
 		promote, event = h.o.Link.ForcePromote, "promotion_forced"
 	}
-	h.o.Link.Witness(caller(r).Name, event)
+	h.record(r, event)
 	if !waits(r) && !force {
 		h.begin(w, r, nil)
 		return
@@ -107,7 +105,7 @@ func (h *Handler) switchover(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
-	h.o.Link.Witness(caller(r).Name, "switchover")
+	h.record(r, "switchover")
 	if !waits(r) {
 		h.begin(w, r, &s)
 		return

@@ -24,7 +24,7 @@ func (h *Handler) invite(w http.ResponseWriter, r *http.Request) {
 		done(w, err)
 		return
 	}
-	h.o.Link.Witness(caller(r).Name, "invitation")
+	h.record(r, "invitation")
 	invitation, err := h.o.Pairing.Invite(r.Context(), n)
 	if err != nil {
 		done(w, err)

@@ -64,7 +64,8 @@ func (h *Handler) forbidden(w http.ResponseWriter, r *http.Request, reason strin
 	if before, _, found := strings.Cut(path, "/hash_password/"); found {
 		path = before + "/hash_password/***"
 	}
-	h.o.Logger.Warn("admin request refused", "user", caller(r).Name, "method", r.Method, "path", path, "reason", reason)
+	h.o.Logger.Warn("admin request refused", "user", caller(r).Name, "method", r.Method, "path", path, "reason", reason,
+		"principal", caller(r).Principal())
 	fail(w, http.StatusForbidden, "not_authorized", reason)
 }
 

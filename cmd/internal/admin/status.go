@@ -80,6 +80,6 @@ func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 
 func (h *Handler) forgetReader(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
-	h.o.Link.Witness(caller(r).Name, "reader_forgotten")
+	h.record(r, "reader_forgotten")
 	done(w, h.o.Health.Forget(r.Context(), name))
 }

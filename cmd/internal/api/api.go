@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/understudy-mq/understudy/session/auth"
@@ -388,20 +389,26 @@ type Whoami struct {
 	Tags []string `json:"tags"`
 	// External is the identity of a caller who is not a local user, and otherwise nil.
 	External *auth.Identity `json:"-"`
+	// System is the principal of a caller who is not a user, and otherwise "".
+	System string `json:"-"`
+}
+
+// Principal returns the value that tells the caller from all others of the same name.
+func (w Whoami) Principal() string {
+	if w.External != nil {
+		return w.External.Principal()
+	}
+	return cmp.Or(w.System, auth.Principal(w.Name, ""))
 }
 
 // Is reports whether the caller is the user with that name and owner.
-func (w Whoami) Is(user, owner string) bool {
-	if w.External != nil {
-		return w.Name == user && w.External.Owner == owner
-	}
-	return w.Name == user && owner == ""
-}
+func (w Whoami) Is(user, owner string) bool { return w.Principal() == auth.Principal(user, owner) }
 
 // Account is Whoami with the kind of the user.
 type Account struct {
 	Whoami
-	Internal bool `json:"is_internal_user"` // false for an OAuth 2 or LDAP user
+	Internal  bool   `json:"is_internal_user"` // false for an OAuth 2 or LDAP user
+	Principal string `json:"principal"`        // as in the audit log
 }
 
 // Cluster is /api/cluster.

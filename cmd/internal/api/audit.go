@@ -12,6 +12,10 @@ type AuditLine struct {
 	Peer  string    `json:"peer,omitempty"`
 	Vhost string    `json:"vhost,omitempty"`
 	Text  string    `json:"text,omitempty"`
+	// Principal identifies the party that acted. Lines of earlier releases have none.
+	Principal string `json:"principal,omitempty"`
+	// UserPrincipal identifies User in a change that can concern an external user.
+	UserPrincipal string `json:"user_principal,omitempty"`
 }
 
 // AuditAsk is the query of /api/audit.

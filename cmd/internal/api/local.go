@@ -3,7 +3,7 @@ package api
 import "context"
 
 // LocalCaller is the name under which the audit log shows the owner of a node's data directory.
-// It grants nothing: the authority comes from the request's context.
+// It grants nothing, and a user may have it too: authority and principal come from the context.
 const LocalCaller = "(local)"
 
 type localKey struct{}

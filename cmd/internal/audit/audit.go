@@ -29,6 +29,11 @@ type Event struct {
 	Peer  string    `json:"peer,omitempty"`
 	Vhost string    `json:"vhost,omitempty"`
 	Text  string    `json:"text,omitempty"`
+	// Principal identifies the party that acted: By, or else User. Take it from PrincipalOf or
+	// auth.Identity.Principal. Lines of earlier releases have none.
+	Principal string `json:"principal,omitempty"`
+	// UserPrincipal identifies User in a change that can concern an external user.
+	UserPrincipal string `json:"user_principal,omitempty"`
 }
 
 const (
@@ -164,6 +169,7 @@ func nudge(c chan struct{}) {
 // add puts a line into the next batch, and answers what is closed when that is over.
 func (l *Log) add(e Event) (over <-chan struct{}) {
 	e.Time = l.o.Now().UTC()
+	e.Principal = e.principal() // not redacted: an issuer's URL and an address look like credentials
 	for _, text := range []*string{&e.User, &e.By, &e.Vhost, &e.Text} {
 		if *text = safetext.Redact(*text); len(*text) > textBytesMax {
 			*text = (*text)[:textBytesMax-len(cutMark)] + cutMark

@@ -57,8 +57,9 @@ type Service struct {
 }
 
 type request struct {
-	id, by string
-	keep   time.Duration
+	id, by    string
+	principal string
+	keep      time.Duration
 }
 
 // New returns a Service with the results of earlier drills.
@@ -91,7 +92,7 @@ func (s *Service) DrillReport() []byte {
 }
 
 // BeginDrill starts a drill. Errors: api.Conflict.
-func (s *Service) BeginDrill(by string, n api.NewDrill) (api.Drill, error) {
+func (s *Service) BeginDrill(ctx context.Context, by string, n api.NewDrill) (api.Drill, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -104,7 +105,7 @@ func (s *Service) BeginDrill(by string, n api.NewDrill) (api.Drill, error) {
 	}
 	s.status = api.Drill{ID: uuid.NewString(), Running: true, Step: "start"}
 	s.copied.Store(0)
-	s.requests <- request{s.status.ID, by, time.Duration(n.KeepSeconds * float64(time.Second))}
+	s.requests <- request{s.status.ID, by, audit.PrincipalOf(ctx), time.Duration(n.KeepSeconds * float64(time.Second))}
 	return s.status, nil
 }
 
@@ -128,7 +129,7 @@ func (s *Service) serve(ctx context.Context, r request) *request {
 	d := newRun(s, r)
 	defer d.release()
 	func() {
-		defer s.finish(d) // also after a panic
+		defer s.finish(d, r.principal) // also after a panic
 		d.run(ctx)
 	}()
 	if d.report.KeptAt == "" {
@@ -150,7 +151,7 @@ func (s *Service) removeCopy() {
 }
 
 // finish saves and publishes the report.
-func (s *Service) finish(d *run) {
+func (s *Service) finish(d *run, principal string) {
 	r := &d.report
 	if r.KeptAt == "" {
 		d.release()
@@ -166,7 +167,8 @@ func (s *Service) finish(d *run) {
 	if err != nil {
 		s.o.Logger.Warn("cannot save the report of a drill; it is kept until the node stops", "error", err)
 	}
-	s.o.Audit(audit.Event{Event: "drill", By: r.By, Text: fmt.Sprintf("drill %s %s; SHA-256 of the report: %x", r.ID, r.Result, sha256.Sum256(text))})
+	summary := fmt.Sprintf("drill %s %s; SHA-256 of the report: %x", r.ID, r.Result, sha256.Sum256(text))
+	s.o.Audit(audit.Event{Event: "drill", By: r.By, Principal: principal, Text: summary})
 	s.o.Logger.Log(context.Background(), level, "a drill has finished", "result", r.Result, "id", r.ID)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -33,7 +33,7 @@ func (s *Service) Owner(b Bridge) (*auth.Identity, error) {
 	if management.IsExternalOwner(b.Owner) {
 		return nil, management.ErrExternalOwner
 	}
-	u, known := accounts.Registry().User(b.Owner)
+	u, known := accounts.LocalOwner(b.Owner)
 	if !known {
 		return nil, fmt.Errorf("the bridge's owner, user '%s', no longer exists: define the bridge again", b.Owner)
 	}

@@ -43,11 +43,20 @@ func (s *Service) client(c Credentials, how string) (*auth.Identity, error) {
 	}
 	s.count(&s.attempts.amqp091, c, err)
 	if err != nil {
-		s.o.Audit(audit.Event{Event: "login_refused", User: s.userOf(c), Peer: peerText(c.Peer), Text: reasonOf(err)})
+		s.recordRefusal(c, reasonOf(err))
 		return nil, errors.New(reasonOf(err))
 	}
-	s.o.Audit(audit.Event{Event: "login", User: who.User, Peer: peerText(c.Peer), Text: cmp.Or(who.Owner, how)})
+	s.recordLogin(c, who, cmp.Or(who.Owner, how))
 	return who, nil
+}
+
+func (s *Service) recordLogin(c Credentials, who *auth.Identity, text string) {
+	s.o.Audit(audit.Event{Event: "login", User: who.User, Principal: who.Principal(), Peer: peerText(c.Peer), Text: text})
+}
+
+// recordRefusal records the name that the caller claimed, and credits the attempt to no user.
+func (s *Service) recordRefusal(c Credentials, text string) {
+	s.o.Audit(audit.Event{Event: "login_refused", User: s.userOf(c), Principal: audit.Anonymous, Peer: peerText(c.Peer), Text: text})
 }
 
 // silent logs why a backend cannot check a login, and returns the error for the unknown caller.
@@ -70,7 +79,7 @@ func (s *Service) Anonymous(peer net.Addr) (api.Whoami, bool) {
 	if !ok || !at.IP.IsLoopback() || !s.awaitsUsers() {
 		return api.Whoami{}, false
 	}
-	return api.Whoami{Name: s.o.DefaultUser, Tags: api.Tags{api.TagAdministrator}}, true
+	return api.Whoami{Name: s.o.DefaultUser, Tags: api.Tags{api.TagAdministrator}, System: audit.Loopback}, true
 }
 
 var errForming = errors.New("cluster is forming")
@@ -102,7 +111,7 @@ func (s *Service) admin(c Credentials) (api.Whoami, error) {
 	}
 	s.count(&s.attempts.http, c, err)
 	if r := (*auth.Refusal)(nil); errors.As(err, &r) {
-		s.o.Audit(audit.Event{Event: "login_refused", User: s.userOf(c), Peer: peerText(c.Peer), Text: "admin API: " + r.Reason})
+		s.recordRefusal(c, "admin API: "+r.Reason)
 		return api.Whoami{}, errors.New(r.Reason) // for the log only
 	}
 	if err != nil {
@@ -110,7 +119,7 @@ func (s *Service) admin(c Credentials) (api.Whoami, error) {
 	}
 	if who.External() {
 		if s.callers.isNew(who.User, who.Owner) {
-			s.o.Audit(audit.Event{Event: "login", User: who.User, Peer: peerText(c.Peer), Text: "admin API: " + who.Owner})
+			s.recordLogin(c, who, "admin API: "+who.Owner)
 		}
 		return api.Whoami{Name: who.User, Tags: append([]string{}, who.Tags...), External: who}, nil
 	}

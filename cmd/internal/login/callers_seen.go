@@ -11,7 +11,7 @@ const (
 )
 
 // seenCallers thins out the audit lines for external callers of the admin API, who log in with each
-// request. Those lines tell which owner stands behind the name in the lines of a change.
+// request.
 type seenCallers struct {
 	mu    sync.Mutex
 	since time.Time

@@ -19,7 +19,10 @@ func (s *Service) Explain(ctx context.Context, by string, peer net.Addr, x api.E
 	s.o.Accounts.Refresh()
 	secret := identity.Secret{User: x.Username, Password: x.Password, Bearer: x.Username == "", Peer: peer}
 	e := s.o.Identities.Explain(ctx, secret, vhosts)
-	s.o.Audit(audit.Event{Event: "login_explained", By: by, User: auth.Loggable(x.Username), Text: e.Backend + ", accepted: " + strconv.FormatBool(e.Accepted)})
+	s.o.Audit(audit.Event{
+		Event: "login_explained", By: by, Principal: audit.PrincipalOf(ctx), User: auth.Loggable(x.Username),
+		Text: e.Backend + ", accepted: " + strconv.FormatBool(e.Accepted),
+	})
 	if !e.Accepted || e.Owner != "" {
 		return e
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
@@ -81,8 +83,24 @@ func (s *Service) Authenticate(ctx context.Context, c Credentials) (*auth.Identi
 			}
 			return who, nil
 		}
-		return s.o.Identities.Login(ctx, c.secret(), nil) // a Bridge is not a loopback address
+		who, err := s.o.Identities.Login(ctx, c.secret(), nil) // a Bridge is not a loopback address
+		if err != nil {
+			return nil, err
+		}
+		return withOwnPrincipal(who)
 	})
+}
+
+// withOwnPrincipal refuses an external identity that would share the principal, and so the sessions
+// and limits, of a local user or of the node. It does not rely on the backends to prevent that.
+func withOwnPrincipal(who *auth.Identity) (*auth.Identity, error) {
+	principal := who.Principal()
+	reserved := strings.HasPrefix(principal, auth.Principal("", "")) || strings.HasPrefix(principal, audit.SystemPrefix)
+	if who.External() && reserved {
+		const format = "user '%s' - the login backend gave the owner %q, which does not identify an external user"
+		return nil, &auth.Refusal{Reason: fmt.Sprintf(format, who.User, who.Owner)}
+	}
+	return who, nil
 }
 
 // byNewestRules repeats a failed check if the users or the login rules have changed: they lag the

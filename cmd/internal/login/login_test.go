@@ -1,10 +1,13 @@
 package login
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/core"
@@ -54,5 +57,28 @@ func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
 	if got := reason(); !strings.Contains(got, "oauth2 is invalid") {
 		t.Errorf("after: %s", got)
+	}
+}
+
+// carelessDirectory admits everyone, with the password in brackets as the owner.
+type carelessDirectory struct{ identity.Backend }
+
+func (carelessDirectory) Name() string  { return "ldap" }
+func (carelessDirectory) Enabled() bool { return true }
+
+func (carelessDirectory) Login(_ context.Context, user, password string, _ *identity.Trace) (*auth.Identity, error) {
+	return &auth.Identity{User: user, Owner: strings.Trim(password, "[]"), Grants: identity.ParseScopes(nil, identity.ScopeOptions{})}, nil
+}
+
+func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
+	system := coretest.New(t)
+	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	host := identity.Host{Local: a.Registry().User, Logger: slog.New(slog.DiscardHandler)}
+	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})
+	for owner, refused := range map[string]bool{"": true, "local:guest": true, audit.Socket: true, "ldap:cn=guest": false} {
+		_, err := s.Authenticate(t.Context(), Credentials{User: "guest", Password: "[" + owner + "]"})
+		if errors.As(err, new(*auth.Refusal)) != refused || !refused && err != nil {
+			t.Errorf("the owner %q: %v", owner, err)
+		}
 	}
 }

@@ -158,7 +158,7 @@ func (a *Accounts) change(ctx context.Context, what audit.Event, command func(re
 	case e.Kind == core.EffectRefused:
 		return api.ErrNoUser
 	}
-	a.o.Audit(what)
+	a.record(ctx, what)
 	a.o.Events.Changed(what.By, command(0))
 	return nil
 }

@@ -73,7 +73,13 @@ func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminS
 // trusted is errand for what an administrator may have done in any vhost.
 func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: make(chan struct{}, 1)}
-	return c.begin(ctx, t, session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true})
+	a := session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true}
+	if who := auth.FromContext(ctx); who != nil {
+		// This lease only keeps the session from counting as a local namesake's. It never ends,
+		// because an import may replace the login rules that admitted its caller.
+		a.Lease = auth.NewLease(&auth.Identity{User: who.User, Owner: who.Owner, Grants: who.Grants})
+	}
+	return c.begin(ctx, t, a)
 }
 
 func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) (*adminSession, error) {

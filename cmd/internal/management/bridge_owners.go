@@ -43,9 +43,9 @@ func (c *Cluster) storedParameter(cmd *entry.VhostParameter, value string) (stor
 	return stored, there && (value == stored.Value || value == stored.CurrentValue())
 }
 
-func (c *Cluster) ownerExists(user string) bool {
-	_, known := c.accounts.Registry().User(user)
-	return known || user == LoadedBy
+func (c *Cluster) ownerExists(owner string) bool {
+	_, known := c.accounts.LocalOwner(owner)
+	return known || owner == LoadedBy
 }
 
 // FederationKeys returns the keys by which a policy federates, with their values.
@@ -71,7 +71,7 @@ func federationDigest(p core.PolicyInfo) string {
 func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
 	record, there := findParameter(m, p.Vhost, bridge.ComponentPolicyAuthor, p.Name)
 	if there && record.Value != federationDigest(p) {
-		record.User = "(unknown)" // the policy's last change was refused, so nobody's rights are lent
+		record.User = unknownAuthor // the policy's last change was refused, so nobody's rights are lent
 	}
 	return record
 }

@@ -26,11 +26,16 @@ func (c *Cluster) vhostParameters(p *pace, vhost string) (list []core.VhostParam
 
 // SetParameter implements admin.Bridges.
 func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name string, value json.RawMessage) error {
+	return c.setOwnedParameter(ctx, by, actingUser(ctx, by), component, vhost, name, value)
+}
+
+// setOwnedParameter is SetParameter with the owner to store, which an import takes from its file.
+func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, vhost, name string, value json.RawMessage) error {
 	if _, ok := c.o.VhostHome(vhost); !ok {
 		return noVhost(vhost)
 	}
 	what := audit.Event{Event: "parameter_cleared", By: by, Vhost: vhost, Text: component + " " + name}
-	cmd := &entry.VhostParameter{Vhost: vhost, Component: component, Name: name, User: actingUser(ctx, by)}
+	cmd := &entry.VhostParameter{Vhost: vhost, Component: component, Name: name, User: owner}
 	if value != nil {
 		if err := checkName("parameter name", name); err != nil {
 			return err

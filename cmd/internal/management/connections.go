@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // ownConnections lists this node's clients.
@@ -61,9 +62,36 @@ func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (boo
 	return false, c.heardAll(len(answers))
 }
 
-// CloseConnectionsOf closes a user's connections with 320, at whatever node they are.
-func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, reason string) error {
-	return c.heardAll(len(askAll[bool](ctx, c, question{Want: "close-user", Name: user, Reason: reason})))
+// CloseConnectionsOf closes the connections with a user name with 320, on every node. A principal
+// other than "" selects one of the users with that name.
+func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reason string) error {
+	if principal != "" {
+		named := slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.User != user })
+		other := func(x api.Connection) bool { return auth.Principal(x.User, x.Owner) != principal }
+		if slices.ContainsFunc(named, other) { // nodes of earlier releases would ignore the principal
+			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
+		}
+	}
+	return c.heardAll(len(askAll[bool](ctx, c, question{Want: "close-user", Name: user, Principal: principal, Reason: reason})))
+}
+
+func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
+	for _, x := range list {
+		if _, err := c.CloseConnection(ctx, x.Name, reason); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeOwnConnectionsOf is CloseConnectionsOf for this node's clients.
+func (c *Cluster) closeOwnConnectionsOf(q question) bool {
+	if q.Principal == "" {
+		c.clients.CloseConnectionsOf(q.Name, q.Reason)
+	} else {
+		c.clients.CloseConnectionsOfPrincipal(q.Name, q.Principal, q.Reason)
+	}
+	return true
 }
 
 // heardAll is an error if fewer answered than run.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -31,7 +30,7 @@ func (c *Cluster) Encryption(ctx context.Context) api.Encryption {
 
 // BeginRewrite starts the rewrite of outdated files on every member that answers.
 func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
-	c.audit.Keep(audit.Event{Event: "encryption_rewrite", By: by})
+	c.Record(ctx, by, "encryption_rewrite")
 	return c.askEncryption(ctx, "encryption-rewrite")
 }
 

@@ -78,7 +78,7 @@ func (c *Cluster) definedParameters(vhost string) []api.Parameter {
 	}
 	for _, p := range gather(c, vhost, c.vhostParameters, same) {
 		row := bridgeParameter(p)
-		if u, known := c.accounts.Registry().User(p.User); p.User != LoadedBy && (!known || !slices.Contains(u.Tags, api.TagAdministrator)) {
+		if !c.accounts.OwnerAdministers(p.User) {
 			row.Exact = definitions.ExactOfBridge(p.User, row.Value)
 		}
 		rows = append(rows, row)

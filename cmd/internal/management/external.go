@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
@@ -70,7 +69,7 @@ func (a *Accounts) enter(ctx context.Context, user, vhost string, isTopic func(s
 	if lease := auth.NewLease(auth.FromContext(ctx)); lease != nil {
 		return a.registry.EnterWith(lease, vhost, isTopic)
 	}
-	return a.registry.Enter(user, vhost, isTopic)
+	return a.registry.Enter(localCaller(ctx, user), vhost, isTopic)
 }
 
 // tagged reports whether a request's caller has a tag.
@@ -78,16 +77,9 @@ func (a *Accounts) tagged(ctx context.Context, user, tag string) bool {
 	if who := auth.FromContext(ctx); who != nil {
 		return slices.Contains(who.Tags, tag)
 	}
-	u, _ := a.registry.User(user)
+	u, _ := a.registry.User(localCaller(ctx, user))
 	return slices.Contains(u.Tags, tag)
 }
-
-// externalPrefix starts the name under which an external user's bridge is stored. Such an owner has
-// no rights: the bridge would outlive the token or the directory entry that granted them.
-const externalPrefix = "--external "
-
-// IsExternalOwner reports whether an external user owns a bridge.
-func IsExternalOwner(owner string) bool { return strings.HasPrefix(owner, externalPrefix) }
 
 // ErrExternalOwner refuses a bridge that would need the rights of an external user.
 var ErrExternalOwner = errors.New("a bridge outlives a login, so it cannot use the rights of an OAuth 2 or LDAP user: " +
@@ -115,7 +107,7 @@ func checkPolicyAuthor(commands []entry.Command) error {
 func checkBridgeOwners(ctx context.Context, by string, plan *definitions.Plan) error {
 	for _, w := range plan.Within {
 		for _, p := range w.Parameters {
-			if err := checkBridgeOwner(actingUser(ctx, definitions.OwnerOf(p, by)), p.Component, p.Name, p.Value); err != nil {
+			if err := checkBridgeOwner(definitions.OwnerOf(p, actingUser(ctx, by)), p.Component, p.Name, p.Value); err != nil {
 				return fmt.Errorf("%s '%s': %w", p.Component, p.Name, err)
 			}
 		}

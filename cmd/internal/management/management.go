@@ -78,7 +78,7 @@ type Cluster struct {
 	o        Options
 	cfg      config.Config
 	log      *slog.Logger
-	audit    *audit.Log
+	audit    auditor
 	accounts *Accounts
 	groups   *groups.Set
 	broker   *session.Broker
@@ -110,7 +110,7 @@ type shared struct {
 // New makes a Cluster, to be used after Begin.
 func New(o Options) *Cluster {
 	return &Cluster{
-		o: o, cfg: o.Config, log: o.Logger, audit: o.Audit, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
+		o: o, cfg: o.Config, log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
 		groups: o.Groups, started: time.Now(), begun: make(chan struct{}),
 		shared: &shared{
 			rates:  meter{series: map[subject]*series{}},

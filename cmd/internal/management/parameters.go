@@ -100,7 +100,7 @@ func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry
 		return api.NotFound{Err: errors.New(e.Text)}
 	}
 	if err == nil {
-		a.o.Audit(what)
+		a.record(ctx, what)
 		shown := cmd
 		shown.Value = string(identity.Masked(cmd.Name, json.RawMessage(cmd.Value)))
 		a.o.Events.Changed(what.By, &shown)

@@ -28,6 +28,7 @@ type question struct {
 	Vhost     string `json:"vhost,omitempty"`     // of a bridge,
 	Component string `json:"component,omitempty"` // and its kind
 	Reason    string `json:"reason,omitempty"`    // why it is closed
+	Principal string `json:"principal,omitempty"` // selects one of the users with that name
 
 	Sessions []SessionRef `json:"sessions,omitempty"` // that may be attached to the node
 	Logins   []login      `json:"logins,omitempty"`   // that the asking node knows, or wants to know of
@@ -57,10 +58,7 @@ var wants = map[string]func(*Cluster, question) any{
 	"restart-bridge":   func(c *Cluster, q question) any { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) },
 	"lacking":          func(c *Cluster, _ question) any { return c.ownUnsupported() },
 	"close":            func(c *Cluster, q question) any { return c.clients.CloseConnection(q.Name, q.Reason) },
-	"close-user": func(c *Cluster, q question) any {
-		c.clients.CloseConnectionsOf(q.Name, q.Reason)
-		return true
-	},
+	"close-user":       func(c *Cluster, q question) any { return c.closeOwnConnectionsOf(q) },
 
 	"encryption":         func(c *Cluster, _ question) any { return c.o.Encryption.Status() },
 	"encryption-rewrite": func(c *Cluster, _ question) any { return c.o.Encryption.BeginRewrite() },

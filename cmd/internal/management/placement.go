@@ -46,7 +46,7 @@ func (c *Cluster) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 func (c *Cluster) place(ctx context.Context, by, event, text string, do func(context.Context) error) error {
 	err := c.change(ctx, do)
 	if err == nil {
-		c.audit.Keep(audit.Event{Event: event, By: by, Text: text})
+		c.scoped(ctx).audit.Keep(audit.Event{Event: event, By: by, Text: text})
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -23,9 +24,10 @@ type reading struct {
 }
 
 // For returns the cluster as one request reads it: reads end with ctx, and Err reports their
-// failure.
+// failure. Its changes are audited under the principal of ctx.
 func (c *Cluster) For(ctx context.Context) *Cluster {
 	scoped := *c
+	scoped.audit.principal = audit.PrincipalOf(ctx)
 	scoped.reading = &reading{ctx: ctx, down: map[uint64]error{}, vhosts: map[string]bool{}}
 	return &scoped
 }

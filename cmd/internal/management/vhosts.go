@@ -121,7 +121,7 @@ const descriptionBytesMax = 1024
 // PutVhost makes a vhost, or changes what is said of one. It answers once both groups have it; created says that it was not
 // there before.
 func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error) {
-	return c.putVhost(ctx, by, actingUser(ctx, by), name, v, false)
+	return c.putVhost(ctx, by, localCaller(ctx, by), name, v, false)
 }
 
 // putVhost is PutVhost with the user who may do everything in a new vhost; "" for nobody. With
@@ -158,7 +158,7 @@ func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.Ne
 	if _, err := fragmentCount(there, v); err != nil { // another request has created it meanwhile
 		return false, err
 	}
-	c.audit.Keep(audit.Event{Event: "vhost_put", By: by, Vhost: name, Text: "id: " + there.ID})
+	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_put", By: by, Vhost: name, Text: "id: " + there.ID})
 	if v.Protected != nil {
 		if err := c.ProtectVhost(ctx, by, name, *v.Protected); err != nil {
 			return false, err
@@ -255,7 +255,7 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	case e.Kind == core.EffectRefused:
 		return noVhost(name)
 	}
-	c.audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
+	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
 	c.accounts.o.Events.VhostDeleted(by, name)
 	return c.controlFragments(ctx, v, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
 }

@@ -15,9 +15,8 @@ func (n *Node) bridgeRights() bridge.Rights {
 }
 
 // isAdministrator reports whether a bridge's owner is an administrator.
-func (n *Node) isAdministrator(user string) bool {
-	u, known := n.accounts.Registry().User(user)
-	return user == loadedBy || known && !management.IsExternalOwner(user) && slices.Contains(u.Tags, api.TagAdministrator)
+func (n *Node) isAdministrator(owner string) bool {
+	return n.accounts.OwnerAdministers(owner)
 }
 
 // isOwnPort reports whether this node listens on a port, or another member advertises it to clients.

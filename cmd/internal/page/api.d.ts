@@ -276,6 +276,7 @@ declare namespace api {
   }
   interface Account extends Whoami {
     is_internal_user: boolean;
+    principal: string;
   }
   interface Cluster {
     id: string;
@@ -344,6 +345,8 @@ declare namespace api {
     peer?: string;
     vhost?: string;
     text?: string;
+    principal?: string;
+    user_principal?: string;
   }
   interface AuditAsk {
     count: number;

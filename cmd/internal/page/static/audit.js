@@ -12,7 +12,9 @@ const columns = [
   { title: "Event", cell: (l) => html`
     ${l.event.replaceAll("_", " ")}${l.user && html` <${Name} of=${l.user} />`}
     <small><${Dotted} list=${[l.vhost && html`vhost <${Name} of=${l.vhost} />`, l.text && html`<${Name} of=${l.text} />`]} /></small>` },
-  { title: "User", long: true, cell: (l) => html`<${Name} of=${l.by || l.user || ""} none="–" />${l.peer && html`<small>${l.peer}</small>`}` },
+  { title: "User", long: true, cell: (l) => html`
+    <${Name} of=${l.by || l.user || ""} none="–" />
+    <small><${Dotted} list=${[l.principal && html`<${Name} of=${l.principal} />`, l.peer]} /></small>` },
   { title: "Time", number: true, cell: (l) => html`${time(Date.parse(l.time))}<small>${nodeName(l.node)}</small>` },
 ];
 
