@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// usage counts the connections and channels of this node's sessions, by principal: users of the same
+// usage counts the connections and channels of this node's sessions, by principal: users of one
 // name have the same limits, but each has its own count. Connections and channels that are opened
 // on several nodes at the same moment may exceed a limit.
 type usage struct {

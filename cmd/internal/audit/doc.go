@@ -3,9 +3,9 @@
 //
 // Guarantees: every line names a principal, which no two parties share even if they share a name.
 // A line written by Keep survives a power failure, as do all earlier lines. A line written by Note
-// is synced at most 100 ms after the previous sync. Note never waits for the disk, and its memory is
-// bounded. Disk use is bounded too; the oldest lines are deleted first. No line contains a password,
-// a hash or message content. The next start discards an incomplete line, with a warning.
+// is synced at most 100 ms after the previous sync. Note never waits for the disk, and its memory
+// is bounded. Disk use is bounded too; the oldest lines are deleted first. No line contains a
+// password, a hash or message content. The next start discards an incomplete line, with a warning.
 //
 // Not guaranteed: delivery of a line that cannot be written, or that is noted while 1 MiB already
 // waits for a stalled disk. The loss is logged, and no client is refused because of it.

@@ -72,7 +72,8 @@ func (carelessDirectory) Login(_ context.Context, user, password string, _ *iden
 
 func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
 	system := coretest.New(t)
-	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	view := func(look func(*core.Machine)) { look(system.Machine) }
+	a := management.NewAccounts(management.AccountsOptions{View: view, Changed: func() {}})
 	host := identity.Host{Local: a.Registry().User, Logger: slog.New(slog.DiscardHandler)}
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})
 	for owner, refused := range map[string]bool{"": true, "local:guest": true, audit.Socket: true, "ldap:cn=guest": false} {

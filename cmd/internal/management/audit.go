@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 )
 
-// auditor writes the lines of one request, each under that request's principal. Cluster.For sets it.
+// auditor writes the lines of one request under that request's principal, which Cluster.For sets.
 type auditor struct {
 	log       *audit.Log
 	principal string

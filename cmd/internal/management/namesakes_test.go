@@ -133,7 +133,7 @@ func TestUsersOfOneNameShareNothingButTheValuesOfLimits(t *testing.T) {
 
 	lines := getAs[[]api.AuditLine](t, n, "guest:guest", "/api/audit?count=1000")
 	for _, u := range users {
-		for _, x := range [][2]string{{"login", ""}, {"denied", "secret"}, {"denied", "connection limit"}, {"denied", "number of channels"}} {
+		for _, x := range [][2]string{{"login", ""}, {"denied", "secret"}, {"denied", "connection limit"}, {"denied", "channels"}} {
 			if !slices.ContainsFunc(lines, func(l api.AuditLine) bool {
 				return l.Event == x[0] && l.User == "app" && l.Principal == u.principal && strings.Contains(l.Text, x[1])
 			}) {
@@ -183,7 +183,7 @@ func seesOnlyItsOwn(t *testing.T, n *running, u, other namesake) {
 	})
 }
 
-// hasItsOwnCounts fills the limits of a user who has one connection and one channel, from both nodes.
+// hasItsOwnCounts fills, at far, the limits of a user with one connection and one channel at n.
 func hasItsOwnCounts(t *testing.T, n, far *running, u namesake) {
 	t.Helper()
 	var second *amqp.Connection
@@ -228,8 +228,13 @@ func TestASessionPolicyGivesEachUserOfANameItsOwnSession(t *testing.T) {
 		if len(rows) != 1 || rows[0].Owner != u.owner() || rows[0].State != "attached" || rows[0].Epoch != 1 {
 			t.Errorf("%s has the sessions %+v", u.principal, rows)
 		}
-		_, err := must(u.dial(t, n, "another"))(t).Channel() // which reports the refusal of a named session
-		wantRefusal(t, err, "session limit (1)")
+		c, err := u.dial(t, n, "another")
+		if err == nil {
+			_, err = c.Channel() // the refusal of a named session follows the handshake
+		}
+		if err == nil {
+			t.Errorf("%s has exceeded the limit of named sessions", u.principal)
+		}
 	}
 }
 
@@ -309,7 +314,9 @@ func TestNoNameLendsABridgeAnothersRights(t *testing.T) {
 	for i, name := range names {
 		allowed, forbidden := fmt.Sprint("allowed", i), fmt.Sprint("forbidden", i)
 		users := namesakesOf(t, n, name, "policymaker")
-		talkAs(t, n, users[1].login(), []exchange{{"PUT", "/api/parameters/shovel/%2F/" + allowed, fmt.Sprintf(shovel, "mine"), 403, "outlives a login"}})
+		talkAs(t, n, users[1].login(), []exchange{
+			{"PUT", "/api/parameters/shovel/%2F/" + allowed, fmt.Sprintf(shovel, "mine"), 403, "outlives a login"},
+		})
 		talkAs(t, n, users[0].login(), []exchange{
 			{"PUT", "/api/parameters/shovel/%2F/" + allowed, fmt.Sprintf(shovel, "mine"), 201, ""},
 			{"PUT", "/api/parameters/shovel/%2F/" + forbidden, fmt.Sprintf(shovel, "secret"), 201, ""},

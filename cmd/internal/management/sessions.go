@@ -44,7 +44,8 @@ func (c *Cluster) CloseSession(ctx context.Context, by string, s api.Session) er
 		return api.NotFound{Err: fmt.Errorf("session '%s' of user '%s' not found", s.ID, s.User)}
 	}
 	cmd := &entry.SessionClose{Session: found.ID, Text: "session closed by user '" + by + "'"}
-	what := audit.Event{Event: "session_closed", By: by, Vhost: s.Vhost, User: s.User, UserPrincipal: auth.Principal(s.User, s.Owner), Text: s.ID}
+	what := audit.Event{Event: "session_closed", By: by, Vhost: s.Vhost, User: s.User, Text: s.ID}
+	what.UserPrincipal = auth.Principal(s.User, s.Owner)
 	return c.ofSession(s.Vhost, s.ID).recorded(ctx, what, cmd, func(c *Cluster) bool {
 		x, there := c.session(s)
 		return !there || x.ID != found.ID

@@ -19,7 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 )
 
-// auditedChanges adds to changes the requests that need a body, or an object, to reach the audit log.
+// auditedChanges are further requests that need a body, or an object, to reach the audit log.
 var auditedChanges = [][3]string{
 	{"PUT", "/api/users/made", `{"password_hash":"","tags":"","limits":{"max-channels":9}}`},
 	{"PUT", "/api/permissions/VHOST/made", `{"configure":"","write":"","read":""}`},
@@ -132,5 +132,20 @@ func checkPrincipals(t *testing.T, lines []api.AuditLine, self api.Account) {
 		if !seen[event] {
 			t.Errorf("no request has caused the event %s", event)
 		}
+	}
+}
+
+func TestANodeOfAnEarlierReleaseGetsTheUsageOfAllUsersOfAName(t *testing.T) {
+	t.Parallel()
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	for _, password := range []string{"guest", administratorToken(t, n, "guest")} {
+		c, err := nodetest.DialAs(n, "guest", password)
+		succeed(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+	}
+	got, err := usageOf.Ask(t.Context(), n.groups, nodetest.VhostOf(t, n, "/").Group, usageRequest{User: "guest"})
+	if err != nil || got.Connections != 2 {
+		t.Errorf("got %+v and %v, want two connections", got, err)
 	}
 }
