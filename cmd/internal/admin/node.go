@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -9,9 +10,9 @@ import (
 // Node controls the node that answers. by is the caller's name, for the audit log.
 type Node interface {
 	// SetAlarmLimits changes the limits until the node's next start. They are in force on return.
-	SetAlarmLimits(limits api.AlarmLimits, by string) error
+	SetAlarmLimits(ctx context.Context, limits api.AlarmLimits, by string) error
 	// Suspend begins to stop the node, whose process keeps running.
-	Suspend(by string)
+	Suspend(ctx context.Context, by string)
 }
 
 func (h *Handler) nodeRoutes() router {
@@ -24,7 +25,7 @@ func (h *Handler) nodeRoutes() router {
 func (h *Handler) setAlarmLimits(w http.ResponseWriter, r *http.Request) {
 	var limits api.AlarmLimits
 	if decodeStrictly(w, r, &limits) {
-		done(w, h.o.Node.SetAlarmLimits(limits, caller(r).Name))
+		done(w, h.o.Node.SetAlarmLimits(r.Context(), limits, caller(r).Name))
 	}
 }
 
@@ -36,5 +37,5 @@ func (h *Handler) suspend(w http.ResponseWriter, r *http.Request) {
 	}
 	w.WriteHeader(http.StatusAccepted)
 	_ = http.NewResponseController(w).Flush() // the caller also sees from the socket that the node has stopped
-	h.o.Node.Suspend(caller(r).Name)
+	h.o.Node.Suspend(r.Context(), caller(r).Name)
 }

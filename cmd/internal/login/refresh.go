@@ -36,7 +36,12 @@ func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer ne
 	if s.o.Identities.CountRefresh(err); err == nil {
 		return nil
 	}
-	s.o.Audit(audit.Event{Event: "login_refused", User: user, Peer: peerText(peer), Text: "refresh: " + reasonOf(err)})
+	principal := auth.Principal(user, "")
+	if lease != nil {
+		principal = lease.Identity().Principal()
+	}
+	text := "refresh: " + reasonOf(err)
+	s.o.Audit(audit.Event{Event: "login_refused", User: user, Principal: principal, Peer: peerText(peer), Text: text})
 	s.o.Logger.Warn("refresh refused", "user", user, "from", peerText(peer), "reason", reasonOf(err))
 	return errRefresh
 }

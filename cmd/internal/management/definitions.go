@@ -18,7 +18,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/session/auth"
 )
 
 const (
@@ -214,8 +213,8 @@ func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions
 			}
 		}
 	}
-	owner := by // gets every permission in new vhosts, as in RabbitMQ
-	if p.Restores || by == LoadedBy || auth.FromContext(ctx) != nil {
+	owner := localCaller(ctx, by) // gets every permission in new vhosts, as in RabbitMQ
+	if p.Restores {
 		owner = ""
 	}
 	if err := c.setGlobals(ctx, by, p.Globals, true); err != nil { // the rules place the vhosts
@@ -262,11 +261,12 @@ func (c *Cluster) carryOutWithin(ctx context.Context, by string, w *definitions.
 		return err
 	}
 	for _, p := range w.Parameters {
-		owner := definitions.OwnerOf(p, by)
-		if err := c.SetParameter(ctx, owner, p.Component, w.Vhost, p.Name, p.Value); err != nil {
+		importer := actingUser(ctx, by)
+		owner := definitions.OwnerOf(p, importer)
+		if err := c.setOwnedParameter(ctx, definitions.OwnerOf(p, by), owner, p.Component, w.Vhost, p.Name, p.Value); err != nil {
 			return err
 		}
-		if owner != by { // the line before names the owner
+		if owner != importer { // the line before names the owner
 			c.audit.Keep(audit.Event{Event: "parameter_restored", By: by, User: owner, Vhost: w.Vhost, Text: p.Component + " " + p.Name})
 		}
 	}

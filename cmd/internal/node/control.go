@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ type Control struct {
 }
 
 // SetAlarmLimits implements admin.Node.
-func (c *Control) SetAlarmLimits(change api.AlarmLimits, by string) error {
+func (c *Control) SetAlarmLimits(ctx context.Context, change api.AlarmLimits, by string) error {
 	n := c.n
 	if change == (api.AlarmLimits{}) {
 		return errors.New("the request has no limit: give memory_high or disk_free_min")
@@ -50,7 +51,7 @@ func (c *Control) SetAlarmLimits(change api.AlarmLimits, by string) error {
 	}
 	text := fmt.Sprintf("memory: %d bytes, free disk: %d bytes", limits.MemoryBytes(r), limits.DiskBytes(r))
 	n.log.Info("the alarm limits are changed until the next start", "by", by, "limits", text)
-	n.audit.Keep(audit.Event{Event: "alarm_limits_set", By: by, Text: text})
+	n.audit.Keep(audit.Event{Event: "alarm_limits_set", By: by, Principal: audit.PrincipalOf(ctx), Text: text})
 	return nil
 }
 
@@ -74,9 +75,9 @@ func bytesOf(a *api.Amount, memory uint64, largestShare float64) (uint64, error)
 }
 
 // Suspend implements admin.Node.
-func (c *Control) Suspend(by string) {
+func (c *Control) Suspend(ctx context.Context, by string) {
 	c.suspendOnce.Do(func() {
-		c.n.audit.Keep(audit.Event{Event: "node_stopped", By: by})
+		c.n.audit.Keep(audit.Event{Event: "node_stopped", By: by, Principal: audit.PrincipalOf(ctx)})
 		close(c.suspending)
 	})
 }

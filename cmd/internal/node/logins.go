@@ -62,6 +62,6 @@ type keyStore struct {
 func (k keyStore) Leads() bool { return k.groups.Leads(groups.System) }
 
 // denied records a refused operation of a client in the audit log.
-func (n *Node) denied(user, vhost, text string) {
-	n.audit.Note(audit.Event{Event: "denied", User: user, Vhost: vhost, Text: text})
+func (n *Node) denied(user, principal, vhost, text string) {
+	n.audit.Note(audit.Event{Event: "denied", User: user, Principal: principal, Vhost: vhost, Text: text})
 }

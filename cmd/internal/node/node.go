@@ -344,8 +344,8 @@ func (n *Node) openStore() error {
 		Withheld: func(group, id uint64, on func(channel uint16) bool) []session.Delivery {
 			return n.gate.Withheld(group, id, on)
 		},
-		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), Denied: n.denied,
-		Elsewhere: usageElsewhere(n.groups), FindPolicy: n.lookups.sessionPolicy,
+		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), DeniedTo: n.denied,
+		OwnedElsewhere: usageElsewhere(n.groups), FindPolicy: n.lookups.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.lookups.isTopic, ExchangeType: n.lookups.exchangeType, HeldFrom: n.lookups.heldFrom, Logger: n.log, Reports: n.reports, Fragments: n.fragments,
 		Pull:  n.pulls.Before,

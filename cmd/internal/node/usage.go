@@ -20,17 +20,28 @@ var usageOf = groups.NewServedQuery[usageRequest, usage]("usage")
 type usageRequest struct {
 	User   string
 	Except uint64 // a node
+	// ByOwner leaves out the users of that name with another Owner. Earlier releases neither send
+	// nor read these two fields, and count by name.
+	ByOwner bool
+	Owner   string
+}
+
+func (x usageRequest) count(m *core.Machine, at *core.Place) (sessions, channels int) {
+	if x.ByOwner {
+		return m.HeldByOwner(x.User, x.Owner, x.Except, at, sessionsAtOnce)
+	}
+	return m.HeldBy(x.User, x.Except, at, sessionsAtOnce)
 }
 
 type usage struct{ Connections, Channels int }
 
-// usageElsewhere returns session.Options.Elsewhere. A group that does not answer counts as empty,
-// so that it keeps nobody from the other groups.
-func usageElsewhere(set *groups.Set) func(user string) (connections, channels int) {
+// usageElsewhere returns session.Options.OwnedElsewhere. A group that does not answer counts as
+// empty, so that it keeps nobody from the other groups.
+func usageElsewhere(set *groups.Set) func(user, owner string) (connections, channels int) {
 	usageOf.Serve(set, func(r *groups.Replica, x usageRequest) (sum usage, err error) {
 		for at := (core.Place{}); !at.Ended(); {
 			if !set.View(r.ID, func(m *core.Machine) {
-				sessions, channels := m.HeldBy(x.User, x.Except, &at, sessionsAtOnce)
+				sessions, channels := x.count(m, &at)
 				sum = usage{sum.Connections + sessions, sum.Channels + channels}
 			}) {
 				return usage{}, groups.ErrNoReplica
@@ -38,11 +49,11 @@ func usageElsewhere(set *groups.Set) func(user string) (connections, channels in
 		}
 		return sum, nil
 	})
-	return func(user string) (connections, channels int) {
+	return func(user, owner string) (connections, channels int) {
 		ctx, cancel := context.WithTimeout(context.Background(), usageTimeout)
 		defer cancel()
 		ids := slices.DeleteFunc(slices.Clone(set.Data()), func(id uint64) bool { return leaderlessElsewhere(set, id) })
-		answers, _ := usageOf.AskEach(ctx, set, ids, usageRequest{user, set.Self()})
+		answers, _ := usageOf.AskEach(ctx, set, ids, usageRequest{User: user, Except: set.Self(), ByOwner: true, Owner: owner})
 		for _, x := range answers {
 			connections, channels = connections+x.Connections, channels+x.Channels
 		}

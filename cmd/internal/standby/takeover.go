@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/link"
 )
@@ -129,6 +128,3 @@ func (s *Site) Cancel(context.Context) error {
 	}
 	return nil
 }
-
-// Witness implements admin.Link.
-func (s *Site) Witness(by, event string) { s.o.Audit(audit.Event{Event: event, By: by}) }
