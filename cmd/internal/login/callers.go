@@ -62,6 +62,9 @@ func (s *Service) recordRefusal(c Credentials, text string) {
 // silent logs why a backend cannot check a login, and returns the error for the unknown caller.
 func (s *Service) silent(c Credentials, err error) error {
 	s.o.Logger.Warn("cannot check a login", "user", s.userOf(c), "from", peerText(c.Peer), "error", err)
+	if errors.Is(err, identity.ErrBusy) {
+		return fmt.Errorf("the login cannot be checked now, because %w: try again", identity.ErrBusy)
+	}
 	return errors.New("the login cannot be checked now, because the directory does not answer: try again")
 }
 
