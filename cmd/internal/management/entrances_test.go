@@ -54,10 +54,10 @@ func toJSON(t *testing.T, v any) string {
 
 func over091(t *testing.T, n *running, user, password, vhost string) entrance {
 	t.Helper()
-	c, err := amqp.Dial(fmt.Sprintf("amqp://%s:%s@%s/%s", user, password, address(n, "amqp"), vhost))
-	if err != nil {
-		t.Fatal(err)
-	}
+	return overConnection(t, must(amqp.Dial(fmt.Sprintf("amqp://%s:%s@%s/%s", user, password, address(n, "amqp"), vhost)))(t))
+}
+
+func overConnection(t *testing.T, c *amqp.Connection) entrance {
 	t.Cleanup(func() { _ = c.Close() })
 	return func(o operation) string {
 		ch, err := c.Channel()

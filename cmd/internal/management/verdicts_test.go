@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/cmd/internal/entrances"
 )
 
 // tableOperations returns the operations of the table, deletions last.
@@ -74,6 +76,24 @@ func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
 	must(ch.QueueDeclare("locked", false, false, true, false, nil))(t)
 }
 
+// allEntrances returns each entrance for a local user, in a vhost of its own that furnish makes.
+func allEntrances(t *testing.T, n *running, user string, furnish func(vhost string)) map[string]entrance {
+	for _, name := range []string{"091", "10", "http", "shovel", "api10", "definitions"} {
+		furnish(user + name)
+	}
+	all := map[string]entrance{
+		"091":         over091(t, n, user, "secret", user+"091"),
+		"10":          over10(t, n, user, "secret", user+"10"),
+		"http":        overHTTP(t, n, user+":secret", user+"http", false),
+		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
+		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
+		"shovel":      overShovel(t, n, user, user+"shovel"),
+		"definitions": overDefinitions(t, n, user+"definitions"),
+	}
+	entrances.Require(t, entrances.Entrances, all)
+	return all
+}
+
 func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
@@ -84,20 +104,14 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 	}
 	seen := map[string]int{}
 	for _, u := range users {
-		user, entrances := u[0], map[string]entrance{}
-		for _, name := range []string{"091", "10", "http", "shovel", "api10"} {
-			furnishVhost(t, n, user+name, user, u[1])
-		}
-		entrances["091"], entrances["10"] = over091(t, n, user, "secret", user+"091"), over10(t, n, user, "secret", user+"10")
-		entrances["inspect"] = overHTTP(t, n, user+":secret", user+"http", true)
-		entrances["api10"] = overAPI10(t, n, user, "secret", user+"api10")
-		entrances["shovel"] = overShovel(t, n, user, user+"shovel")
-		if u[1] == ".*" {
-			furnishVhost(t, n, "definitions", user, u[1])
-			entrances["definitions"] = overDefinitions(t, n, "definitions")
+		user, entrances := u[0], allEntrances(t, n, u[0], func(vhost string) { furnishVhost(t, n, vhost, u[0], u[1]) })
+		reference := entrances["http"]
+		delete(entrances, "http")
+		if u[1] != ".*" { // an import is an administrator's
+			delete(entrances, "definitions")
 		}
 		for _, o := range tableOperations() {
-			want := overHTTP(t, n, user+":secret", user+"http", false)(o)
+			want := reference(o)
 			seen[want]++
 			// An import answers every fault with 400, a shovel only gives a reason, and AMQP 1.0 calls a false user-id unauthorized.
 			for name, do := range entrances {
