@@ -145,10 +145,10 @@ func (c *rowCoder) event(e *Event) {
 	c.str(&e.Key)
 	var headers []byte
 	if c.encoding {
-		headers = message.AppendTable(nil, e.Headers)
+		headers = e.encodeHeaders()
 	}
 	if c.bytes(&headers); !c.encoding && len(headers) > 0 {
-		e.Headers = tableOf(headers)
+		e.encoded = headers
 	}
 }
 

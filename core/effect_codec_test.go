@@ -16,6 +16,9 @@ func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Va
 	switch typ.Kind() {
 	case reflect.Struct:
 		for i := range typ.NumField() {
+			if typ == reflect.TypeFor[Event]() && !typ.Field(i).IsExported() {
+				continue // forms of its headers, which coretest.Driver compares
+			}
 			leaves(t, path+"."+typ.Field(i).Name, typ.Field(i).Type, func() reflect.Value { return reach().Field(i) }, visit)
 		}
 	case reflect.Pointer:
@@ -59,7 +62,10 @@ func TestEveryFieldReachesAFedNode(t *testing.T) {
 	roundTrips(t, func(c *rowCoder, e *Effect) { c.effect(e, true) }, applied)
 	roundTrips(t, (*rowCoder).tap, applied)
 	roundTrips(t, (*rowCoder).step, applied)
-	roundTrips(t, (*rowCoder).event, applied)
+	roundTrips(t, func(c *rowCoder, e *Event) {
+		c.event(e)
+		e.Headers, e.encoded = e.AllHeaders(), nil
+	}, applied)
 	roundTrips(t, (*rowCoder).streamEnd, applied)
 	inLink := regexp.MustCompile(`Link\.(Role|Fence|Guard|Confirms)`)
 	roundTrips(t, (*rowCoder).summary, func(path string) bool { return strings.Contains(path, ".Link.") && !inLink.MatchString(path) })

@@ -2,7 +2,9 @@ package core
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -15,7 +17,43 @@ type Event struct {
 	Node    uint64 // reports it
 	Stamp   int64  // Unix ms
 	Key     string
-	Headers message.Table
+	Headers message.Table // without those of the two fields below; see AllHeaders
+
+	// Apply neither parses nor copies a table that a client has written. These bytes never change.
+	nested  nestedTable
+	encoded []byte // all headers, of an event that came from another node
+}
+
+// nestedTable is a header whose value is an encoded table. The zero value is no header.
+type nestedTable struct {
+	name  string
+	table []byte
+}
+
+// Size returns the bytes of the headers that AllHeaders has to parse.
+func (e *Event) Size() int { return len(e.nested.table) + len(e.encoded) }
+
+// AllHeaders returns the event's headers. Its work grows with Size, so it is not for the apply
+// goroutine.
+func (e *Event) AllHeaders() message.Table {
+	switch {
+	case e.encoded != nil:
+		return tableOf(e.encoded)
+	case e.nested.name == "":
+		return e.Headers
+	}
+	return append(slices.Clip(e.Headers), message.Field{Key: e.nested.name, Value: tableOf(e.nested.table)})
+}
+
+// encodeHeaders returns the encoding of AllHeaders, without parsing.
+func (e *Event) encodeHeaders() []byte {
+	b := message.AppendTable(slices.Clip(e.encoded), e.Headers)
+	if e.nested.name == "" {
+		return b
+	}
+	b = append(append(b, byte(len(e.nested.name))), e.nested.name...)
+	b = binary.BigEndian.AppendUint32(append(b, 'F'), uint32(len(e.nested.table)))
+	return append(b, e.nested.table...)
 }
 
 // InternalUser is RabbitMQ's name for the author of a change that no user has asked for.
@@ -60,13 +98,19 @@ func (m *Machine) reporter() uint64 {
 	return m.batch.Node
 }
 
-// report appends an event. fields are names and values in turn.
+// report appends an event. fields are names and values in turn. The last value may be an encoded
+// table, as a []byte.
 func (m *Machine) report(key, user string, fields ...any) {
+	var nested nestedTable
+	if table, ok := fields[len(fields)-1].([]byte); ok {
+		nested, fields = nestedTable{fields[len(fields)-2].(string), table}, fields[:len(fields)-2]
+	}
 	headers := message.Table{{Key: "user_who_performed_action", Value: cmp.Or(user, InternalUser)}}
 	for i := 0; i < len(fields); i += 2 {
 		headers = append(headers, message.Field{Key: fields[i].(string), Value: fields[i+1]})
 	}
-	m.fx.Events = append(m.fx.Events, Event{Index: m.index, Node: m.reporter(), Stamp: m.header.Stamp, Key: key, Headers: headers})
+	m.fx.Events = append(m.fx.Events, Event{Index: m.index, Node: m.reporter(), Stamp: m.header.Stamp, Key: key,
+		Headers: headers, nested: nested})
 }
 
 // module returns RabbitMQ's internal name of the queue's type.
@@ -85,7 +129,7 @@ func (m *Machine) reportQueue(q *queue) {
 		owner = ProcessID(s.Connection, 0)
 	}
 	m.report("queue.created", m.actor, "vhost", q.vhost.Name, "name", q.Name, "type", q.module(), "durable", q.Durable,
-		"auto_delete", q.AutoDelete, "exclusive", q.Owner != 0, "owner_pid", owner, "arguments", tableOf(q.Arguments))
+		"auto_delete", q.AutoDelete, "exclusive", q.Owner != 0, "owner_pid", owner, "arguments", q.Arguments)
 }
 
 func (m *Machine) reportQueuePolicy(q *queue) {
@@ -101,7 +145,7 @@ func (m *Machine) reportQueuePolicy(q *queue) {
 		p = next
 	}
 	m.report("queue.policy.updated", "", "vhost", q.vhost.Name, "name", q.Name, "type", q.module(),
-		"pattern", p.Pattern, "apply-to", p.ApplyTo, "priority", p.Priority, "definition", tableOf(p.Definition))
+		"pattern", p.Pattern, "apply-to", p.ApplyTo, "priority", p.Priority, "definition", p.Definition)
 }
 
 func (m *Machine) reportExchange(v *vhost, x *exchange) {
@@ -111,7 +155,7 @@ func (m *Machine) reportExchange(v *vhost, x *exchange) {
 		m.report("exchange.deleted", m.actor, "vhost", v.Name, "name", x.Name)
 	default:
 		m.report("exchange.created", m.actor, "vhost", v.Name, "name", x.Name, "type", x.typeName(), "durable", x.Durable,
-			"auto_delete", x.AutoDelete, "internal", x.Internal, "policy", x.policy.nameOf(), "arguments", tableOf(x.Arguments))
+			"auto_delete", x.AutoDelete, "internal", x.Internal, "policy", x.policy.nameOf(), "arguments", x.Arguments)
 	}
 }
 
@@ -127,7 +171,7 @@ func (m *Machine) reportBinding(v *vhost, b *binding) {
 		kind = "queue"
 	}
 	m.report(key, m.actor, "vhost", v.Name, "source_name", b.Source, "source_kind", "exchange",
-		"destination_name", b.Destination, "destination_kind", kind, "routing_key", b.Key, "arguments", tableOf(b.Arguments))
+		"destination_name", b.Destination, "destination_kind", kind, "routing_key", b.Key, "arguments", b.Arguments)
 }
 
 func (m *Machine) reportConsumer(c *consumer) {
@@ -141,7 +185,7 @@ func (m *Machine) reportConsumer(c *consumer) {
 		return
 	}
 	m.report("consumer.created", m.actor, append(fields, "exclusive", c.Exclusive, "ack_required", !c.NoAck,
-		"prefetch_count", int64(c.Limit), "arguments", tableOf(c.Arguments))...)
+		"prefetch_count", int64(c.Limit), "arguments", c.Arguments)...)
 }
 
 // hasChannelEvents reports whether the session is a connection of AMQP 0-9-1. As in RabbitMQ, the

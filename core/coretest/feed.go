@@ -96,7 +96,7 @@ func stepTexts(steps []*core.Step) (texts []string) {
 func eventTexts(node uint64, events []core.Event) (texts []string) {
 	for _, e := range events {
 		if e.Node == node {
-			texts = append(texts, fmt.Sprintf("%s %d %q", e.Key, e.Stamp, message.AppendTable(nil, e.Headers)))
+			texts = append(texts, fmt.Sprintf("%s %d %q", e.Key, e.Stamp, message.AppendTable(nil, e.AllHeaders())))
 		}
 	}
 	slices.Sort(texts)

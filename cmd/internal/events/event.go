@@ -11,12 +11,24 @@ import (
 // actor is the header that names the user who caused an event.
 const actor = "user_who_performed_action"
 
-// Applied reports an event of a state machine.
+// eventBytesMax keeps arguments from being formatted when no message could hold them, because
+// printing multiplies their size.
+const eventBytesMax = 128 << 10
+
+// Applied reports an event of a state machine. Its work does not grow with the event's arguments,
+// which the outbox's goroutine formats.
 func (h *Hub) Applied(e core.Event) {
-	if !h.WantsEvents() {
-		return
+	if h.WantsEvents() {
+		h.add(address{&h.events, h.o.EventVhost}, report{e.Size() + sizeOf(e.Headers), func() (message.Record, error) { return format(&e) }})
 	}
-	headers := append(withoutSecrets(e.Headers).(message.Table), message.Field{Key: "timestamp_in_ms", Value: e.Stamp})
+}
+
+// format returns the message for an event.
+func format(e *core.Event) (message.Record, error) {
+	if e.Size() > eventBytesMax {
+		return message.Record{}, errTooLarge
+	}
+	headers := append(withoutSecrets(e.AllHeaders()).(message.Table), message.Field{Key: "timestamp_in_ms", Value: e.Stamp})
 	for i, f := range headers {
 		if t, ok := f.Value.(message.Table); ok && (f.Key == "arguments" || f.Key == "client_properties") {
 			headers[i].Value = erlangFields(t)
@@ -26,11 +38,28 @@ func (h *Hub) Applied(e core.Event) {
 		Set:     message.PropHeaders | message.PropDeliveryMode | message.PropTimestamp,
 		Headers: message.AppendTable(nil, headers), DeliveryMode: 2, Timestamp: message.Timestamp(e.Stamp / 1000),
 	})
-	h.addBuilt(address{&h.events, h.o.EventVhost}, message.Record{RoutingKey: []byte(e.Key), Properties: properties})
+	return message.Record{RoutingKey: []byte(e.Key), Properties: properties}, nil
 }
 
-func (h *Hub) addBuilt(to address, m message.Record) {
-	h.add(to, report{len(m.Properties) + len(m.Body), func() (message.Record, error) { return m, nil }})
+// sizeOf estimates the memory that a value of a table takes.
+func sizeOf(value any) int {
+	const overhead = 32
+	size := overhead
+	switch v := value.(type) {
+	case string:
+		size += len(v)
+	case []byte:
+		size += len(v)
+	case []any:
+		for _, item := range v {
+			size += sizeOf(item)
+		}
+	case message.Table:
+		for _, f := range v {
+			size += len(f.Key) + sizeOf(f.Value)
+		}
+	}
+	return size
 }
 
 // event reports an event of this node.

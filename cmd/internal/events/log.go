@@ -3,8 +3,11 @@ package events
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"fmt"
 	"log/slog"
-	"time"
+	"slices"
+	"sync"
 
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -16,62 +19,111 @@ var logKeys = [...]string{"debug", "info", "warning", "error"}
 // Logging returns a logger that writes to log, and from the given level on also to the log
 // exchange. level and format are those of telemetry.NewLogger.
 func (h *Hub) Logging(log *slog.Logger, level, format string) (*slog.Logger, error) {
-	x := logHandler{hub: h}
-	contentType := "text/plain"
+	x := logHandler{hub: h, contentType: "text/plain", line: new(logLine)}
 	if format == "json" {
-		contentType = "application/json"
+		x.contentType = "application/json"
 	}
-	for i, key := range logKeys {
-		l, err := telemetry.NewLogger(logWriter{h, key, contentType}, level, format)
-		if err != nil {
-			return nil, err
-		}
-		x.byLevel[i] = l.Handler()
+	formatter, err := telemetry.NewLogger(&x.line.text, level, format)
+	if err != nil {
+		return nil, err
 	}
+	x.formatter = formatter.Handler()
 	return slog.New(slog.NewMultiHandler(log.Handler(), x)), nil
 }
 
-// logHandler formats records while the log exchange has a binding. A writer does not learn a
-// record's level, so each level has its own handler.
+// logHandler reports records while the log exchange has a binding. The outbox's goroutine formats
+// them, because the caller may be the apply goroutine, or hold a group's lock.
 type logHandler struct {
-	hub     *Hub
-	byLevel [len(logKeys)]slog.Handler
+	hub         *Hub
+	contentType string
+	formatter   slog.Handler // writes to line
+	line        *logLine
+}
+
+// logLine is the line that is being formatted.
+type logLine struct {
+	mu   sync.Mutex
+	text bytes.Buffer
 }
 
 func (x logHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return x.hub.log.listeners.Load() > 0 && x.byLevel[0].Enabled(ctx, level)
+	return x.hub.log.listeners.Load() > 0 && x.formatter.Enabled(ctx, level)
 }
 
-func (x logHandler) Handle(ctx context.Context, r slog.Record) error {
+func (x logHandler) Handle(_ context.Context, r slog.Record) error {
+	kept, size := slog.NewRecord(r.Time, r.Level, r.Message, r.PC), len(r.Message)
+	r.Attrs(func(a slog.Attr) bool {
+		a.Value = snapshot(a.Value, &size)
+		kept.AddAttrs(a)
+		return true
+	})
+	x.hub.add(address{&x.hub.log, LogVhost}, report{size, func() (message.Record, error) { return x.format(kept) }})
+	return nil
+}
+
+// snapshot returns a value that stays the same after the logging call has returned, and adds its
+// bytes to size. Only a value that its owner may change has to be printed for that.
+func snapshot(v slog.Value, size *int) slog.Value {
+	const overhead = 64
+	*size += overhead
+	switch v = v.Resolve(); v.Kind() {
+	case slog.KindString:
+		*size += len(v.String())
+	case slog.KindGroup:
+		group := slices.Clone(v.Group())
+		for i := range group {
+			group[i].Value = snapshot(group[i].Value, size)
+		}
+		return slog.GroupValue(group...)
+	case slog.KindAny:
+		if err, ok := v.Any().(error); ok {
+			return snapshot(slog.StringValue(err.Error()), size)
+		}
+		p := printed{text: fmt.Sprintf("%+v", v.Any())}
+		p.json, _ = json.Marshal(v.Any()) // without it, the text is used
+		*size += len(p.text) + len(p.json)
+		return slog.AnyValue(p)
+	}
+	return v
+}
+
+// printed is a value in both formats of the log.
+type printed struct {
+	text string
+	json []byte
+}
+
+func (p printed) MarshalText() ([]byte, error) { return []byte(p.text), nil }
+
+func (p printed) MarshalJSON() ([]byte, error) {
+	if p.json == nil {
+		return json.Marshal(p.text)
+	}
+	return p.json, nil
+}
+
+// format returns the message for a record.
+func (x logHandler) format(r slog.Record) (message.Record, error) {
+	x.line.mu.Lock()
+	defer x.line.mu.Unlock()
+	err := x.formatter.Handle(context.Background(), r)
+	line := x.line.text.Bytes()
+	x.line.text = bytes.Buffer{}
 	const step = slog.LevelInfo - slog.LevelDebug
-	return x.byLevel[(min(max(r.Level, slog.LevelDebug), slog.LevelError)-slog.LevelDebug)/step].Handle(ctx, r)
+	key := logKeys[(min(max(r.Level, slog.LevelDebug), slog.LevelError)-slog.LevelDebug)/step]
+	properties := message.AppendProperties(nil, &message.Properties{
+		Set: message.PropContentType | message.PropHeaders | message.PropTimestamp, ContentType: x.contentType,
+		Headers: message.AppendTable(nil, table("node", x.hub.o.Node)), Timestamp: message.Timestamp(r.Time.Unix()),
+	})
+	return message.Record{RoutingKey: []byte(key), Properties: properties, Body: line}, err
 }
 
 func (x logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	for i, next := range x.byLevel {
-		x.byLevel[i] = next.WithAttrs(attrs)
-	}
+	x.formatter = x.formatter.WithAttrs(attrs)
 	return x
 }
 
 func (x logHandler) WithGroup(name string) slog.Handler {
-	for i, next := range x.byLevel {
-		x.byLevel[i] = next.WithGroup(name)
-	}
+	x.formatter = x.formatter.WithGroup(name)
 	return x
-}
-
-// logWriter reports each write as a message.
-type logWriter struct {
-	hub              *Hub
-	key, contentType string
-}
-
-func (w logWriter) Write(line []byte) (int, error) {
-	properties := message.AppendProperties(nil, &message.Properties{
-		Set:         message.PropContentType | message.PropHeaders | message.PropTimestamp,
-		ContentType: w.contentType, Headers: message.AppendTable(nil, table("node", w.hub.o.Node)), Timestamp: message.Timestamp(time.Now().Unix()),
-	})
-	w.hub.addBuilt(address{&w.hub.log, LogVhost}, message.Record{RoutingKey: []byte(w.key), Properties: properties, Body: bytes.Clone(line)})
-	return len(line), nil
 }

@@ -20,6 +20,8 @@ const (
 	attachPause   = 100 * time.Millisecond
 )
 
+var errTooLarge = errors.New("the headers are too large or too deeply nested")
+
 // publisher publishes to one address, and attaches a session when it needs one.
 type publisher struct {
 	hub     *Hub
@@ -105,7 +107,7 @@ func (p *publisher) encode(r report) error {
 	}
 	m.Form, m.Exchange, m.BodySize = message.FormAMQP091, []byte(p.to.feed.exchange), uint64(len(m.Body))
 	if session.ValidateMessage(&m) != nil || message.CheckProperties(m.Properties) != nil {
-		return errors.New("the headers are too large or too deeply nested")
+		return errTooLarge
 	}
 	fragmented := len(m.Body) > fragmentBytes
 	for ; len(m.Body) > fragmentBytes; m.Body = m.Body[fragmentBytes:] {
