@@ -270,7 +270,24 @@ func (a *audit) indexes(v *vhost) {
 	same(a, v.byHeaders, byHeaders, "bindings by headers")
 	same(a, v.delaying, delaying, "exchanges that delay")
 	a.must(slices.IsSortedFunc(v.queues, func(x, y *queue) int { return cmp.Compare(x.ID, y.ID) }), "queues are not in order")
+	a.listenersOf(v)
 	a.sessionsOf(v)
+}
+
+func (a *audit) listenersOf(v *vhost) {
+	var listeners []*queue
+	for _, q := range v.queues {
+		if q.Holds != 0 {
+			listeners = append(listeners, q)
+		}
+		listens := 0
+		for _, b := range q.bindings {
+			listens += count(Builtin(b.Source).Reports != 0)
+		}
+		same(a, int(q.listens), listens, "bindings of %s from exchanges of reports", q.Name)
+		a.must(q.Holds&q.Shuns == 0, "%s holds reports that it shuns", q.Name)
+	}
+	a.must(slices.Equal(v.listeners, listeners), "the listeners are not the queues that hold reports")
 }
 
 func count(yes bool) int {

@@ -96,12 +96,16 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 	m.provideExchange(h.session.vhost, x.Source)
 	b, args, code, text := m.prepareBinding(h, x, kind == entry.KindQueueBind)
 	if code == CodeOK {
+		code, text = m.checkListener(h.session, b)
+	}
+	if code == CodeOK {
 		code, text = m.bind(h.session.vhost, b, args)
 	}
 	if code != CodeOK {
 		m.refuse(h, kind, code, text)
 		return
 	}
+	m.beginListening(b)
 	m.reply(h, kind, x.NoWait)
 }
 
@@ -135,6 +139,7 @@ func (v *vhost) addBinding(b *binding) {
 	if b.Source == ExchangeTrace {
 		v.taps++
 	}
+	b.countListens(1)
 	b.at, b.atFrom = len(v.bindings), len(b.source.from)
 	v.bindings = append(v.bindings, b)
 	v.binding[b.identity] = b
@@ -185,6 +190,7 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	if b.Source == ExchangeTrace {
 		v.taps--
 	}
+	b.countListens(-1)
 	delete(v.binding, b.identity)
 	if x := take(&v.bindings, b.at); x != nil {
 		x.at = b.at

@@ -127,7 +127,7 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	if h.byTag[x.Tag] != nil {
 		return nil, nil, CodeNotAllowed, fmt.Sprintf("attempt to reuse consumer tag '%s'", x.Tag)
 	}
-	if q, code, text = h.find(x.Queue); code != CodeOK {
+	if q, code, text = m.findToUse(h, x.Queue); code != CodeOK {
 		return nil, nil, code, text
 	}
 	others := len(q.consumers)

@@ -19,7 +19,7 @@ func (m *Machine) applyBrowse(x *entry.Browse) {
 	if h == nil {
 		return
 	}
-	q, code, text := h.find(x.Queue)
+	q, code, text := m.findToUse(h, x.Queue)
 	if code == CodeOK && q.stream != nil {
 		code, text = CodePreconditionFailed, q.vhost.named("queue", q.Name)+" is a stream: attach again to read it"
 	}

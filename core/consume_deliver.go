@@ -157,7 +157,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 	if h == nil {
 		return
 	}
-	q, code, text := h.find(x.Queue)
+	q, code, text := m.findToUse(h, x.Queue)
 	if code == CodeOK && q.stream != nil {
 		code, text = CodeNotImplemented, "basic.get not supported by stream queues "+q.vhost.named("queue", q.Name)
 	}

@@ -45,7 +45,7 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 		q.vhost.deadLettered[why]++
 		m.steps += stepsLetter
 		x := delayedRow{Vhost: q.Vhost, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags, Body: q.bodyOf(r),
-			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
+			Reports: q.Holds, letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
 		q.address(&x)
 		if missing := m.post(q, &x); missing != nothing {
 			m.keepLetter(q.vhost, &x, missing)
@@ -110,7 +110,7 @@ func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
 	q := v.queue[x.Queue]
 	noWay := m.noWay(q, x)
-	if x.Exchange != "" && v.exchange[x.Exchange] == nil {
+	if x.Exchange != "" && v.exchange[x.Exchange] == nil || v.sealed(x.Exchange) {
 		return noWay
 	}
 	old := said
@@ -137,6 +137,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue", v.named("queue", x.From), m.budget.sideRow))
 		return aBudget
 	}
+	routes = m.confineLetter(v, x, routes)
 	full, noLoss, ring := false, q != nil && q.set.deadNoLoss, false
 	cycles := cyclesOf(p.Deaths)
 	routes = slices.DeleteFunc(routes, func(id uint32) bool {

@@ -28,8 +28,9 @@ type delayedRow struct {
 	Parts       []message.Part
 	Annotations annotationsRow // key, copies, headers, priority
 	letterRow
-	tracing // of one that an exchange holds back
-	transit // of one that another fragment pulls
+	tracing           // of one that an exchange holds back
+	transit           // of one that another fragment pulls
+	Reports ReportSet // that the queue of a dead letter held
 }
 
 type delayed struct {
@@ -58,7 +59,8 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	pulled, traced := x.transit != transit{}, x.tracing != tracing{}
+	reports := x.Reports != 0
+	pulled, traced := x.transit != transit{} || reports, x.tracing != tracing{}
 	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
 		x.letterRow.code(c)
 	}
@@ -67,6 +69,9 @@ func (x *delayedRow) code(c *rowCoder) {
 	}
 	if c.tail(pulled) {
 		x.transit.code(c)
+	}
+	if c.tail(reports) {
+		c.u8((*uint8)(&x.Reports))
 	}
 }
 

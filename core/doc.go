@@ -29,7 +29,7 @@
 //	deadletter   dead-lettering
 //	delayed      messages that wait for a delay or a retry
 //	effect       the output of Apply
-//	exchange     exchanges
+//	exchange     exchanges, and the table of the built-in ones
 //	fingerprint  the hash of the state, and change tracking
 //	fragment     vhosts that span several groups, and the copying of their topology
 //	header       the group's header row and this cluster's local row
@@ -57,5 +57,5 @@
 //	trace        message tracing
 //	tx           transactions
 //	vhost        vhosts and their parameters
-//	watch        reports for the event exchange and the firehose
+//	watch        reports for the event exchange and the firehose, and the queues that hold them
 package core

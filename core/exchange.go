@@ -74,6 +74,9 @@ func (v *vhost) addExchange(row exchangeRow, policies chosen) *exchange {
 	v.exchanges = slices.Insert(v.exchanges, at, x)
 	v.exchange[x.Name] = x
 	v.router.Declare(x.Name, x.Type)
+	if v.sealed(x.Name) {
+		v.router.Seal(x.Name)
+	}
 	if x.Delayed {
 		v.delaying++
 	}

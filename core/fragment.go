@@ -105,7 +105,7 @@ func unfragmentable(cmd entry.Command) (feature, reason string) {
 }
 
 func unfragmentableExchange(name string) (feature, reason string) {
-	if name == ExchangeEvent || name == ExchangeLog {
+	if Builtin(name).OnDemand {
 		return reportsApart, useOrdinary
 	}
 	return "", ""

@@ -20,7 +20,8 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
 	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
-	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue"}
+	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue",
+	".Barred", ".Holds", ".Shuns", ".Reports"}
 
 // sessionOwner stands for the field Owner of a session. That of a queue is no tail.
 const sessionOwner = ".Session.Owner"

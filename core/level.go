@@ -34,6 +34,9 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 		}
 		v.router.Limit(m.messageSteps())
 		m.recordAllChosen(v)
+		if from < entry.LevelReports && !v.Deleted {
+			m.protectReports(v)
+		}
 	}
 	m.sessions.each(func(s *session) {
 		for _, h := range s.channels {

@@ -339,6 +339,8 @@ func (m *Machine) apply(cmd entry.Command) {
 		m.applyAttach(&entry.AttachOwned{AttachClient: *x})
 	case *entry.AttachOwned:
 		m.applyAttach(x)
+	case *entry.Bar:
+		m.applyBar(x)
 	case *entry.Detach:
 		m.applyDetach(x)
 	case *entry.End:

@@ -358,6 +358,8 @@ func (v *vhost) configure(q *queue) bool {
 	s := settingsOf(v.withPolicy(args, v.definitionFor(q.policy, q.operator, of)))
 	s.maxLength, s.maxBytes = v.share(s.maxLength), v.share(s.maxBytes)
 	_, s.deadAlways = args.Get(argumentDeadExchange)
+	_, ownKey := args.Get("x-dead-letter-routing-key")
+	s.deadOwn = s.deadAlways && ownKey == s.hasDeadKey
 	if s.retryMax == none && v.header.Level >= 2 {
 		s.retryMax = s.retryMin
 	}

@@ -145,7 +145,11 @@ func (m *Machine) admit(h *channel, x *entry.Publish) bool {
 		h.publishes = true
 		return true
 	}
-	if code, text := m.route(h.session.vhost, h.session.reports()); code != CodeOK {
+	code, text := m.route(h.session.vhost, h.session.reports())
+	if code == CodeOK {
+		code, text = m.confinePublish(h.session)
+	}
+	if code != CodeOK {
 		m.refuse(h, entry.KindPublish, code, text)
 		return false
 	}

@@ -265,7 +265,7 @@ func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 	parts := from.Parts
 	from.Received, from.PartsOf, from.Parts = x.Sequence, 0, nil
 	q := v.queue[x.Queue]
-	if q == nil || q.stream != nil {
+	if q == nil || q.stream != nil || !m.admitPulled(q, x.Record) {
 		m.live.removeParts(parts)
 		return
 	}

@@ -29,6 +29,7 @@ type queueRow struct {
 	Behind bool // it has deliveries to make that a command's budget did not suffice for
 	chosenRow
 	milestones
+	listening
 }
 
 type queue struct {
@@ -52,6 +53,7 @@ type queue struct {
 	unread    int         // dead letters that wait for a reader
 	pulled    int32       // ready messages that came from another fragment; bodies leaves them out
 	inTransit int32       // of delayed, those that another fragment pulls
+	listens   int32       // of bindings, those from exchanges of reports
 	stockedAt int32       // in pulls.stocked, from 1; 0 for none
 	consumers []*consumer // by number
 	first     *consumer   // the service ring: who gets the next message
@@ -89,16 +91,20 @@ func (q *queueRow) code(c *rowCoder) {
 	c.i64(&q.Used)
 	c.bytes(&q.Arguments)
 	q.naming.code(c)
-	named, fragmented := q.chosenRow != chosenRow{}, q.milestones != milestones{}
-	if !c.tail(q.Paused || q.Behind || named || fragmented) {
+	named, fragmented, marked := q.chosenRow != chosenRow{}, q.milestones != milestones{}, q.listening != listening{}
+	if !c.tail(q.Paused || q.Behind || named || fragmented || marked) {
 		return // as versions of feature level 1 have it
 	}
-	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented); named {
+	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked); named {
 		q.chosenRow.code(c)
 	}
 	if fragmented {
 		c.u64(&q.Created)
 		c.u64(&q.Purged)
+	}
+	if marked {
+		c.u8((*uint8)(&q.Holds))
+		c.u8((*uint8)(&q.Shuns))
 	}
 }
 
@@ -141,6 +147,7 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	v.queue[q.ID] = q
 	v.queueByName[q.Name] = q
 	v.router.Name(q.Name, q.ID)
+	v.countListener(q, q.Holds != 0)
 	if isReplies(q.Name) {
 		v.replies++
 	}
@@ -257,7 +264,7 @@ func (m *Machine) newQueue(s *session, x *entry.QueueDeclare, policies chosen) *
 	v.Queues++
 	m.touch(v)
 	row := queueRow{Vhost: v.Vhost, ID: v.Queues, Name: x.Name, Durable: x.Durable, AutoDelete: x.AutoDelete,
-		Generated: x.Generated, Arguments: clone(x.Arguments)}
+		Generated: x.Generated, Arguments: clone(x.Arguments), listening: listening{Shuns: s.Barred}}
 	if x.Exclusive {
 		row.Owner = s.ID
 	}
@@ -394,6 +401,10 @@ func (m *Machine) dissolveQueue(q *queue) {
 	v.unacked -= uint64(q.Unacked)
 	delete(v.queueByName, q.Name)
 	v.router.Unname(q.Name)
+	if q.Holds != 0 {
+		m.steps += len(v.listeners) / pointersMoved
+		v.countListener(q, false)
+	}
 	if isReplies(q.Name) {
 		v.replies--
 	}

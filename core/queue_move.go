@@ -16,10 +16,10 @@ func (m *Machine) applyMove(x *entry.Move) {
 	if h == nil {
 		return
 	}
-	from, code, text := h.find(x.Queue)
+	from, code, text := m.findToUse(h, x.Queue)
 	to := from
 	if code == CodeOK {
-		to, code, text = h.find(x.To)
+		to, code, text = m.findToUse(h, x.To)
 	}
 	switch {
 	case code != CodeOK:
@@ -27,6 +27,9 @@ func (m *Machine) applyMove(x *entry.Move) {
 		code, text = CodePreconditionFailed, "cannot move messages from "+from.vhost.named("queue", from.Name)+" to itself: choose another destination"
 	case from.stream != nil || to.stream != nil:
 		code, text = CodeNotImplemented, fmt.Sprintf("messages cannot be moved from %s to '%s': streams do not support moves", from.vhost.named("queue", from.Name), to.Name)
+	case !m.admitReports(to, from.Holds):
+		code, text = CodeAccessRefused, fmt.Sprintf("%s has a user who may not read the reports of '%s': move them to another queue",
+			to.vhost.named("queue", to.Name), (from.Holds&to.Shuns).exchange())
 	}
 	if code != CodeOK {
 		m.refuse(h, entry.KindMove, code, text)

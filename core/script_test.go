@@ -51,7 +51,7 @@ func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 	} {
 		scripts := []string{
 			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters", "delays", "exchangetypes", "fragments", "limits", "moves",
-			"priorities", "pulls", "queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
+			"listeners", "priorities", "pulls", "queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a new leader is a use of the queues that expire without one, and gives sessions their time again
 			scripts = append(scripts, "expiry", "policies", "adoption", "claims", "crossings", "dedup", "patience", "recover", "redelivery",

@@ -10,8 +10,9 @@ type sessionRow struct {
 	Owner       string // of an external user
 	Key         string
 	Connection  string
-	Failed      bool // a command was refused with a hard code
-	terms            // of a named one
+	Failed      bool      // a command was refused with a hard code
+	Barred      ReportSet // that its user may not read
+	terms                 // of a named one
 	client
 }
 

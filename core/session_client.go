@@ -18,10 +18,10 @@ type client struct {
 	Parent   uint64
 }
 
-// codeClient writes nothing for a session without a client or an owner, as feature level 2 has the
-// row.
+// codeClient writes nothing for a session without a client, an owner or a bar, as feature level 2
+// has the row.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	if c.encoding && s.client == (client{}) && s.Owner == "" || !c.encoding && len(c.buf) == 0 {
+	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 || !c.encoding && len(c.buf) == 0 {
 		return
 	}
 	if c.encoding && s.Key != "" && !s.Crashed {
@@ -30,8 +30,11 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	c.str(&s.ClientID)
 	c.boolean(&s.Sole)
 	c.u64(&s.Parent)
-	if c.encoding && s.Owner != "" || !c.encoding && len(c.buf) > 0 {
+	if c.tail(s.Owner != "" || s.Barred != 0) {
 		c.str(&s.Owner)
+	}
+	if c.tail(s.Barred != 0) {
+		c.u8((*uint8)(&s.Barred))
 	}
 }
 

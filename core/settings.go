@@ -41,6 +41,7 @@ type settings struct {
 	deadExchange   string
 	hasDeadKey     bool
 	deadKey        string
+	deadOwn        bool // no policy has a say in the route of its dead letters
 	deadAlways     bool // it was declared to dead-letter, so that annotations have what that needs
 	deadNoLoss     bool // a queue that is full takes a dead letter all the same
 	maxPriority    uint8

@@ -80,6 +80,7 @@ type vhost struct {
 	namedOf                  map[string]uint32       // named sessions per user
 	clients                  map[string]clientUse    // by client id
 	taps                     int                     // bindings of the firehose's exchange
+	listeners                []*queue                // queues that hold reports, by id
 	reporting                int                     // sessions on which nodes publish their reports
 	noLocal                  int                     // queues that skip their own client's messages
 	fragment                 int                     // its place among Fragments
@@ -118,20 +119,6 @@ func (v *vhostRow) code(c *rowCoder) {
 	}
 }
 
-// predeclared are the exchanges that every vhost has beside the default one.
-var predeclared = [...]exchangeRow{
-	{Name: "amq.direct", Type: route.Direct},
-	{Name: "amq.fanout", Type: route.Fanout},
-	{Name: "amq.topic", Type: route.Topic},
-	{Name: "amq.headers", Type: route.Headers},
-	{Name: "amq.match", Type: route.Headers},
-	{Name: ExchangeTrace, Type: route.Topic, Internal: true},
-	// The broker's own, by which it tells clients of its nodes; the last two under the names that Qpid's clients know.
-	{Name: "amq.session", Type: route.Topic},
-	{Name: "amq.failover", Type: route.Fanout},
-	{Name: "amq.qpid", Type: route.Topic},
-}
-
 func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragments) {
 	v, named := m.vhostByID(x.ID), m.vhost[x.Name]
 	switch {
@@ -149,9 +136,11 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragmen
 	v.Messages = uint64(v.fragment) << fragmentShift
 	m.beginPulls(v)
 	m.touch(v)
-	for _, row := range predeclared {
-		row.Vhost, row.Durable = v.Vhost, true
-		x := v.addExchange(row, chosen{})
+	for _, builtin := range builtinExchanges {
+		if builtin.OnDemand {
+			continue
+		}
+		x := v.addExchange(builtin.row(v), chosen{})
 		m.touch(x)
 		m.reportExchange(v, x)
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/core/internal/route"
 )
 
 // The state machine reports events and the firehose's messages to its node, which publishes them on
@@ -52,14 +51,15 @@ func (s *session) reports() bool { return s.Connection == ReportsConnection && s
 // that a vhost that uses neither has the same state and listings as before they existed. The node
 // refuses such a command in a vhost to which it does not publish.
 func (m *Machine) provideExchange(v *vhost, name string) {
-	if name != ExchangeEvent && name != ExchangeLog || v.exchange[name] != nil || !m.header.guarded() || v.fragmented() {
+	builtin := Builtin(name)
+	if !builtin.OnDemand || v.exchange[name] != nil || !m.header.guarded() || v.fragmented() {
 		return
 	}
 	policies, code, _ := m.chooseForNew(v, exchangeSubject(name), v.passedExchange(name))
 	if code != CodeOK {
 		return
 	}
-	row := exchangeRow{Vhost: v.Vhost, Name: name, Type: route.Topic, Durable: true, Internal: true}
+	row := builtin.row(v)
 	v.recordChosen(&row.chosenRow, policies)
 	m.steps += stepsObject + len(v.exchanges)/pointersMoved
 	m.touch(v.addExchange(row, policies))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session/auth"
@@ -27,7 +28,9 @@ func channelOf(cmd entry.Addressed) uint16 {
 }
 
 // checkAccess returns "", or why the user may not issue a command. Validate has normalised its names.
+// Only the machine knows which queues hold reports, so an entry.Bar may be encoded for that part.
 func (s *Session) checkAccess(cmd entry.Addressed) string {
+	s.barBefore(cmd)
 	a := s.access
 	switch x := cmd.(type) {
 	case *entry.ExchangeDeclare:
@@ -142,11 +145,7 @@ func (s *Session) Forbids(rec *message.Record) string {
 // Announces says whether an exchange is one by which the broker tells clients of sessions and nodes. Nobody else publishes
 // to it.
 func Announces[T ~string | ~[]byte](exchange T) bool {
-	switch string(exchange) {
-	case "amq.session", "amq.failover", "amq.qpid":
-		return true
-	}
-	return false
+	return core.Builtin(exchange).Announces()
 }
 
 func ownExchange(name string) string {

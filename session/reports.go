@@ -4,6 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session/auth"
 )
 
 // Reports connects sessions to the node's event exchange, log exchange and firehose. Its methods
@@ -30,7 +31,7 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	case *entry.ExchangeBind:
 		name = x.Source
 	}
-	if s.reports == nil || name != core.ExchangeEvent && name != core.ExchangeLog {
+	if s.reports == nil || !core.Builtin(name).OnDemand {
 		return nil
 	}
 	if why := s.reports.Missing(s.vhost, name); why != "" {
@@ -41,7 +42,7 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	}
 	local := s.user
 	if s.external != nil {
-		if s.access.Tagged("monitoring") || s.access.Tagged("administrator") {
+		if monitors(s.access) {
 			return nil
 		}
 		local = "" // the local user of that name lends no tag
@@ -50,6 +51,81 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 		return &Error{Code: core.CodeAccessRefused, Text: "read access to exchange '" + name + "' in vhost '" + s.vhost + "' refused for user '" + s.user + "': " + why}
 	}
 	return nil
+}
+
+// ReportsGuard is an optional interface of Reports. Without it, no session is barred from reports.
+type ReportsGuard interface {
+	// Guards reports whether a group has entry.LevelReports. It is called for many commands.
+	Guards(group uint64) bool
+}
+
+var builtinExchanges = core.BuiltinExchanges()
+
+func monitors(a *auth.Access) bool { return a.Tagged("monitoring") || a.Tagged("administrator") }
+
+// Barred returns the reports of a vhost that a user may not read. It belongs to a's goroutine.
+func Barred(a *auth.Access, vhost string) core.ReportSet {
+	return barred(a, vhost, func(exchange string) string { return a.May(auth.Read, auth.Exchange, exchange) })
+}
+
+func barred(a *auth.Access, vhost string, refusal func(exchange string) string) (set core.ReportSet) {
+	for _, x := range builtinExchanges {
+		if x.Reports != 0 && (x.Monitored && vhost == "/" && !monitors(a) || refusal(x.Name) != "") {
+			set |= x.Reports
+		}
+	}
+	return set
+}
+
+// barBefore tells the machine which reports the user may not read, ahead of a command that depends
+// on that. So a lost right counts at once, and a new one from the next channel on.
+func (s *Session) barBefore(cmd entry.Addressed) {
+	opens := false
+	switch cmd.(type) {
+	case *entry.ChannelOpen:
+		opens = true
+	case *entry.QueueDeclare, *entry.QueueBind, *entry.Consume, *entry.Get, *entry.Browse, *entry.Move:
+	default:
+		return
+	}
+	guard, ok := s.reports.(ReportsGuard)
+	if !ok {
+		return
+	}
+	if set := Barred(s.access, s.vhost); (set != 0 || opens) && guard.Guards(s.home.Group) {
+		s.buf = entry.Append(s.buf, &entry.Bar{Ref: s.ref(0), Reports: uint8(set)})
+		s.encoded()
+	}
+}
+
+// EvictListeners closes those of a group's channels whose users may no longer read the reports that
+// they consume. It may wait for the group.
+func (b *Broker) EvictListeners(group uint64, listeners []core.Listener) {
+	g := b.group(group)
+	if g == nil {
+		return
+	}
+	checked, evicted := map[uint64]core.ReportSet{}, map[core.Listener]bool{}
+	for _, l := range listeners {
+		g.mu.Lock()
+		s := g.sessions[l.Session]
+		g.mu.Unlock()
+		if s == nil || s.access == nil || evicted[l] {
+			continue
+		}
+		set, known := checked[l.Session]
+		if !known {
+			set = barred(s.access, s.vhost, s.access.StillReads) // a pattern treats queues and exchanges alike
+			checked[l.Session] = set
+		}
+		if set&l.Holds == 0 {
+			continue
+		}
+		evicted[l] = true
+		if g.submitter.Submit(entry.Append(nil, &entry.Bar{Ref: s.ref(l.Channel), Reports: uint8(set), Evict: true}), 1) != nil {
+			return // the node has lost the group, and its sessions with it
+		}
+	}
 }
 
 // tapped is a reader whose messages are reported to the firehose.

@@ -155,7 +155,7 @@ func checkArguments(arguments []byte, exchangeArgument, keyArgument string) *Err
 
 // checkTarget refuses to route messages into an exchange to which only the broker publishes.
 func checkTarget(exchange string) *Error {
-	if !Announces(exchange) {
+	if core.Builtin(exchange).Writer != core.WrittenByBroker {
 		return nil
 	}
 	return &Error{Code: core.CodeAccessRefused, Text: ownExchange(exchange)}

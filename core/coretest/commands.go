@@ -113,6 +113,9 @@ func (l *line) attach() entry.Command {
 	if x.User == "" {
 		x.User = "guest"
 	}
+	if l.flag("reports") {
+		x.User, x.Connection = "", core.ReportsConnection
+	}
 	if x.Vhost == "" {
 		x.Vhost = "/"
 	}
@@ -125,6 +128,8 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 		return &entry.Detach{Ref: ref}
 	case "end":
 		return &entry.End{Ref: ref}
+	case "bar":
+		return &entry.Bar{Ref: ref, Reports: uint8(l.number("reports")), Evict: l.flag("evict")}
 	case "answered":
 		return &entry.Answered{Ref: ref}
 	case "status":

@@ -368,6 +368,8 @@ func maker(k Kind) func() Command {
 		return func() Command { return new(NodeAddress) }
 	case k == KindBrowse:
 		return func() Command { return new(Browse) }
+	case k == KindBar:
+		return func() Command { return new(Bar) }
 	case k == KindAttachOwned:
 		return func() Command { return new(AttachOwned) }
 	case k == KindAttachClient:

@@ -83,17 +83,18 @@ const Channel = 1
 
 // check is a file under examination.
 type check struct {
-	faults Faults
-	place  string          // of the entry that is looked at
-	places map[any]string  // of commands
-	skip   bool            // what is refused is left out, and all that follows from it told
-	partly map[string]bool // a thing that is not found may stand where the file could not be read: of those nothing is said
-	faulty map[string]bool // what is refused itself, as vhost and called: nor is of what is bound to it
-	have   State
-	users  map[string]bool
-	vhosts map[string]*Within
-	seen   map[string]bool // queues and exchanges
-	plan   Plan
+	faults  Faults
+	place   string          // of the entry that is looked at
+	places  map[any]string  // of commands
+	skip    bool            // what is refused is left out, and all that follows from it told
+	partly  map[string]bool // a thing that is not found may stand where the file could not be read: of those nothing is said
+	faulty  map[string]bool // what is refused itself, as vhost and called: nor is of what is bound to it
+	earlier bool            // File.earlier
+	have    State
+	users   map[string]bool
+	vhosts  map[string]*Within
+	seen    map[string]bool // queues and exchanges
+	plan    Plan
 }
 
 // Check judges a file by what a cluster has. An error is Faults, all of them, but for what follows from another. What is there
@@ -103,6 +104,7 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 	c := &check{
 		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
 		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]bool{}, plan: Plan{Restores: d.ours},
+		earlier: d.earlier,
 	}
 	if skip {
 		c.partly = nil
@@ -310,6 +312,9 @@ func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bo
 		return
 	}
 	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
+	if c.predates(err) {
+		cmd, err = policyCommand(vhost, exactText(name, exact.Name), p, operator, true)
+	}
 	if err == nil && core.PolicyLevel(cmd) > c.have.Level {
 		err = errors.New(tooNew)
 	}

@@ -5,11 +5,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"reflect"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"
 )
@@ -55,6 +58,15 @@ func ExactOfPolicy(name string, definition []byte) *api.Exact {
 		return nil
 	}
 	return &api.Exact{Legacy: true, Name: notUTF8(name)}
+}
+
+// predates reports whether the file is older than the rule by which err refuses a route into an
+// exchange of reports, and so could not mark that entry as legacy. The route carries nothing.
+func (c *check) predates(err error) bool {
+	var refusal *session.Error
+	return c.earlier && errors.As(err, &refusal) && slices.ContainsFunc(core.BuiltinExchanges(), func(x core.BuiltinExchange) bool {
+		return x.Reports != 0 && *refusal == *session.Validate(&entry.ExchangeBind{Binding: entry.Binding{Destination: x.Name}})
+	})
 }
 
 // ExactOfBridge records whose permissions a bridge with this value has.

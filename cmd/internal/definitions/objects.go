@@ -85,7 +85,7 @@ func (c *check) object(section, vhost, name string, arguments map[string]json.Ra
 		c.fault("%s: '%s' in vhost '%s': arguments: %s", section, name, vhost, oneLine(err))
 	}
 	cmd := make(b)
-	if err := session.Validate(cmd); err != nil && !exact.Legacy {
+	if err := session.Validate(cmd); err != nil && !exact.Legacy && !c.predates(err) {
 		kind := strings.TrimSuffix(section, "s") // the section says it already
 		c.fault("%s: %s", section, strings.Replace(oneLine(err), kind+" name", "name", 1))
 	}

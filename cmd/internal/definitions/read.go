@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -92,6 +94,7 @@ type File struct {
 	faults  Faults                       // what could not be read, among others
 	partly  map[string]bool              // the lists that are not wholly here: nobody knows what else they define
 	ours    bool                         // Understudy has exported one of the files
+	earlier bool                         // and did so before entry.LevelReports
 	scanned int                          // bytes that countLines has read: the measure of work that must stay linear
 }
 
@@ -147,7 +150,7 @@ func (f *File) read(vhost string, s Source) error {
 		return errors.New("line 1: definitions must be a JSON object with lists such as \"queues\": [...]")
 	}
 	firstUser := len(f.Users)
-	firstParameter, ours, hasLevel := len(f.Parameters), false, false
+	firstParameter, ours, hasLevel, level := len(f.Parameters), false, false, 0
 	for d.More() {
 		key, err := d.Token()
 		if err != nil {
@@ -159,7 +162,10 @@ func (f *File) read(vhost string, s Source) error {
 		}
 		begin := d.InputOffset() - int64(len(value))
 		ours = ours || name == "product_name" && string(value) == `"Understudy"`
-		hasLevel = hasLevel || name == "understudy_feature_level"
+		if name == "understudy_feature_level" {
+			hasLevel = true
+			level, _ = strconv.Atoi(string(value)) // anything else counts as the oldest
+		}
 		read := known[name]
 		switch {
 		case read != nil && value[0] == '[':
@@ -174,6 +180,7 @@ func (f *File) read(vhost string, s Source) error {
 	}
 	f.nameOldHashes(firstUser)
 	f.ours = f.ours || ours
+	f.earlier = f.earlier || ours && level < entry.LevelReports
 	if ours && !hasLevel {
 		f.upgradeBridges(vhost, firstParameter)
 	}

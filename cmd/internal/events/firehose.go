@@ -14,7 +14,7 @@ import (
 // Tapped reports a publish or a delivery of a group to the firehose. It copies t.Record.
 func (h *Hub) Tapped(group uint64, t core.Tap) {
 	var r message.Record
-	if message.ParseRecord(t.Record, &r) == nil && string(r.Exchange) == core.ExchangeTrace {
+	if message.ParseRecord(t.Record, &r) == nil && isReport(&r) {
 		return
 	}
 	to := address{&h.traces, t.Vhost}
@@ -30,13 +30,18 @@ func (h *Hub) Tapped(group uint64, t core.Tap) {
 	h.add(to, report{size, func() (message.Record, error) { return h.trace(group, &t) }})
 }
 
+// isReport reports whether the broker has published a message to an exchange of reports. Tracing
+// its delivery would show it to readers of the firehose, who may not be allowed to read that
+// exchange.
+func isReport(r *message.Record) bool { return core.Builtin(r.Exchange).Reports != 0 }
+
 // trace returns the firehose's message for a tap.
 func (h *Hub) trace(group uint64, t *core.Tap) (message.Record, error) {
 	r, err := h.read(group, &t.Content)
 	if err != nil {
 		return r, fmt.Errorf("the traced message cannot be read any more: %w", err)
 	}
-	if string(r.Exchange) == core.ExchangeTrace {
+	if isReport(&r) {
 		return r, errSkip
 	}
 	published, _ := message.PropertiesHeaders(r.Properties) // they were checked when they came in
@@ -70,7 +75,7 @@ func (h *Hub) read(group uint64, c *core.Content) (r message.Record, err error) 
 			return r, err
 		}
 	}
-	if err = message.ParseRecord(record, &r); err != nil || string(r.Exchange) == core.ExchangeTrace {
+	if err = message.ParseRecord(record, &r); err != nil || isReport(&r) {
 		return r, err
 	}
 	parts := make([][]byte, len(c.Parts))

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -54,12 +55,13 @@ func (c *Cluster) reader(ctx context.Context, user, vhost, queue string) (*auth.
 
 // PeekMessages shows ready messages of a queue and leaves them as they are. One that a consumer takes meanwhile is left out.
 func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error) {
-	if _, err := c.reader(ctx, user, vhost, queue); err != nil {
+	access, err := c.reader(ctx, user, vhost, queue)
+	if err != nil {
 		return api.Peeked{}, err
 	}
-	all := c.fragments(vhost)
+	all, barred := c.fragments(vhost), session.Barred(access, vhost)
 	if len(all) == 1 {
-		return c.peekMessages(vhost, queue, p)
+		return c.peekMessages(vhost, queue, p, barred)
 	}
 	out, full := api.Peeked{Messages: []api.PeekedMessage{}}, false
 	for _, f := range all { // one fragment after another
@@ -67,7 +69,7 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 		if full {
 			rest.Count = 0
 		}
-		part, err := f.peekMessages(vhost, queue, rest)
+		part, err := f.peekMessages(vhost, queue, rest, barred)
 		if err != nil {
 			return api.Peeked{}, err
 		}
@@ -84,11 +86,13 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 }
 
 // peekMessages is PeekMessages in one group.
-func (c *Cluster) peekMessages(vhost, queue string, p api.Peek) (api.Peeked, error) {
+func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.ReportSet) (api.Peeked, error) {
 	home, _ := c.o.VhostHome(vhost)
-	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p})
+	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p, barred})
 	out := found.Messages.value
 	switch {
+	case found.Refusal != "":
+		return out, api.Forbidden{Err: errors.New(found.Refusal)}
 	case !found.OK:
 		return out, api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case found.Error != "":
@@ -110,12 +114,14 @@ var peekAt = groups.NewServedQuery[peekRequest, peeked]("peek")
 type peekRequest struct {
 	Vhost, Queue string
 	api.Peek
+	Barred core.ReportSet // that the user may not read
 }
 
 type peeked struct {
 	Messages asJSON[api.Peeked]
 	OK       bool   // the queue exists
 	Error    string // why a stream cannot be read
+	Refusal  string // why the user may not read the queue
 }
 
 // peekQueue reads the messages for PeekMessages.
@@ -125,6 +131,9 @@ func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err
 	var stream, offset uint64
 	var total int
 	err = c.view(r, func(m *core.Machine) {
+		if found.Refusal = m.ReportsRefusal(x.Vhost, x.Queue, x.Barred); found.Refusal != "" {
+			return
+		}
 		about, _ = m.Queue(x.Vhost, x.Queue)
 		stream, offset = m.StreamPlace(x.Vhost, x.Queue, x.From)
 		list, total, found.OK = m.Messages(x.Vhost, x.Queue, x.From, x.Count)

@@ -25,9 +25,15 @@ const (
 	changesEvery     = time.Second // between checks for changes
 )
 
-// hostExchanges are those of session.Announces. All carry the nodes' addresses, and the first also
-// promotions.
-var hostExchanges = []string{"amq.session", "amq.failover", "amq.qpid"}
+// hostExchanges all carry the nodes' addresses, and amq.session also promotions.
+var hostExchanges = func() (names []string) {
+	for _, x := range core.BuiltinExchanges() {
+		if x.Announces() {
+			names = append(names, x.Name)
+		}
+	}
+	return names
+}()
 
 // toSay is one announcement.
 type toSay struct {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -27,12 +28,15 @@ const (
 // reports connects the node to its event exchange, log exchange and firehose.
 type reports struct {
 	*events.Hub
-	n *Node
+	n       *Node
+	guarded *sync.Map // the groups at entry.LevelReports: a level never falls, and asking waits for the group
 }
+
+var _ session.ReportsGuard = reports{}
 
 // newReports creates the hub. It returns the logger that the node is to use.
 func (n *Node) newReports(log *slog.Logger) *slog.Logger {
-	n.reports = reports{n: n, Hub: events.New(events.Options{
+	n.reports = reports{n: n, guarded: new(sync.Map), Hub: events.New(events.Options{
 		Node: api.NodeName(n.cfg.NodeID), EventVhost: n.cfg.EventExchangeVhost,
 		Attach: func(ctx context.Context, a session.Attach, e session.Endpoint) (*session.Session, error) {
 			if n.o.NoBridges {
@@ -84,10 +88,45 @@ func (r reports) Missing(vhost, exchange string) string {
 // has chosen another, so read access there is not a decision to show a user all vhosts.
 func (r reports) Forbidden(user, vhost, exchange string) string {
 	u, _ := r.n.accounts.Registry().User(user)
-	if exchange != core.ExchangeEvent || vhost != "/" || slices.Contains(u.Tags, api.TagMonitoring) || slices.Contains(u.Tags, api.TagAdministrator) {
+	monitors := slices.Contains(u.Tags, api.TagMonitoring) || slices.Contains(u.Tags, api.TagAdministrator)
+	if !core.Builtin(exchange).Monitored || vhost != "/" || monitors {
 		return ""
 	}
 	return "its events concern all vhosts, so the user needs the monitoring tag"
+}
+
+// Guards implements session.ReportsGuard.
+func (r reports) Guards(group uint64) bool {
+	if _, ok := r.guarded.Load(group); ok {
+		return true
+	}
+	if r.n.groups.Level(group) < entry.LevelReports {
+		return false
+	}
+	r.guarded.Store(group, true)
+	return true
+}
+
+var listenersQuery = groups.NewQuery("report-listeners", (*core.Machine).Listeners)
+
+// evictListeners closes this node's consumers of reports whose users have lost the right to them.
+// Its work grows with those consumers, not with all clients. A group without a replica here is
+// asked only while one of its exchanges of reports has a binding.
+func (r reports) evictListeners(ctx context.Context) {
+	bound := func(t core.VhostTraits) bool { return t.Events || t.Log || t.Firehose }
+	for _, replica := range r.n.groups.Replicas()[1:] {
+		var listeners []core.Listener
+		if replica.Current() {
+			r.n.groups.TryView(replica.ID, func(m *core.Machine) { listeners = m.Listeners(r.n.cfg.NodeID) })
+		} else if s := replica.Summary(); s != nil && slices.ContainsFunc(s.Vhosts, bound) && r.Guards(replica.ID) {
+			ctx, cancel := context.WithTimeout(ctx, 10*bindingsInterval)
+			listeners, _ = listenersQuery.Ask(ctx, r.n.groups, replica.ID, r.n.cfg.NodeID) // the next round asks again
+			cancel()
+		}
+		if len(listeners) > 0 && !r.n.groups.IsStandby() {
+			r.n.broker.EvictListeners(replica.ID, listeners)
+		}
+	}
 }
 
 // StreamRead implements session.Reports.
@@ -173,7 +212,7 @@ func (r reports) fetchBindings(ctx context.Context) {
 	}
 }
 
-// watchBindings keeps the bindings up to date until ctx is done.
+// watchBindings keeps the bindings up to date, and evicts listeners, until ctx is done.
 func (r reports) watchBindings(ctx context.Context) {
 	tick := time.NewTicker(bindingsInterval)
 	defer tick.Stop()
@@ -182,6 +221,7 @@ func (r reports) watchBindings(ctx context.Context) {
 		case <-tick.C:
 			r.readBindings()
 			r.fetchBindings(ctx)
+			r.evictListeners(ctx)
 		case <-ctx.Done():
 			return
 		}

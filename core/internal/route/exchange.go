@@ -49,6 +49,7 @@ type exchange struct {
 	name              string
 	kind              Kind
 	delays            bool // it holds back what is to wait
+	sealed            bool // only a message that starts here comes by
 	alternate, hashed string
 	gone              bool   // deleted; bindings of others may still lead here
 	round             uint64 // the last walk that came by

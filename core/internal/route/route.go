@@ -124,6 +124,15 @@ func (r *Router) Delay(name string) {
 	}
 }
 
+// Seal cuts an exchange off from the others, except by the bindings of which it is the source: no
+// binding and no alternate leads into it, and its own alternate gets nothing.
+func (r *Router) Seal(name string) {
+	if x := r.exchanges[name]; x != nil && !x.sealed {
+		x.sealed = true
+		r.cache.drop()
+	}
+}
+
 // Waited says whether the messages to come have waited: no exchange holds them back.
 func (r *Router) Waited(yes bool) { r.walk.waited = yes }
 

@@ -44,7 +44,7 @@ func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []u
 		w.found = false
 		w.way.enter(x)
 		out = w.leave(x, out)
-		if other := w.exchanges[x.alternate]; !w.found && other != nil {
+		if other := w.exchanges[x.alternate]; !w.found && other != nil && !other.sealed && !x.sealed {
 			w.way.resort(x, other)
 			w.visit(other)
 		}
@@ -128,7 +128,7 @@ func (w *walk) take(b *binding, out []uint32) []uint32 {
 		w.way.take(b)
 		return append(out, b.queue)
 	}
-	if !b.to.gone {
+	if !b.to.gone && !b.to.sealed {
 		w.found = true
 		w.way.take(b)
 		w.visit(b.to)

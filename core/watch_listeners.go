@@ -1,0 +1,260 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A listener is a queue that holds reports. A session is barred from the reports that its user may
+// not read (entry.Bar). Reports and barred sessions never share a queue: a listener refuses barred
+// sessions, and a queue that such a session has used takes no reports. DESIGN.md has the reasons.
+
+// listening is a queue's relation to reports. No kind of report is in both sets.
+type listening struct {
+	Holds ReportSet // that it may contain
+	Shuns ReportSet // from which one of its users is barred
+}
+
+// Listener is a channel that consumes from a queue with reports.
+type Listener struct {
+	Session uint64
+	Channel uint16
+	Holds   ReportSet
+}
+
+// Listeners returns the consumers of reports among the sessions of a node.
+func (m *Machine) Listeners(node uint64) (list []Listener) {
+	for _, v := range m.vhosts {
+		for _, q := range v.listeners {
+			for _, c := range q.consumers {
+				if !c.Claim && c.channel.session.Node == node {
+					list = append(list, Listener{c.Session, c.Channel, q.Holds})
+				}
+			}
+		}
+	}
+	return list
+}
+
+// ReportsRefusal returns why a user who is barred from some reports may not read a queue, or "".
+func (m *Machine) ReportsRefusal(vhost, queue string, barred ReportSet) string {
+	v := m.vhost[vhost]
+	if v == nil {
+		return ""
+	}
+	if q := v.queueByName[queue]; q != nil && q.Holds&barred != 0 && !q.stoppedListening() {
+		return q.reportsRefusal(barred)
+	}
+	return ""
+}
+
+func (q *queue) reportsRefusal(barred ReportSet) string {
+	exchange, needs := (q.Holds & barred).exchange(), "read permission on that exchange"
+	if Builtin(exchange).Monitored && q.vhost.Name == "/" {
+		needs += " and the monitoring tag"
+	}
+	return fmt.Sprintf("%s receives the reports of '%s', so its users need %s", q.vhost.named("queue", q.Name), exchange, needs)
+}
+
+// stoppedListening reports whether a listener may become an ordinary queue again.
+func (q *queue) stoppedListening() bool {
+	return q.listens == 0 && len(q.consumers) == 0 && q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
+}
+
+// countListener adds a queue to its vhost's listeners, or removes it.
+func (v *vhost) countListener(q *queue, listens bool) {
+	switch at, there := searchQueue(v.listeners, q.ID); {
+	case listens && !there:
+		v.listeners = slices.Insert(v.listeners, at, q)
+	case !listens && there:
+		v.listeners = slices.Delete(v.listeners, at, at+1)
+	}
+}
+
+func (m *Machine) setListening(q *queue, to listening) {
+	if q.listening == to {
+		return
+	}
+	if q.Holds != to.Holds {
+		m.steps += len(q.vhost.listeners) / pointersMoved
+		q.vhost.countListener(q, to.Holds != 0)
+	}
+	q.listening = to
+	m.touch(q)
+}
+
+// excludes reports whether a queue holds any of the barred reports. If the queue has stopped
+// listening, it becomes an ordinary one instead.
+func (m *Machine) excludes(q *queue, barred ReportSet) bool {
+	if q.Holds&barred != 0 && q.stoppedListening() {
+		m.setListening(q, listening{Shuns: q.Shuns})
+	}
+	return q.Holds&barred != 0
+}
+
+// admitUser refuses a session that may not read a listener or connect anything to it. Otherwise it
+// keeps the reports from which the session is barred out of the queue.
+func (m *Machine) admitUser(s *session, q *queue) (Code, string) {
+	if m.excludes(q, s.Barred) {
+		return CodeAccessRefused, q.reportsRefusal(s.Barred)
+	}
+	m.setListening(q, listening{q.Holds, q.Shuns | s.Barred})
+	return CodeOK, ""
+}
+
+// findToUse is channel.find for a command that takes messages from the queue or adds some.
+func (m *Machine) findToUse(h *channel, name string) (*queue, Code, string) {
+	q, code, text := h.find(name)
+	if code == CodeOK {
+		code, text = m.admitUser(h.session, q)
+	}
+	return q, code, text
+}
+
+// barredConsumers returns the reports from which any consumer of a queue is barred.
+func (m *Machine) barredConsumers(q *queue) (barred ReportSet) {
+	m.steps += len(q.consumers) * stepsVisit
+	for _, c := range q.consumers {
+		barred |= c.channel.session.Barred
+	}
+	return barred
+}
+
+// admitReports reports whether a queue may take reports, and if so makes it their listener.
+func (m *Machine) admitReports(q *queue, reports ReportSet) bool {
+	added := reports &^ q.Holds
+	if added == 0 {
+		return true
+	}
+	if q.Shuns&added == 0 { // a consumer's user may have been barred since it began
+		m.setListening(q, listening{q.Holds, q.Shuns | m.barredConsumers(q)&added})
+	}
+	if q.Shuns&added != 0 {
+		return false
+	}
+	m.setListening(q, listening{q.Holds | added, q.Shuns})
+	return true
+}
+
+// checkListener refuses a binding to a queue that its session may not use, or that would bring
+// reports to a barred consumer. A change of a fragmented vhost must have one result in all
+// fragments, so there the binding is made, and the queue takes no reports.
+func (m *Machine) checkListener(s *session, b *binding) (Code, string) {
+	if b.queue == nil {
+		return CodeOK, ""
+	}
+	added := Builtin(b.Source).Reports &^ b.queue.Holds
+	if added != 0 && s.vhost.header.protectsReports() && !s.vhost.fragmented() && m.barredConsumers(b.queue)&added != 0 {
+		return CodeAccessRefused, fmt.Sprintf("%s has a consumer that may not read the reports of '%s': bind another queue",
+			s.vhost.named("queue", b.queue.Name), b.Source)
+	}
+	return m.admitUser(s, b.queue)
+}
+
+// beginListening makes a queue that is bound to an exchange of reports their listener, whoever has
+// used the queue before.
+func (m *Machine) beginListening(b *binding) {
+	if q, reports := b.queue, Builtin(b.Source).Reports; q != nil && reports != 0 && m.header.protectsReports() {
+		m.setListening(q, listening{q.Holds, q.Shuns &^ reports})
+		m.admitReports(q, reports)
+	}
+}
+
+// countListens counts a binding in or out among those from an exchange of reports to its queue.
+func (b *binding) countListens(n int32) {
+	if b.queue != nil && Builtin(b.Source).Reports != 0 {
+		b.queue.listens += n
+	}
+}
+
+// protectReports applies the rules of entry.LevelReports to the objects of an earlier level.
+func (m *Machine) protectReports(v *vhost) {
+	for i := range builtinExchanges {
+		x := v.exchange[builtinExchanges[i].Name]
+		if x == nil || !v.sealed(x.Name) {
+			continue
+		}
+		v.router.Seal(x.Name)
+		for _, b := range x.from {
+			m.beginListening(b)
+		}
+	}
+}
+
+// confinePublish applies the rules for reports to the routes of the current publish. Only the
+// default exchange reaches a listener without a binding that one of its users has made.
+func (m *Machine) confinePublish(s *session) (Code, string) {
+	v := s.vhost
+	if s.reports() && m.header.protectsReports() {
+		reports := Builtin(m.record.Exchange).Reports
+		m.steps += len(m.routes) * stepsVisit
+		m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool { return !m.admitReports(v.queueByID(id), reports) })
+	}
+	if s.Barred == 0 || len(v.listeners) == 0 || len(m.record.Exchange) > 0 {
+		return CodeOK, ""
+	}
+	for _, id := range m.routes {
+		if at, listens := searchQueue(v.listeners, id); listens && m.excludes(v.listeners[at], s.Barred) {
+			return CodeAccessRefused, v.listeners[at].reportsRefusal(s.Barred)
+		}
+	}
+	return CodeOK, ""
+}
+
+// confineLetter applies the rules for reports to the routes of a dead letter. Neither a letter nor
+// a policy has a user. So a policy takes a listener's letters only to other listeners. The default
+// exchange takes a letter to a queue that is bound to an exchange of reports only by the arguments
+// of another listener.
+func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
+	reports, declared := x.Reports, false
+	if q := v.queue[x.Queue]; q != nil {
+		reports, declared = reports|q.Holds, q.set.deadOwn
+	}
+	if reports == 0 && (x.Exchange != "" || len(v.listeners) == 0) {
+		return routes
+	}
+	m.steps += len(routes) * stepsVisit
+	return slices.DeleteFunc(routes, func(id uint32) bool {
+		to := v.queueByID(id)
+		enters := x.Exchange == "" && to.listens > 0 && (!declared || to.Holds&^reports != 0)
+		leaks := !declared && reports&^to.Holds != 0
+		return enters || leaks || !m.admitReports(to, reports)
+	})
+}
+
+// admitPulled reports whether a queue may take a message from another fragment, which decides by
+// itself which of its queues are listeners.
+func (m *Machine) admitPulled(q *queue, record []byte) bool {
+	if !m.header.protectsReports() || message.ParseRecord(record, &m.record) != nil {
+		return true
+	}
+	return m.admitReports(q, Builtin(m.record.Exchange).Reports)
+}
+
+func (m *Machine) applyBar(x *entry.Bar) {
+	s := m.sessionOf(&x.Ref)
+	if s == nil || !m.header.protectsReports() {
+		return
+	}
+	if barred := ReportSet(x.Reports); s.Barred != barred {
+		s.Barred = barred
+		m.touch(s)
+	}
+	h := m.channelOf(&x.Ref)
+	if !x.Evict || h == nil {
+		return
+	}
+	m.steps += len(h.consumers) * stepsVisit
+	var first *consumer // the order of a channel's consumers is not replicated
+	for _, c := range h.consumers {
+		if c.queue.Holds&s.Barred != 0 && (first == nil || c.Number < first.Number) {
+			first = c
+		}
+	}
+	if first != nil {
+		m.refuse(h, entry.KindConsume, CodeAccessRefused, first.queue.reportsRefusal(s.Barred))
+	}
+}
