@@ -167,7 +167,7 @@ fuzz: ## every fuzz target for T (default 30s) each
 
 # Client families under interop/ that `make test` runs too, and those that need more of a machine.
 QUICK := amqp091go goamqp pika amqplib rhea page ldap
-MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill rabbithole proton javav10 tools ansible differential release compose tracing bridges streams s3 manual
+MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill rabbithole proton javav10 tools ansible differential release compose tracing bridges streams s3 manual samba
 
 # Client suites that `make interop` repeats against a proxy.
 PROXIED := amqp091go goamqp pika
@@ -269,6 +269,8 @@ NEEDS_lint := $(NEEDS_pika) $(NEEDS_amqplib)
 NEEDS_rhea := $(NEEDS_amqplib)
 NEEDS_page := chromium:chromium $(NEEDS_amqplib)
 NEEDS_ldap := /usr/sbin/slapd:slapd ldapmodify:ldap-utils
+NEEDS_samba := ip:iproute2 /usr/sbin/samba:samba /usr/share/samba/setup/provision.ldif:samba-ad-provision \
+  /usr/lib/*/samba/ldb/samba_dsdb.so:samba-dsdb-modules /usr/lib/*/samba/vfs/acl_xattr.so:samba-vfs-modules
 NEEDS_aiopika := $(NEEDS_pika)
 NEEDS_ansible := $(NEEDS_pika)
 NEEDS_kombu := $(NEEDS_pika)

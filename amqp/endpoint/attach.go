@@ -68,7 +68,8 @@ func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoin
 	a.Connection, a.Lease = c.name, c.lease
 	s, err := c.opts.Attach(ctx, a, e)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = &session.Error{Code: core.CodeConnectionForced, Text: "vhost " + a.Vhost + " is unavailable: its Raft leader does not respond; retry or connect to another node"}
+		const cause = "its Raft leader does not respond, or it is busy with a large deletion; retry or connect to another node"
+		err = &session.Error{Code: core.CodeConnectionForced, Text: "vhost " + a.Vhost + " is unavailable: " + cause}
 	}
 	return s, err
 }

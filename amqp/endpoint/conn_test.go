@@ -413,7 +413,7 @@ func TestARefusedAttachIsTheClientsToHear(t *testing.T) {
 		<-x.served
 		var e *session.Error
 		took := time.Since(began)
-		const text = "vhost v is unavailable: its Raft leader does not respond; retry or connect to another node"
+		const text = "vhost v is unavailable: its Raft leader does not respond, or it is busy with a large deletion; retry or connect to another node"
 		if !errors.As(refusal, &e) || e.Text != text || took != x.opts.HandshakeTimeout {
 			t.Errorf("after %v: %v", time.Since(began), refusal)
 		}
