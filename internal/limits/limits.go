@@ -1,6 +1,9 @@
 package limits
 
-import "log/slog"
+import (
+	"fmt"
+	"log/slog"
+)
 
 // Limit describes a limit to an operator. Name and Value are those of its row in docs/limits.md.
 type Limit struct {
@@ -79,7 +82,7 @@ var (
 	}
 	Bridges = &Limit{
 		Name: "bridges that run on a node", Value: "1,000", Ongoing: true,
-		Effect: "Further shovels and federation links do not start.",
+		Effect: "Further shovels and federation links wait, and start when others end.",
 		Remedy: "Delete some shovels or upstreams, or narrow the federation policies.",
 	}
 	BridgePrefetch = &Limit{
@@ -112,6 +115,11 @@ func (l *Limit) Report(log *slog.Logger, subject string) {
 	if log != nil {
 		log.Warn(message, "limit", l, "subject", subject, "effect", l.Effect)
 	}
+}
+
+// Reason returns the text for the status of an object that waits because of the limit.
+func (l *Limit) Reason() string {
+	return fmt.Sprintf("%s: %s (%s). %s %s", message, l.Name, l.Value, l.Effect, l.Remedy)
 }
 
 // LogValue implements slog.LogValuer.

@@ -2,11 +2,16 @@ package bridge
 
 import (
 	"encoding/json"
-	"fmt"
 	"log/slog"
 
 	"github.com/understudy-mq/understudy/internal/limits"
 )
+
+// reasonQueued is the reason of a bridge that waits for a place on its node.
+var reasonQueued = limits.Bridges.Reason()
+
+// Queued reports whether the bridge has not started because its node runs bridgesMax others.
+func (s Status) Queued() bool { return s.State == Waiting && s.Reason == reasonQueued }
 
 // reportPrefetch reports a bridge that asks for a larger prefetch than it gets. A prefetch of 0
 // leaves the choice to the broker.
@@ -16,6 +21,6 @@ func reportPrefetch(log *slog.Logger, b Bridge) {
 		value, _ = json.Marshal(l.Definition)
 	}
 	if x, err := read(value); err == nil && x.number(0, "src-prefetch-count", "prefetch-count") > prefetchMax {
-		limits.BridgePrefetch.Report(log, fmt.Sprintf("%s '%s' in vhost '%s'", b.Component, b.Name, b.Vhost))
+		limits.BridgePrefetch.Report(log, b.title())
 	}
 }

@@ -1,12 +1,12 @@
 package bridge
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -28,6 +28,11 @@ type Bridge struct {
 type key struct{ vhost, component, name string }
 
 func (b *Bridge) key() key { return key{b.Vhost, b.Component, b.Name} }
+
+// title names the bridge in a sentence.
+func (b *Bridge) title() string {
+	return fmt.Sprintf("%s '%s' in vhost '%s'", b.Component, b.Name, b.Vhost)
+}
 
 // Options are what a Supervisor needs.
 type Options struct {
@@ -65,13 +70,18 @@ type Supervisor struct {
 	kick  chan struct{}
 
 	mu      sync.Mutex
-	workers map[key]*worker
+	workers map[key]*worker  // all bridges of this node, also waiting and ended ones
+	active  map[*worker]bool // the workers that hold one of the bridgesMax places
+	queue   []*worker        // the workers that wait for a place, oldest first
 	running sync.WaitGroup
 }
 
 // New makes a Supervisor; Run has it work.
 func New(o Options) *Supervisor {
-	return &Supervisor{o: o, world: world{guard: o.Guard, here: o.Here, rights: &o.Rights}, kick: make(chan struct{}, 1), workers: map[key]*worker{}}
+	return &Supervisor{
+		o: o, world: world{guard: o.Guard, here: o.Here, rights: &o.Rights}, kick: make(chan struct{}, 1),
+		workers: map[key]*worker{}, active: map[*worker]bool{},
+	}
 }
 
 // Run runs the wanted bridges until ctx ends, and waits for them.
@@ -97,7 +107,8 @@ func (s *Supervisor) Look() {
 	}
 }
 
-// adjust starts what is wanted and ends what is not. A bridge whose parameter has changed begins anew.
+// adjust ends the bridges that are no longer wanted here, and adds the new ones. A bridge that was
+// changed or restarted begins anew, and keeps its place if it had one.
 func (s *Supervisor) adjust(ctx context.Context) {
 	known := s.o.Known()
 	keys := map[key]bool{}
@@ -106,51 +117,85 @@ func (s *Supervisor) adjust(ctx context.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	hadPlace := map[key]bool{}
 	for k, w := range s.workers {
 		switch here := known[w.bridge]; {
 		case known != nil && !keys[k]:
 			w.stop(errRemoved)
 		case !here:
 			w.stop(errElsewhere)
+		case w.restarting:
 		default:
 			continue
 		}
+		hadPlace[k] = s.active[w]
+		delete(s.active, w)
 		delete(s.workers, k)
 	}
-	waiting := 0
+	s.queue = slices.DeleteFunc(s.queue, func(w *worker) bool { return s.workers[w.bridge.key()] != w })
 	for b, here := range known {
-		switch {
-		case !here || s.workers[b.key()] != nil:
-		case len(s.workers) < bridgesMax:
-			s.start(ctx, b)
-		default:
-			waiting++
+		if !here || s.workers[b.key()] != nil {
+			continue
+		}
+		w := newWorker(s, b)
+		s.workers[b.key()] = w
+		if hadPlace[b.key()] {
+			s.start(ctx, w)
+		} else {
+			s.enqueue(w)
 		}
 	}
-	if waiting > 0 {
-		limits.Bridges.Report(s.o.Logger, fmt.Sprintf("%d not started", waiting))
+	s.startQueued(ctx)
+	if len(s.queue) > 0 {
+		limits.Bridges.Report(s.o.Logger, fmt.Sprintf("%d not started, first the %s", len(s.queue), s.queue[0].bridge.title()))
 	}
 }
 
-// start starts a worker once its predecessor on this node, if there is one, has gone.
-func (s *Supervisor) start(ctx context.Context, b Bridge) {
-	ctx, stop := context.WithCancelCause(ctx)
-	w := &worker{s: s, bridge: b, stop: stop, log: s.o.Logger.With("component", b.Component, "name", b.Name, "vhost", b.Vhost)}
-	w.say(Starting, "")
-	reportPrefetch(s.o.Logger, b)
-	s.workers[b.key()] = w
-	s.running.Go(func() { panics.Restart(ctx, w.log, panics.Bridge, w.work) })
+// enqueue makes a worker wait for a place. The caller holds mu.
+func (s *Supervisor) enqueue(w *worker) {
+	w.say(Waiting, reasonQueued)
+	s.queue = append(s.queue, w)
 }
 
-// Restart has a bridge of this node begin anew; false if it is not here.
+// startQueued gives the free places to the workers that have waited longest. The caller holds mu.
+func (s *Supervisor) startQueued(ctx context.Context) {
+	for len(s.queue) > 0 && len(s.active) < bridgesMax && ctx.Err() == nil {
+		s.start(ctx, s.queue[0])
+		s.queue[0] = nil
+		s.queue = s.queue[1:]
+	}
+}
+
+// start gives a worker a place and runs it. The caller holds mu.
+func (s *Supervisor) start(ctx context.Context, w *worker) {
+	own, stop := context.WithCancelCause(ctx)
+	w.stop = stop
+	w.vacate = func() { s.vacate(ctx, w) }
+	w.say(Starting, "")
+	reportPrefetch(s.o.Logger, w.bridge)
+	s.active[w] = true
+	s.running.Go(func() { panics.Restart(own, w.log, panics.Bridge, w.work) })
+}
+
+// vacate passes on the place of a worker that has ended. The worker's status stays listed.
+func (s *Supervisor) vacate(ctx context.Context, w *worker) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !w.restarting {
+		delete(s.active, w)
+		s.startQueued(ctx)
+	}
+}
+
+// Restart has a bridge of this node begin anew; false if it is not here. A bridge that waits for a
+// place keeps waiting.
 func (s *Supervisor) Restart(vhost, component, name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k := key{vhost, component, name}
-	w := s.workers[k]
-	if w != nil {
+	w := s.workers[key{vhost, component, name}]
+	if w != nil && !w.Status().Queued() {
+		w.restarting = true
 		w.stop(errRestart)
-		delete(s.workers, k)
 		s.Look()
 	}
 	return w != nil
@@ -159,16 +204,21 @@ func (s *Supervisor) Restart(vhost, component, name string) bool {
 // Status are the bridges of this node, by vhost and name.
 func (s *Supervisor) Status() []Status {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	list := make([]Status, 0, len(s.workers))
 	for _, w := range s.workers {
-		status := w.Status()
-		status.Aside.Queue = asideQueue(status.Name)
-		status.Aside.Messages += s.o.Look.Queue(status.Vhost, status.Aside.Queue).Ready
-		list = append(list, status)
+		if !w.restarting {
+			list = append(list, w.Status())
+		}
+	}
+	s.mu.Unlock()
+	for i := range list {
+		if status := &list[i]; !status.Queued() {
+			status.Aside.Queue = asideQueue(status.Name)
+			status.Aside.Messages += s.o.Look.Queue(status.Vhost, status.Aside.Queue).Ready
+		}
 	}
 	slices.SortFunc(list, func(a, b Status) int {
-		return strings.Compare(a.Vhost+"\x00"+a.Component+"\x00"+a.Name, b.Vhost+"\x00"+b.Component+"\x00"+b.Name)
+		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Name, b.Name))
 	})
 	return list
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"sync"
@@ -14,7 +15,7 @@ import (
 const (
 	Starting = "starting"
 	Running  = "running"
-	Waiting  = "waiting"    // it is connected, and its destination takes nothing
+	Waiting  = "waiting"    // its destination takes nothing, or its node has no place for it
 	Retrying = "retrying"   // it connects again after a while
 	Stopped  = "terminated" // it does not
 )
@@ -46,12 +47,31 @@ var (
 type worker struct {
 	s      *Supervisor
 	bridge Bridge
-	stop   context.CancelCauseFunc
 	log    *slog.Logger
 	counts counts
+	vacate func() // gives up the worker's place; set when the worker starts
+
+	// The supervisor's mu guards these two.
+	stop       context.CancelCauseFunc
+	restarting bool // the worker is stopped, and the supervisor is about to replace it
 
 	mu     sync.Mutex
 	status Status
+}
+
+// newWorker returns a worker that has not started. The status of a federation link names its ends
+// from the beginning, because listings identify a link by them.
+func newWorker(s *Supervisor, b Bridge) *worker {
+	w := &worker{s: s, bridge: b, stop: func(error) {}, log: s.o.Logger.With("component", b.Component, "name", b.Name, "vhost", b.Vhost)}
+	w.counts.left.Store(never)
+	if l := (link{}); b.Component != ComponentShovel && json.Unmarshal([]byte(b.Value), &l) == nil {
+		to := End{Exchange: l.Resource}
+		if b.Component == LinkOfQueue {
+			to = End{Queue: l.Resource}
+		}
+		w.between(End{Upstream: l.Upstream}, to)
+	}
+	return w
 }
 
 // Status is how the bridge is.
@@ -112,6 +132,7 @@ func (w *worker) work(ctx context.Context) {
 	if err != nil {
 		w.say(Stopped, err.Error())
 		w.log.Warn("bridge is stopped", "reason", err)
+		w.vacate()
 		return
 	}
 	if s, isShovel := j.(*shovel); isShovel && s.lifetime > 0 {
@@ -119,6 +140,7 @@ func (w *worker) work(ctx context.Context) {
 		return
 	}
 	w.retry(ctx, j)
+	w.vacate()
 }
 
 // workFor runs a bridge until its lifetime is over, and then removes it.
@@ -126,6 +148,7 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 	limited, cancel := context.WithTimeoutCause(ctx, lifetime, errRemoved)
 	defer cancel()
 	w.retry(limited, j)
+	w.vacate()
 	<-limited.Done()
 	for ctx.Err() == nil && w.s.o.Finished(ctx, w.bridge) != nil {
 		select {

@@ -6,16 +6,26 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/internal/limits"
 )
 
-// failingBridges reports shovels and federation links that are down, wait for their destination or
-// have set messages aside. No bridge can run on a cluster that serves no clients.
+// bridgeProblemsMax bounds the problems of single bridges, because a node may have any number of
+// ended and waiting ones.
+const bridgeProblemsMax = 1000
+
+// failingBridges reports shovels and federation links that are down, wait or have set messages
+// aside. No bridge can run on a cluster that serves no clients.
 func failingBridges(f *Facts) (found []api.Problem) {
 	if f.role() != api.RolePrimary {
 		return nil
 	}
+	unlisted := 0
 	for _, s := range f.Bridges {
 		add := func(id, what, why, remedy string) {
+			if len(found) == bridgeProblemsMax {
+				unlisted++
+				return
+			}
 			found = append(found, api.Problem{
 				ID: id, Severity: api.Warning, Node: f.name(), About: s.Component + " " + s.Vhost + "/" + s.Name,
 				What: fmt.Sprintf("The %s '%s' of vhost '%s' %s", s.Component, s.Name, s.Vhost, what), Why: why, Remedy: remedy,
@@ -28,6 +38,8 @@ func failingBridges(f *Facts) (found []api.Problem) {
 			add(api.ProblemBridge, "is down", s.Reason, "Change its upstream.")
 		case s.State == bridge.Retrying:
 			add(api.ProblemBridge, "is down", s.Reason, "Fix the error above. The bridge retries at least once a minute.")
+		case s.Queued():
+			add(api.ProblemBridgeWaits, "waits to start", fmt.Sprintf("The node runs its limit of %s bridges.", limits.Bridges.Value), limits.Bridges.Remedy)
 		case s.State == bridge.Waiting:
 			add(api.ProblemBridgeWaits, "waits for its destination", s.Reason, "Fix the error above. The bridge keeps its messages and resumes automatically.")
 		}
@@ -39,6 +51,14 @@ func failingBridges(f *Facts) (found []api.Problem) {
 			add(api.ProblemSetAside, fmt.Sprintf("has set messages aside (%d)", a.Messages), cmp.Or(a.Reason, "The header x-set-aside-reason of each has the cause."),
 				fmt.Sprintf("Move or purge the messages of the queue '%s' in %s.", a.Queue, where))
 		}
+	}
+	if unlisted > 0 {
+		found = append(found, api.Problem{
+			ID: api.ProblemBridge, Severity: api.Warning, Node: f.name(), About: "further bridges",
+			What:   fmt.Sprintf("Further problems of bridges are not listed (%d)", unlisted),
+			Why:    fmt.Sprintf("A node lists at most %d.", bridgeProblemsMax),
+			Remedy: "See the state of every bridge with understudy shovels list, and in /api/federation-links.",
+		})
 	}
 	return found
 }
