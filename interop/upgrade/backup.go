@@ -33,7 +33,7 @@ func (r Release) recordBackup(t testing.TB) error {
 
 // restore has a binary verify and restore the release's backup, and returns what clients find.
 func (r Release) restore(t testing.TB, binary string) (string, error) {
-	p := newPair(t, versions{binary, binary})
+	p := r.newPair(t, versions{binary, binary})
 	defer p.Source.Stop()
 	n, dir := p.Source.Node(1), filepath.Join(t.TempDir(), "backup")
 	if err := unpack(r.file("backup", ".tar.gz"), dir); err != nil {

@@ -24,7 +24,7 @@ var loadRate = flag.Int("rate", 200, "publishes per second while case 12 encrypt
 func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *testing.T) {
 	all, now := Releases(t), harness.Binary(t)
 	r := all[slices.IndexFunc(all, func(r Release) bool { return r.Version == "0.2.0" })]
-	p := newPair(t, versions{now, now})
+	p := r.newPair(t, versions{now, now})
 	source, standby := p.Source.Node(1), p.Standby.Node(1)
 	recorded, err := os.ReadFile(r.file("killed", ".txt"))
 	must(t, errors.Join(err, unpack(r.file("killed", ".tar.gz"), source.Data), unpack(r.file("standby", ".tar.gz"), standby.Data)))
@@ -45,8 +45,7 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 		must(t, errors.Join(n.Start(args...), harness.Await(harness.Patience, n.WaitReady)))
 	}
 
-	const end = "1000000000"
-	prints := encrypted.Succeed(t, append([]string{"fingerprint", "--data", source.Data, "--at", "0=" + end + ",1=" + end + ",2=" + end}, keys[source].Args()...)...)
+	prints := encrypted.Succeed(t, append([]string{"fingerprint", "--data", source.Data, "--at", r.logEnds()}, keys[source].Args()...)...)
 	refuses(now, 2, "upgrade finish", keys[source].Args()...)
 	must(t, errors.Join(p.StartSource(), p.StartStandby(t.Context())))
 	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,8 +19,21 @@ import (
 // that had followed the first.
 var folders = []string{"killed", "closed", "standby"}
 
-// dataGroups is how many they have.
+// dataGroups is how many they have at their first start.
 const dataGroups = 2
+
+// logEnds returns the argument of fingerprint that names the end of each group's log.
+func (r Release) logEnds() string {
+	groups := 1 + dataGroups
+	if r.hasLevel3() {
+		groups += len(classes)
+	}
+	ends := make([]string, groups)
+	for g := range ends {
+		ends[g] = fmt.Sprintf("%d=1000000000", g)
+	}
+	return strings.Join(ends, ",")
+}
 
 // file is where a release's folder is, and with ".txt" what the release said of it.
 func (r Release) file(folder, extension string) string {
@@ -30,11 +44,13 @@ func (r Release) file(folder, extension string) string {
 type versions struct{ source, standby string }
 
 // newPair prepares the two.
-func newPair(t testing.TB, v versions) *harness.Pair {
+func (r Release) newPair(t testing.TB, v versions) *harness.Pair {
 	t.Helper()
-	return harness.NewPair(t, harness.PairOptions{
-		Direct: true, Args: []string{"--groups", fmt.Sprint(dataGroups)}, SourceBinary: v.source, StandbyBinary: v.standby,
-	})
+	args := []string{"--groups", fmt.Sprint(dataGroups)}
+	if r.hasLevel3() {
+		args = append(args, directoryArgs(t)...)
+	}
+	return harness.NewPair(t, harness.PairOptions{Direct: true, Args: args, SourceBinary: v.source, StandbyBinary: v.standby})
 }
 
 // leave has the release leave its folders and say what it finds in them.
@@ -43,7 +59,7 @@ func (r Release) leave(t testing.TB) error {
 		return err
 	}
 	old := versions{r.Binary(t), r.Binary(t)}
-	p := newPair(t, old)
+	p := r.newPair(t, old)
 	source := p.Source.Node(1)
 	if err := errors.Join(p.StartSource(), p.StartStandby(t.Context())); err != nil {
 		return err
@@ -100,7 +116,7 @@ func closeWell(ctx context.Context, n *harness.Node) error {
 // open has versions open one of the release's folders, and answers what they say of it: the fingerprints of the log's end, which is
 // replayed for that, and what clients find. The standby takes over first.
 func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
-	p := newPair(t, v)
+	p := r.newPair(t, v)
 	defer p.Source.Stop()
 	defer p.Standby.Stop()
 	n, binary := p.Source.Node(1), v.source
@@ -114,8 +130,7 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 	if err := unpack(r.file(folder, ".tar.gz"), n.Data); err != nil {
 		return "", err
 	}
-	const end = "1000000000"
-	prints, err := exec.CommandContext(t.Context(), binary, "fingerprint", "--data", n.Data, "--at", "0="+end+",1="+end+",2="+end).Output()
+	prints, err := exec.CommandContext(t.Context(), binary, "fingerprint", "--data", n.Data, "--at", r.logEnds()).Output()
 	if err != nil {
 		return "", fmt.Errorf("fingerprint: %w: %s", err, prints)
 	}

@@ -92,20 +92,21 @@ func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Con
 		}
 	}
 	for _, s := range sessions {
-		conn, err := s.begin(n.URL())
-		if err != nil {
-			return open, fmt.Errorf("session %s: %w", s.id, err)
-		}
-		if s.attached {
-			open = append(open, conn)
-		} else if err := conn.Close(); err != nil {
+		if open, err = s.leave(n.URL(), open); err != nil {
 			return open, err
 		}
 	}
 	if r.hasStreams() {
-		return open, addStreamAndShovel(ctx, n, conn)
+		err = addStreamAndShovel(ctx, n, conn)
 	}
-	return open, nil
+	if err != nil || !r.hasLevel3() {
+		return open, err
+	}
+	external, err := addExternalUsers(ctx, n)
+	if open = append(open, external...); err != nil {
+		return open, err
+	}
+	return open, addLevel3(ctx, n)
 }
 
 func (r Release) declare(ch *amqp.Channel) error {

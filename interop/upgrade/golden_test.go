@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -30,7 +31,7 @@ func TestNoFormatOfAReleaseHasChanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range Releases(t) {
-		for path, text := range r.golden(t) {
+		for path, text := range r.files(t, `\.golden$`) {
 			if !kept(text, today) {
 				t.Errorf("%s of %s: no golden file has all its lines. What %s wrote is to be read for ever, and it has to read what others write while the level is its own",
 					path, r.Version, r.Version)
@@ -39,8 +40,33 @@ func TestNoFormatOfAReleaseHasChanged(t *testing.T) {
 	}
 }
 
-// golden are the release's golden files. 0.1.0 has none.
-func (r Release) golden(t *testing.T) map[string]string {
+// Other tests keep today's records of names equal to the code. This one finds a released name that
+// was removed from the code and from its record.
+func TestEveryNameOfAReleaseIsStillRecorded(t *testing.T) {
+	for _, r := range Releases(t) {
+		records := r.files(t, `/tidy/testdata/\w+\.txt$`)
+		if len(records) == 0 && r.hasLevel3() {
+			t.Errorf("the archive of %s has no records of names: see interop/README.md, Upgrades", r.Version)
+		}
+		for path, text := range records {
+			now, err := os.ReadFile("../../" + path)
+			must(t, err)
+			recorded := map[string]bool{}
+			for line := range strings.Lines(string(now)) {
+				recorded[line] = true
+			}
+			for line := range strings.Lines(text) {
+				if !recorded[line] {
+					t.Errorf("%s lacks %q, which %s has released: restore the name and its line", path, strings.TrimSpace(line), r.Version)
+				}
+			}
+		}
+	}
+}
+
+// files returns the texts of the release's files whose paths match a pattern. 0.1.0 has no golden
+// files, and the records of names begin with 0.3.0.
+func (r Release) files(t *testing.T, pattern string) map[string]string {
 	t.Helper()
 	packed, err := r.source()
 	if err != nil {
@@ -50,7 +76,7 @@ func (r Release) golden(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := map[string]string{}
+	files, wanted := map[string]string{}, regexp.MustCompile(pattern)
 	for archive, seen := tar.NewReader(unpacked), 0; ; seen++ {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) && seen > 0 {
@@ -59,7 +85,7 @@ func (r Release) golden(t *testing.T) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.HasSuffix(h.Name, ".golden") {
+		if wanted.MatchString(h.Name) {
 			text, err := io.ReadAll(archive)
 			if err != nil {
 				t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,11 @@ func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error)
 	for _, s := range sessions {
 		if err := s.resume(n.URL(), tell); err != nil {
 			return "", fmt.Errorf("session %s: %w", s.id, err)
+		}
+	}
+	if r.hasLevel3() {
+		if err := errors.Join(resumeExternalSessions(n, tell), useLevel3(ctx, n, tell)); err != nil {
+			return "", err
 		}
 	}
 	clerk, err := amqp.Dial(strings.Replace(n.URL(), "guest:guest", "clerk:secret", 1))

@@ -51,6 +51,18 @@ func (s named) publishOnce(ch *amqp.Channel) error {
 	return publish(ch, "", "once", amqp.Publishing{Headers: headers, Body: []byte("once, of " + s.id)})
 }
 
+// leave begins the session, and either closes its connection or appends it to open.
+func (s named) leave(url string, open []*amqp.Connection) ([]*amqp.Connection, error) {
+	conn, err := s.begin(url)
+	if err != nil {
+		return open, fmt.Errorf("session %s: %w", s.id, err)
+	}
+	if s.attached {
+		return append(open, conn), nil
+	}
+	return open, conn.Close()
+}
+
 // begin makes the session and leaves it with deliveries in flight.
 func (s named) begin(url string) (*amqp.Connection, error) {
 	conn, ch, err := s.dial(url)

@@ -5,8 +5,8 @@
 // Guarantees: a test fails when a recorded line is no longer true, and when a name has no line.
 // `make surface` adds the missing lines and never removes one.
 //
-// Not guaranteed: that a name still behaves as it did, or that a constant keeps its value. Removing
-// a line by hand is not detected; it is allowed only for a name that was never released.
+// Not guaranteed: that a name still behaves as it did, or that a constant keeps its value. A line
+// may be removed by hand only if its name was never released; interop/upgrade checks that.
 //
 // Concurrency: one test per record.
 package surface
