@@ -121,9 +121,11 @@ func (b *browsing) turn() bool {
 		if b.sparse = b.sparse || !wanted; !wanted {
 			continue
 		}
-		if !b.l.presettled && b.l.session.deliveries.ensureLength(browsedMax) {
-			b.s.refuse(b.l, refuse(limitExceeded, "the session has about %d unsettled deliveries: settle the browsed messages", browsedMax))
-			return false
+		if !b.l.presettled {
+			if f := b.l.session.deliveries.checkRoom(); f != nil {
+				b.s.refuse(b.l, f)
+				return false
+			}
 		}
 		e.Kind, e.Tag, e.NoAck = core.EffectDelivered, b.given+1, b.l.presettled
 		return b.s.start(b.l.session, b.l, &e)

@@ -96,11 +96,20 @@ func (d *deliveries) find(number int64) (at int, there bool) {
 	return slices.BinarySearchFunc(d.pages, number, func(p *page, n int64) int { return cmp.Compare(p.number, n) })
 }
 
-// ensureLength reports whether the pages have room for n deliveries or more.
-func (d *deliveries) ensureLength(n int) bool {
+// checkRoom refuses a further browsed copy if the pages take the memory of browsedMax deliveries. A
+// page stays whole until its last delivery is settled.
+func (d *deliveries) checkRoom() *fault {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.pages)*pageSize >= n
+	if len(d.pages)*pageSize < browsedMax {
+		return nil
+	}
+	unsettled := 0
+	for _, p := range d.pages {
+		unsettled += p.left
+	}
+	return refuse(limitExceeded, "the session has %d unsettled deliveries in %d blocks of %d, which is the limit for a browser: "+
+		"settle the oldest ones, or browse pre-settled", unsettled, len(d.pages), pageSize)
 }
 
 // number is the one nearest to the next whose id this is.

@@ -1,8 +1,10 @@
 package v10
 
 import (
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -79,5 +81,23 @@ func TestADeliveryThatIsHeldLongCanBeSettled(t *testing.T) {
 	var got []delivery
 	if d.settle(0, d.add(0, 0), func(_ uint32, x delivery) { got = append(got, x) }); len(got) != 1 || got[0].tag != 7 || len(d.pages) != 0 {
 		t.Errorf("%v are taken, and %d pages kept", got, len(d.pages))
+	}
+}
+
+func TestABrowserOverTheLimitIsToldHowManyDeliveriesAreUnsettled(t *testing.T) {
+	d := &deliveries{}
+	for range browsedMax / pageSize {
+		if f := d.checkRoom(); f != nil {
+			t.Fatalf("refused with %d pages: %v", len(d.pages), f)
+		}
+		d.add(1, browsedTag)
+		d.next += pageSize - 1 // others came, and were settled
+	}
+	if f := d.checkRoom(); f == nil || !strings.Contains(fmt.Sprint(*f), "has 4096 unsettled deliveries") {
+		t.Errorf("the refusal is %v", f)
+	}
+	d.settle(0, 0, func(uint32, delivery) {})
+	if f := d.checkRoom(); f != nil {
+		t.Errorf("refused after a page was settled: %v", f)
 	}
 }
