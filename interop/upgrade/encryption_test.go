@@ -79,7 +79,11 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 		}
 		encrypted.WantOnlyCiphertext(t, n.Data, "")
 	}
-	restart(source, func() { refuses(r.Binary(t), 1, "(format 2)") })
+	restart(source, func() {
+		if slices.Contains(built(t), r) {
+			refuses(r.Binary(t), 1, "(format 2)")
+		}
+	})
 	keys[source].Prepend("none")
 	if s := rewrite(source); s.Encrypted != 0 || s.Keys[0].Needed {
 		t.Errorf("after the decryption: %+v", s)

@@ -3,6 +3,7 @@ package upgrade
 import (
 	"flag"
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/interop/harness"
@@ -21,14 +22,21 @@ func TestAFolderOfEachReleaseIsTheSameToThisVersion(t *testing.T) {
 				t.Fatalf("%s leaves its folders: %v", r.Version, err)
 			}
 		}
-		now, old := harness.Binary(t), r.Binary(t)
-		for _, x := range []struct {
+		type opening struct {
 			name, folder string
 			versions
-		}{
-			{"killed", "killed", versions{now, now}}, {"closed", "closed", versions{now, now}}, {"standby", "standby", versions{now, now}},
-			{"standby of a newer source", "standby", versions{now, old}}, {"standby of an older source", "standby", versions{old, now}},
-		} {
+		}
+		now := harness.Binary(t)
+		var openings []opening
+		for _, folder := range folders {
+			openings = append(openings, opening{folder, folder, versions{now, now}})
+		}
+		if slices.Contains(built(t), r) {
+			old := r.Binary(t)
+			openings = append(openings,
+				opening{"standby of a newer source", "standby", versions{now, old}}, opening{"standby of an older source", "standby", versions{old, now}})
+		}
+		for _, x := range openings {
 			t.Run(r.Version+"/"+x.name, func(t *testing.T) {
 				want, err := os.ReadFile(r.file(x.folder, ".txt"))
 				if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,8 +16,6 @@ import (
 
 	"github.com/understudy-mq/understudy/interop/harness"
 )
-
-var long = flag.Bool("long", false, "roll three nodes of every release, not only of the first and the newest")
 
 // newer builds a binary that differs from this version's in what it reads: a feature level more, which it answers.
 func newer(t *testing.T) (binary string, level int) {
@@ -101,11 +98,7 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 // Three nodes of each release come to a version that reads more, and all of them can go back, until somebody finishes the upgrade.
 func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 	next, level := newer(t)
-	all := Releases(t)
-	if !*long {
-		all = []Release{all[0], all[len(all)-1]}
-	}
-	for _, r := range all {
+	for _, r := range built(t) {
 		t.Run(r.Version, func(t *testing.T) {
 			old := r.Binary(t)
 			c := harness.Start(t, harness.Options{Nodes: 3, Direct: true, Binary: old})

@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"strings"
@@ -11,8 +12,20 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
+var long = flag.Bool("long", false, "run the binary of every release, not only of the first and the newest")
+
+// built returns the releases whose binaries the tests run. Building one takes about a minute of
+// processor time. The data of all releases is tested in any case.
+func built(t *testing.T) []Release {
+	all := Releases(t)
+	if *long {
+		return all
+	}
+	return []Release{all[0], all[len(all)-1]}
+}
+
 func TestEveryReleaseIsBuiltAndSaysItsVersion(t *testing.T) {
-	for _, r := range Releases(t) {
+	for _, r := range built(t) {
 		out, err := exec.Command(r.Binary(t), "--version").CombinedOutput()
 		if err != nil || !strings.Contains(string(out), " "+r.Version+" ") {
 			t.Errorf("the binary of %s says %q, %v", r.Version, out, err)

@@ -22,7 +22,9 @@ type fault struct {
 	lasts time.Duration // where that is not its own choice
 	// released: it begins with nodes of a release, and leaves them of this version.
 	released bool
-	sites    bool // it makes the clients move to the standby
+	// firstOrNewest leaves out the releases in between, which make test does not build.
+	firstOrNewest bool
+	sites         bool // it makes the clients move to the standby
 }
 
 // faults in the order in which rounds take them.
@@ -44,7 +46,7 @@ var faults = []fault{
 }
 
 // rolled is the last fault in short.
-var rolled = fault{name: "upgrade", do: roll(1), released: true}
+var rolled = fault{name: "upgrade", do: roll(1), released: true, firstOrNewest: true}
 
 func named(name string) (fault, bool) {
 	for _, f := range faults {
@@ -244,7 +246,7 @@ func leaderTransfer(ctx context.Context, r *round) (int, string, error) {
 // roll replaces nodes of a release by this version's, one at a time; then so many go back, and forward again.
 func roll(back int) func(context.Context, *round) (int, string, error) {
 	return func(ctx context.Context, r *round) (int, string, error) {
-		old, now := release(r.t, r.seed), harness.Binary(r.t)
+		old, now := r.fault.release(r.t, r.seed), harness.Binary(r.t)
 		runs := map[int]string{1: old.Binary(r.t), 2: old.Binary(r.t), 3: old.Binary(r.t)}
 		r.begin()
 		for _, step := range []struct {
@@ -291,8 +293,11 @@ func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 }
 
 // release is the one that a round with a seed begins with.
-func release(t testing.TB, seed uint64) upgrade.Release {
+func (f fault) release(t testing.TB, seed uint64) upgrade.Release {
 	all := upgrade.Releases(t)
+	if f.firstOrNewest {
+		all = []upgrade.Release{all[0], all[len(all)-1]}
+	}
 	return all[seed%uint64(len(all))]
 }
 
@@ -300,7 +305,7 @@ func release(t testing.TB, seed uint64) upgrade.Release {
 func clusterFor(t testing.TB, f fault, seed uint64) *harness.Cluster {
 	o := harness.Options{Nodes: 3, Cuttable: f.power}
 	if f.released {
-		o.Binary = release(t, seed).Binary(t)
+		o.Binary = f.release(t, seed).Binary(t)
 	}
 	return harness.Start(t, o)
 }
