@@ -34,7 +34,8 @@ func TestAFolderOfEachReleaseIsTheSameToThisVersion(t *testing.T) {
 		if slices.Contains(built(t), r) {
 			old := r.Binary(t)
 			openings = append(openings,
-				opening{"standby of a newer source", "standby", versions{now, old}}, opening{"standby of an older source", "standby", versions{old, now}})
+				opening{"standby of a newer source", "standby", versions{now, old}},
+				opening{"standby of an older source", "standby", versions{old, now}})
 		}
 		for _, x := range openings {
 			t.Run(r.Version+"/"+x.name, func(t *testing.T) {

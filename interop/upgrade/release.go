@@ -50,8 +50,8 @@ func Releases(t testing.TB) []Release {
 //go:embed testdata/*.tar.gz
 var sources embed.FS
 
-// source is what the release was made of, packed: its own code without tests, its golden files and its records of names. So nobody
-// needs the history.
+// source is what the release was made of, packed: its own code without tests, its golden files and
+// its records of names. So nobody needs the history.
 func (r Release) source() ([]byte, error) {
 	return sources.ReadFile("testdata/" + r.Version + ".tar.gz")
 }
@@ -75,7 +75,8 @@ func (r Release) build(dir string) error {
 	if err := r.stamp(source); err != nil {
 		return err
 	}
-	if err := programs.Run(source, "go", "build", "-mod=mod", "-buildvcs=false", "-pgo=off", "-o", filepath.Join(dir, "understudy"), "./cmd/understudy"); err != nil {
+	binary := filepath.Join(dir, "understudy")
+	if err := programs.Run(source, "go", "build", "-mod=mod", "-buildvcs=false", "-pgo=off", "-o", binary, "./cmd/understudy"); err != nil {
 		return err
 	}
 	return errors.Join(os.RemoveAll(source), os.Remove(packed))

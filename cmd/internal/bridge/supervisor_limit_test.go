@@ -112,9 +112,10 @@ func TestABridgeOverTheLimitSaysWhyItWaits(t *testing.T) {
 
 func TestWaitingBridgesStartInOrderWhenPlacesAreFree(t *testing.T) {
 	withCrowd(t, retries, func(c *crowd) {
-		for _, b := range []Bridge{shovelWith("deleted", retries), shovelWith("first", ends), shovelWith("second", retries), shovelWith("third", retries)} {
-			c.add(b)
-		}
+		c.add(shovelWith("deleted", retries))
+		c.add(shovelWith("first", ends))
+		c.add(shovelWith("second", retries))
+		c.add(shovelWith("third", retries))
 		delete(c.known, shovelWith("deleted", retries))
 		delete(c.known, shovelWith("0", retries))
 		c.settle()

@@ -39,7 +39,8 @@ func failingBridges(f *Facts) (found []api.Problem) {
 		case s.State == bridge.Retrying:
 			add(api.ProblemBridge, "is down", s.Reason, "Fix the error above. The bridge retries at least once a minute.")
 		case s.Queued():
-			add(api.ProblemBridgeWaits, "waits to start", fmt.Sprintf("The node runs its limit of %s bridges.", limits.Bridges.Value), limits.Bridges.Remedy)
+			why := fmt.Sprintf("The node runs its limit of %s bridges.", limits.Bridges.Value)
+			add(api.ProblemBridgeWaits, "waits to start", why, limits.Bridges.Remedy)
 		case s.State == bridge.Waiting:
 			add(api.ProblemBridgeWaits, "waits for its destination", s.Reason, "Fix the error above. The bridge keeps its messages and resumes automatically.")
 		}

@@ -21,8 +21,8 @@ func TestBridgesWaitWithAReasonUntilOthersHaveEnded(t *testing.T) {
 	importFailing := func(delay int) {
 		list := make([]string, 1000)
 		for i := range list {
-			list[i] = fmt.Sprintf(`{"component":"shovel","vhost":"/","name":"failing-%d","value":{"src-uri":"amqp://","src-queue":"missing",`+
-				`"src-predeclared":true,"dest-uri":"amqp://","dest-queue":"out","reconnect-delay":%d}}`, i, delay)
+			list[i] = fmt.Sprintf(`{"component":"shovel","vhost":"/","name":"failing-%d","value":{"src-uri":"amqp://",`+
+				`"src-queue":"missing","src-predeclared":true,"dest-uri":"amqp://","dest-queue":"out","reconnect-delay":%d}}`, i, delay)
 		}
 		nodetest.Call(t, n, "POST", "/api/definitions", `{"parameters":[`+strings.Join(list, ",")+`]}`, 204)
 	}
