@@ -130,24 +130,19 @@ func awaitMessage(ch *amqp.Channel, queue string) (d amqp.Delivery, err error) {
 	return d, err
 }
 
-// useLevel3 empties the vhosts that addLevel3 has filled, and causes an event and a traced message.
+// useLevel3 reads the vhosts that addLevel3 has filled, and causes an event and a traced message.
 func useLevel3(ctx context.Context, n *harness.Node, tell func(string, ...any)) error {
 	for _, vhost := range slices.Concat(classes, []string{fragmented}) {
-		var v struct {
-			Class  string
-			Groups []uint64
-		}
-		if err := n.Get(ctx, "/api/vhosts/"+vhost, &v); err != nil {
+		// On another boot of the host, a killed node assumes a loss of power. The group of the memory
+		// class then closes its first clients.
+		var lines string
+		if err := harness.Await(harness.Patience, func(ctx context.Context) (err error) {
+			lines, err = describeWork(ctx, n, vhost)
+			return err
+		}); err != nil {
 			return err
 		}
-		tell("vhost %s: class %s, fragments in the groups %v", vhost, v.Class, v.Groups)
-		count := 1
-		if vhost == fragmented {
-			count = jobsEach - 1
-		}
-		if err := inVhost(n, vhost, func(ch *amqp.Channel) error { return takeWork(ch, vhost, count, tell) }); err != nil {
-			return err
-		}
+		tell("%s", lines)
 	}
 	if _, err := n.Do(ctx, "DELETE", "/api/users/visitor", nil); err != nil {
 		return err
@@ -169,18 +164,34 @@ func useLevel3(ctx context.Context, n *harness.Node, tell func(string, ...any)) 
 	)
 }
 
-// takeWork takes messages from the queue "work". Fragments keep no order among them.
-func takeWork(ch *amqp.Channel, vhost string, count int, tell func(string, ...any)) error {
-	bodies := make([]string, count)
-	for i := range bodies {
-		d, err := awaitMessage(ch, "work")
-		if err != nil {
-			return err
+// describeWork returns a vhost's class, its groups and the messages of its queue "work", which stay
+// there. Fragments keep no order among their messages.
+func describeWork(ctx context.Context, n *harness.Node, vhost string) (string, error) {
+	var v struct {
+		Class  string
+		Groups []uint64
+	}
+	if err := n.Get(ctx, "/api/vhosts/"+vhost, &v); err != nil {
+		return "", err
+	}
+	count := 1
+	if vhost == fragmented {
+		count = jobsEach - 1
+	}
+	var bodies []string
+	err := inVhost(n, vhost, func(ch *amqp.Channel) error {
+		for {
+			d, ok, err := ch.Get("work", false)
+			if err != nil || !ok {
+				return err
+			}
+			bodies = append(bodies, string(d.Body))
 		}
-		bodies[i] = string(d.Body)
+	})
+	if err == nil && len(bodies) < count {
+		err = fmt.Errorf("vhost %s has the messages %q, want %d", vhost, bodies, count)
 	}
 	slices.Sort(bodies)
-	_, more, err := ch.Get("work", true)
-	tell("vhost %s: %q, more: %v", vhost, bodies, more)
-	return err
+	const format = "vhost %s: class %s, fragments in the groups %v\nvhost %[1]s: %[4]q, more: %v"
+	return fmt.Sprintf(format, vhost, v.Class, v.Groups, bodies, len(bodies) > count), err
 }
