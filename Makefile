@@ -147,7 +147,7 @@ profile: build ## write cmd/understudy/default.pgo, which guides the compiler; a
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy $(GO) test ./interop/bench -count=1 -run GuidesTheCompiler -args -guide=$(CURDIR)/cmd/understudy/default.pgo
 
 .PHONY: release
-release: ## write a release of the last commit to dist/: make release VERSION=0.2.0
+release: ## write a release of the last commit to dist/: make release VERSION=0.4.0
 	cd deploy && $(GO) run . -version "$(VERSION)"
 
 .PHONY: race
@@ -205,7 +205,10 @@ ifneq ($(filter $(or $(ONLY),growth),growth),)
 endif
 ifneq ($(filter $(or $(ONLY),encryption),encryption),)
 	$(GO) test ./interop/faults/encryption -count=1 -parallel 1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-	$(GO) test ./interop/upgrade -run EncryptionCase12 -count=1 -timeout 40m -v -args -rate=10000
+	$(GO) test ./interop/upgrade -run EncryptionCase12 -count=1 -timeout 40m -v -args -long -rate=10000
+endif
+ifneq ($(filter $(or $(ONLY),upgrade),upgrade),)
+	$(GO) test ./interop/upgrade -count=1 -timeout 40m -v -args -long
 endif
 ifneq ($(filter $(or $(ONLY),identity),identity),)
 	@$(MAKE) --no-print-directory clients FOR=identity

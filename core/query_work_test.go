@@ -30,8 +30,9 @@ var unboundedReads = map[string]string{
 	"BindingsBy": superseded, "BindingsFrom": superseded, "HeldFrom": superseded, "QueueDemand": superseded,
 	"ClientsOf": superseded, "NamedSessions": superseded,
 
-	"Contents": "the store calls it to move live bodies out of old segments",
-	"Streams":  "it tests one pointer for each queue, for checkpoints and snapshots",
+	"Contents":  "the store calls it to move live bodies out of old segments",
+	"Listeners": "it visits only the consumers of the broker's reports",
+	"Streams":   "it tests one pointer for each queue, for checkpoints and snapshots",
 
 	"Explain":       "it stops at the work limit of one message",
 	"SessionPolicy": "it stops at the work limit of one message",
@@ -48,7 +49,7 @@ const (
 var readArguments = []any{
 	"", "k", "q", "x", nth(0), "amq.fanout", "amq.topic",
 	uint64(0), uint64(1), uint64(2), uint64(math.MaxUint64), uint16(1), 16, true, false,
-	core.VhostKey{Name: "/", ID: "v"}, core.Held{}, core.Held{Queue: "missing"}, core.Held{Session: 1},
+	core.VhostKey{Name: "/", ID: "v"}, core.Held{}, core.Held{Queue: "missing"}, core.Held{Session: 1}, core.ReportEvents,
 	entry.Credit{Ref: ref, Count: 100, Drain: true}, []string{nth(0)}, []core.Demand(nil), coretest.Record("x", "k", nil, "x"),
 }
 
@@ -144,7 +145,9 @@ var readStates = map[string]func(t *testing.T, n int) *core.Machine{
 	},
 	"consumers of a fragment": func(t *testing.T, n int) *core.Machine {
 		x := newFragmentTenant(t, 1)
-		x.sessions(2, false, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Qos{Ref: r, Prefetch: 1, Global: true}} })
+		x.sessions(2, false, func(r entry.Ref) []entry.Command {
+			return []entry.Command{&entry.Qos{Ref: r, Prefetch: 1, Global: true}}
+		})
 		x.each(n, func(i int) entry.Command {
 			return &entry.Consume{Ref: entry.Ref{Session: uint64(2 + i%2), Epoch: 1, Channel: 1}, Queue: nth(0), Tag: nth(i)}
 		})

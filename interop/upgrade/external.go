@@ -48,7 +48,8 @@ type externalSession struct {
 	claims oidc.Claims // of the user's token; nil for the person in the directory
 }
 
-// externalSessions have one user for each way in which the owner of a session is formed.
+// externalSessions have one user for each way in which the owner of a session is formed. Tokens
+// without a sub are left out: their owners have changed, as docs/upgrade.md says.
 var externalSessions = []externalSession{
 	{named{"subject", "redeliver", true}, oidc.Claims{"sub": "5f1c", "client_id": "shop"}},
 	{named{"subject-and-name", "keep", false}, oidc.Claims{"sub": "77ab", "preferred_username": "alice"}},
@@ -56,7 +57,7 @@ var externalSessions = []externalSession{
 	{named{"long-subject", "redeliver", false}, oidc.Claims{"sub": strings.Repeat("s", 250), "preferred_username": "bob"}},
 	{named{"other-issuer", "redeliver", false}, oidc.Claims{"sub": "9c02", "iss": otherIssuer}},
 	{named{"unchecked-issuer", "redeliver", false}, oidc.Claims{"sub": "e410", "aud": "lenient"}},
-	{named{"client", "redeliver", true}, oidc.Claims{"client_id": "billing"}},
+	{named{"client", "redeliver", true}, oidc.Claims{"sub": "billing", "client_id": "billing"}},
 	{named{"directory", "redeliver", true}, nil},
 }
 

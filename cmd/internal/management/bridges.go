@@ -83,25 +83,35 @@ func (c *Cluster) FinishBridge(ctx context.Context, b bridge.Bridge) error {
 // Shovels implements admin.Bridges. One that no node tells of is about to start.
 func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 	rows := []api.Shovel{}
-	var told map[uint64][]api.Shovel
+	var reported map[[2]string]api.Shovel
 	for _, p := range gather(c, vhost, c.vhostParameters, same) {
 		if p.Component != bridge.ComponentShovel {
 			continue
 		}
-		if told == nil {
-			told = askAll[[]api.Shovel](ctx, c, question{Want: "shovels"})
+		if reported == nil {
+			reported = c.reportedShovels(ctx)
 		}
-		row := api.Shovel{Name: p.Name, Vhost: p.Vhost, Type: "dynamic", State: bridge.Starting, Remaining: unlimited}
-		for _, list := range told {
-			for _, x := range list {
-				if x.Name == p.Name && x.Vhost == p.Vhost && x.Timestamp > row.Timestamp { // two nodes tell of it while it moves
-					row = x
-				}
-			}
+		row, known := reported[[2]string{p.Vhost, p.Name}]
+		if !known {
+			row = api.Shovel{Name: p.Name, Vhost: p.Vhost, Type: "dynamic", State: bridge.Starting, Remaining: unlimited}
 		}
 		rows = append(rows, row)
 	}
 	return rows
+}
+
+// reportedShovels returns the newest status that any node has of each shovel, by vhost and name. Two
+// nodes report a shovel while it moves.
+func (c *Cluster) reportedShovels(ctx context.Context) map[[2]string]api.Shovel {
+	newest := map[[2]string]api.Shovel{}
+	for _, list := range askAll[[]api.Shovel](ctx, c, question{Want: "shovels"}) {
+		for _, x := range list {
+			if key := [2]string{x.Vhost, x.Name}; x.Timestamp > newest[key].Timestamp {
+				newest[key] = x
+			}
+		}
+	}
+	return newest
 }
 
 const unlimited = "unlimited"
