@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -12,7 +13,12 @@ type Caller struct{ c *client }
 
 // NewCaller returns a Caller that presents the first token of a file. secure is nil without TLS.
 func NewCaller(tokenFile string, secure *tls.Config) *Caller {
-	return &Caller{newClient(tokenFile, secure, nil)}
+	return NewCallerOn(platform.Host{}, tokenFile, secure)
+}
+
+// NewCallerOn is NewCaller with the network and the files of a host.
+func NewCallerOn(host platform.Host, tokenFile string, secure *tls.Config) *Caller {
+	return &Caller{newClient(host, tokenFile, secure, nil)}
 }
 
 // Call posts request to a path, and decodes a successful response. Errors name the remedy.

@@ -10,10 +10,10 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/tokenfile"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -49,17 +49,25 @@ func (r *refusal) Error() string {
 type client struct {
 	http   *http.Client
 	scheme string
+	host   platform.Host
 	token  string // the file
 
 	compress bool // ask for compressed streams and snapshots
 }
 
-// newClient makes one; secure is nil for plain connections, dial for TCP.
-func newClient(tokenFile string, secure *tls.Config, dial func(context.Context, string, string) (net.Conn, error)) *client {
+type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// newClient returns a client. secure is nil for plain connections. A nil dial connects on the
+// host's network.
+func newClient(host platform.Host, tokenFile string, secure *tls.Config, dial dialFunc) *client {
 	if dial == nil {
-		dial = (&net.Dialer{Timeout: dialTimeout}).DialContext
+		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			defer cancel()
+			return host.DialContext(ctx, network, address)
+		}
 	}
-	c := &client{scheme: "http", token: tokenFile}
+	c := &client{host: host, scheme: "http", token: tokenFile}
 	if secure != nil {
 		c.scheme = "https"
 	}
@@ -80,7 +88,7 @@ func (c *client) bearer() (string, error) {
 	if c.token == "" {
 		return "", nil
 	}
-	b, err := os.ReadFile(c.token)
+	b, err := c.host.ReadFile(c.token)
 	if err != nil {
 		return "", fmt.Errorf("link token: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -76,7 +77,7 @@ func TestTroubleWithTLSNamesTheFlags(t *testing.T) {
 		"a standby without":     {open, nil, "uses TLS: set --link-tls-ca here"},
 		"nothing is the matter": {open, trusts(open), "does not serve replication"},
 	} {
-		err := newClient("", c.with, nil).call(t.Context(), c.to.Listener.Addr().String(), wire.PathBeat, nil, nil)
+		err := newClient(platform.Host{}, "", c.with, nil).call(t.Context(), c.to.Listener.Addr().String(), wire.PathBeat, nil, nil)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}

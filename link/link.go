@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -36,7 +37,9 @@ type Options struct {
 	Readable func(entry []byte) error
 	// Level is the feature level that all members of the standby read; nil is for 0.
 	Level func() uint64
-	// Dial opens connections to source nodes; nil is net.Dialer's.
+	// Host has the network and the token file; the zero value is the operating system.
+	Host platform.Host
+	// Dial opens connections to source nodes; nil uses Host.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
@@ -105,8 +108,8 @@ func New(o Options) *Link {
 	l := &Link{
 		o: o, wanted: o.Addresses,
 		shared: &shared{
-			addresses: o.Addresses, client: newClient(o.TokenFile, o.TLS, o.Dial), view: newView(time.Now), name: o.Name, cluster: o.Cluster,
-			readable: o.Readable, level: o.Level,
+			addresses: o.Addresses, client: newClient(o.Host, o.TokenFile, o.TLS, o.Dial), view: newView(time.Now),
+			name: o.Name, cluster: o.Cluster, readable: o.Readable, level: o.Level,
 		},
 		sources: make([]SourceNode, len(o.Addresses)), told: make([]failure, len(o.Addresses)),
 	}

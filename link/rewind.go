@@ -23,7 +23,7 @@ type Cuts struct {
 // answers keeps its log from there on for the reader. Errors: no node told, with why; ErrRefused where all that answered
 // have refused.
 func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err error) {
-	c := newClient(o.TokenFile, o.TLS, nil)
+	c := newClient(o.Host, o.TokenFile, o.TLS, nil)
 	defer c.http.CloseIdleConnections()
 	var refused, failed []error
 	for _, a := range o.Addresses {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -30,7 +31,8 @@ const (
 type SeedOptions struct {
 	Addresses []string // HOST:LINKPORT of the source's nodes
 	TokenFile string
-	TLS       *tls.Config // nil is plain
+	TLS       *tls.Config   // nil is plain
+	Host      platform.Host // has the network and the token file; the zero value is the operating system
 	// Reader is the name by which the standby will read; the source keeps its log under it from before the snapshot on.
 	Reader, Standby string
 	FS              vfs.FS // has Dir; nil is the system's
@@ -61,7 +63,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	f := &fetch{o: o, client: newClient(o.TokenFile, o.TLS, nil), seed: known, save: save}
+	f := &fetch{o: o, client: newClient(o.Host, o.TokenFile, o.TLS, nil), seed: known, save: save}
 	f.client.compress = o.Compress
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
 		return Fetched{}, fmt.Errorf("initial snapshot: %w", err)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -241,7 +242,7 @@ func TestABadOrMissingAcknowledgementEndsTheStreamAndCoversNothing(t *testing.T)
 			h := newHistory()
 			h.many(2, 3) // entries 2 to 4
 			m := serveInMemory(t, h, nil, nil)
-			a, err := newClient("", nil, m.dial).read(t.Context(), "primary:1", true, wire.ReadRequest{
+			a, err := newClient(platform.Host{}, "", nil, m.dial).read(t.Context(), "primary:1", true, wire.ReadRequest{
 				Reader: "reader", After: wire.Position{Group: 1, Position: entry.Origin()}, BytesMax: readBytes, WaitMillis: waitMillis,
 			})
 			if err != nil {
@@ -299,7 +300,7 @@ func TestALargeSnapshotIsDownloadedOverSeveralConnectionsInOrder(t *testing.T) {
 	}))
 	defer s.Close()
 	var got bytes.Buffer
-	f, file := fetch{client: newClient("", nil, nil)}, wire.SeedFile{Bytes: int64(len(content))}
+	f, file := fetch{client: newClient(platform.Host{}, "", nil, nil)}, wire.SeedFile{Bytes: int64(len(content))}
 	if _, err := f.part(t.Context(), strings.TrimPrefix(s.URL, "http://"), file, &got, 3, func(int64) {}); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -19,7 +20,12 @@ type Tap struct {
 
 // NewTap makes the tap of the backup called id; secure is nil for a plain link.
 func NewTap(id, tokenFile string, secure *tls.Config) *Tap {
-	return &Tap{client: newClient(tokenFile, secure, nil), reader: wire.BackupName(id)}
+	return NewTapOn(platform.Host{}, id, tokenFile, secure)
+}
+
+// NewTapOn is NewTap with the network and the files of a host.
+func NewTapOn(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap {
+	return &Tap{client: newClient(host, tokenFile, secure, nil), reader: wire.BackupName(id)}
 }
 
 // Close ends the connections that no exchange uses.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const heartbeatTicks = 2
@@ -29,6 +31,9 @@ type Options struct {
 	Listen string            // peer address to listen on; "" for a cluster of one that has no peers
 	Peers  map[uint64]string // first members, this node included; ignored once there is data
 	Join   bool              // start without members, to be added to a running cluster
+
+	// Network carries the connections between peers; nil is the operating system's.
+	Network platform.Network
 
 	// Groups are the ids of the groups, 0 (the system group) first, and their machines.
 	Groups   []uint64

@@ -124,7 +124,7 @@ func (n *Node) open() error {
 		return err
 	}
 	t, err := transport.Start(transport.Options{
-		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS,
+		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
 		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
 		PeerAddr: n.opts.PeerAddr, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,

@@ -22,6 +22,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/witness"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/session/resume"
 )
@@ -262,7 +263,7 @@ func (d *demo) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.witness = &http.Server{Handler: &demoWitness{keys: map[string]demoKey{}}, ReadHeaderTimeout: callTimeout}
+	d.witness = &http.Server{Handler: witness.NewMemory(), ReadHeaderTimeout: callTimeout}
 	go func() { _ = d.witness.Serve(port) }()
 	both := []string{"--link-fence-token-file", token, "--witness", "consul+http://" + port.Addr().String() + "/demo"}
 	var members, links []string

@@ -2,13 +2,9 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
-	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -81,42 +77,4 @@ func (d *demo) rejoin(ctx context.Context) error {
 	}
 	d.say("they rejoined as the standby by themselves after %v", time.Since(started).Round(time.Millisecond))
 	return d.awaitProtected(ctx, d.other[0])
-}
-
-// demoWitness stands in for Consul's KV store, so that the demo needs no server. It keeps its keys
-// in memory, which a real witness must not.
-type demoWitness struct {
-	mu    sync.Mutex
-	index uint64
-	keys  map[string]demoKey
-}
-
-// demoKey is a key in Consul's JSON.
-type demoKey struct {
-	Key         string
-	Value       []byte
-	ModifyIndex uint64
-}
-
-func (x *demoWitness) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	name := strings.TrimPrefix(r.URL.Path, "/v1/kv/")
-	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	w.Header().Set("X-Consul-Index", fmt.Sprint(x.index))
-	switch key, exists := x.keys[name]; {
-	case err != nil:
-		w.WriteHeader(http.StatusBadRequest)
-	case r.Method == http.MethodPut:
-		matches := r.URL.Query().Get("cas") == fmt.Sprint(key.ModifyIndex)
-		if matches {
-			x.index++
-			x.keys[name] = demoKey{name, value, x.index}
-		}
-		fmt.Fprint(w, matches)
-	case exists:
-		_ = json.NewEncoder(w).Encode([]demoKey{key})
-	default:
-		w.WriteHeader(http.StatusNotFound)
-	}
 }

@@ -5,11 +5,11 @@ import (
 	"crypto/subtle"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
@@ -21,6 +21,7 @@ const tokenBytesMin = 16
 
 // Tokens are the secrets of a file, one a line, read again when the file changes.
 type Tokens struct {
+	host   platform.Host
 	path   string
 	logger *slog.Logger
 
@@ -36,7 +37,12 @@ type stamp struct {
 
 // OpenTokens reads the file of tokens at path. Errors: a file that cannot be read, or holds more than two.
 func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
-	t := &Tokens{path: path, logger: logger}
+	return OpenTokensOn(platform.Host{}, path, logger)
+}
+
+// OpenTokensOn is OpenTokens for a file of a host.
+func OpenTokensOn(host platform.Host, path string, logger *slog.Logger) (*Tokens, error) {
+	t := &Tokens{host: host, path: path, logger: logger}
 	seen, hashes, err := t.read(true)
 	if err != nil {
 		return nil, err
@@ -48,11 +54,11 @@ func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
 // read reads the file. A short token counts if the node started with it.
 func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, err error) {
 	path := t.path
-	info, err := os.Stat(path)
+	info, err := t.host.Stat(path)
 	if err != nil {
 		return seen, nil, fmt.Errorf("link tokens: %w", err)
 	}
-	b, err := os.ReadFile(path)
+	b, err := t.host.ReadFile(path)
 	if err != nil {
 		return seen, nil, fmt.Errorf("link tokens: %w", err)
 	}
@@ -98,7 +104,7 @@ func (t *Tokens) now() [][sha256.Size]byte {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	info, err := os.Stat(t.path)
+	info, err := t.host.Stat(t.path)
 	if err == nil && (stamp{info.ModTime(), info.Size()}) == t.seen {
 		return t.hashes
 	}

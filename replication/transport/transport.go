@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // Options configure a Transport. Functions are called from its goroutines and must not be nil but where it says so.
@@ -20,6 +21,7 @@ type Options struct {
 	Listen    string // "" listens nowhere
 	Advertise string // where others reach this node; Listen if ""
 	TLS       *tls.Config
+	Network   platform.Network // nil is the operating system's
 
 	ClusterID func() string
 	Fresh     func() bool
@@ -54,6 +56,7 @@ var errUnexpected = errors.New("an unexpected frame")
 // Transport connects a node with its peers. See the package's documentation.
 type Transport struct {
 	opts     Options
+	host     platform.Host
 	listener net.Listener
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -75,11 +78,12 @@ func Start(o Options) (*Transport, error) {
 		o.ConnectionsMax = 1024
 	}
 	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}, slots: make(chan struct{}, o.ConnectionsMax)}
+	t.host.Network = o.Network
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	if o.Listen == "" {
 		return t, nil
 	}
-	l, err := net.Listen("tcp", o.Listen)
+	l, err := t.host.Listen("tcp", o.Listen)
 	if err != nil {
 		t.cancel()
 		return nil, fmt.Errorf("listen for peers: %w", err)
@@ -196,13 +200,9 @@ func (t *Transport) dial(ctx context.Context, to uint64, r role) (net.Conn, *fra
 	var conn net.Conn
 	var err error
 	if t.opts.TLS != nil {
-		c := t.opts.TLS.Clone()
-		if c.ServerName == "" {
-			c.ServerName, _, _ = net.SplitHostPort(a)
-		}
-		conn, err = (&tls.Dialer{Config: c}).DialContext(ctx, "tcp", a)
+		conn, err = t.host.DialTLS(ctx, a, t.opts.TLS)
 	} else {
-		conn, err = (&net.Dialer{}).DialContext(ctx, "tcp", a)
+		conn, err = t.host.DialContext(ctx, "tcp", a)
 	}
 	if err != nil {
 		return nil, nil, err

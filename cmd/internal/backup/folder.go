@@ -24,12 +24,12 @@ type folder struct {
 }
 
 // openFolder takes a folder that is there: one that is made by mistake, where a volume should be mounted, fills another disk.
-func openFolder(path string) (Place, error) {
+func openFolder(fs vfs.FS, path string) (Place, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
-	info, err := os.Stat(path)
+	info, err := fs.Stat(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("the directory %s does not exist: mount its volume, or create it", path)
 	}
@@ -39,7 +39,7 @@ func openFolder(path string) (Place, error) {
 	if err != nil {
 		return nil, err
 	}
-	return folder{vfs.Default, path}, nil
+	return folder{fs, path}, nil
 }
 
 func (f folder) String() string { return f.path }

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"strings"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // Place is where backups lie. Names have slashes.
@@ -44,6 +46,7 @@ const DefaultStallTimeout = time.Minute
 type PlaceOptions struct {
 	StallTimeout time.Duration // after which a request that moves no byte is retried
 	Logger       *slog.Logger
+	Host         platform.Host // has the folder, or the network to the S3 store
 }
 
 // Open is the place that a command line names: s3://BUCKET/PATH, or a folder, which has to be there.
@@ -52,7 +55,7 @@ func Open(ctx context.Context, where string) (Place, error) { return PlaceOption
 // Open is the function Open with these options.
 func (o PlaceOptions) Open(ctx context.Context, where string) (Place, error) {
 	if !strings.HasPrefix(where, s3Scheme) {
-		return openFolder(where)
+		return openFolder(o.Host.Disk(), where)
 	}
 	o.StallTimeout, o.Logger = cmp.Or(o.StallTimeout, DefaultStallTimeout), cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return openBucket(ctx, where, o)

@@ -9,12 +9,14 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 )
 
 // RunOptions say what is backed up, and where to.
 type RunOptions struct {
-	Sources   []string // HOST:LINKPORT of the source's nodes
+	Host      platform.Host // has the network to the source, and the token file
+	Sources   []string      // HOST:LINKPORT of the source's nodes
 	TokenFile string
 	TLS       *tls.Config // nil is plain
 	To        Place
@@ -101,7 +103,7 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 }
 
 func (r *run) taking(id string) *taking {
-	t := &taking{o: &r.o, id: id, tap: link.NewTap(id, r.o.TokenFile, r.o.TLS)}
+	t := &taking{o: &r.o, id: id, tap: link.NewTapOn(r.o.Host, id, r.o.TokenFile, r.o.TLS)}
 	t.watch = newWatch(t.tap, r.o.Sources)
 	t.watch.encrypted = len(r.o.EncryptTo.keys) > 0
 	ctx, stop := context.WithCancel(context.Background())

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -24,6 +25,9 @@ const (
 	wholeBytes = 16 << 20
 	s3Tries    = 5 // of each request, with pauses that grow
 )
+
+// s3DialTimeout is the limit that the S3 client's own dialer has.
+const s3DialTimeout = 30 * time.Second
 
 // bucket is a Place in an S3 store.
 type bucket struct {
@@ -54,6 +58,11 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 	transport, err := minio.DefaultTransport(endpoint.Scheme == "https")
 	if err != nil {
 		return nil, err
+	}
+	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, s3DialTimeout)
+		defer cancel()
+		return o.Host.DialContext(ctx, network, address)
 	}
 	transport.MaxIdleConnsPerHost = aheadPieces
 	client, err := minio.New(endpoint.Host, &minio.Options{

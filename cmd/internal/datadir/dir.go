@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,7 +70,7 @@ type Dir struct {
 	raw       vfs.FS     // without encryption
 	crypt     *atrest.FS // nil unless keys are configured
 	path      string
-	lock      *os.File
+	lock      io.Closer
 	program   Program
 	fresh     bool // there was no identity
 	listening bool // it has a socket
@@ -142,19 +143,32 @@ func (d *Dir) lockDir() error {
 	if err := durable.MakeDir(d.raw, path, 0o755); err != nil {
 		return unusable(path, err)
 	}
-	lock, err := os.OpenFile(filepath.Join(path, lockFile), os.O_CREATE|os.O_RDWR, 0o644)
+	lock, err := lockExclusively(vfs.Root(d.raw), filepath.Join(path, lockFile))
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return fmt.Errorf("data directory %s is in use by another process: stop it, or give this process its own --data", path)
+	}
 	if err != nil {
 		return unusable(path, err)
 	}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		_ = lock.Close()
-		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return fmt.Errorf("data directory %s is in use by another process: stop it, or give this process its own --data", path)
-		}
-		return fmt.Errorf("lock data directory %s: %w", path, err)
-	}
 	d.lock = lock
 	return nil
+}
+
+// lockExclusively locks a file. On the operating system's file system it uses flock, as every
+// release does: the fcntl lock of vfs.Default would not exclude them.
+func lockExclusively(fs vfs.FS, name string) (io.Closer, error) {
+	if fs != vfs.Default {
+		return fs.Lock(name)
+	}
+	lock, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		_ = lock.Close()
+		return nil, &os.PathError{Op: "lock", Path: name, Err: err}
+	}
+	return lock, nil
 }
 
 // unusable adds the remedy to an error of the file system.
@@ -312,7 +326,7 @@ func (d *Dir) Remove(name string) error {
 func (d *Dir) Close() error {
 	if d.listening {
 		d.listening = false
-		_ = os.Remove(d.Path(SocketFile)) // the next Listen replaces it otherwise
+		_ = vfs.Root(d.raw).Remove(d.Path(SocketFile)) // the next Listen replaces it otherwise
 	}
 	return d.lock.Close()
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 func TestTheSocketIsPrivateAtAnyPathAndLeavesNothingBehind(t *testing.T) {
@@ -16,7 +18,7 @@ func TestTheSocketIsPrivateAtAnyPathAndLeavesNothingBehind(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 { // the second finds the file of a node that crashed
-			l, err := d.Listen()
+			l, err := d.Listen(platform.System{})
 			if err != nil {
 				t.Fatal(err)
 			}

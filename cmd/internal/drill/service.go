@@ -7,13 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
@@ -145,7 +146,7 @@ func (s *Service) serve(ctx context.Context, r request) *request {
 }
 
 func (s *Service) removeCopy() {
-	if err := os.RemoveAll(s.o.Dir.Path(scratchDir)); err != nil {
+	if err := vfs.Root(s.o.Dir.FS()).RemoveAll(s.o.Dir.Path(scratchDir)); err != nil {
 		s.o.Logger.Warn("cannot remove the copy of a drill; delete it to free the space", "error", err)
 	}
 }

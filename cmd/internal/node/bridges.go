@@ -23,6 +23,7 @@ func (n *Node) openBridges() error {
 	if err != nil {
 		return err // config.Validate has checked the list
 	}
+	guard.UseNetwork(n.o.host())
 	n.bridges = bridge.New(bridge.Options{
 		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
 		Positions: bridge.Positions{

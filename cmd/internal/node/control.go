@@ -94,7 +94,7 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 	if err != nil {
 		return nil, nil, err
 	}
-	l, err := dir.Listen()
+	l, err := dir.Listen(n.o.host())
 	if err != nil {
 		return nil, nil, errors.Join(err, dir.Close())
 	}

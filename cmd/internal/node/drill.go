@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/witness"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -22,7 +23,7 @@ func (n *Node) Accounts() *management.Accounts { return n.accounts }
 func newDrills(n *Node) *drill.Service {
 	return drill.New(drill.Options{
 		Dir: n.dir, Groups: n.groups, Logger: n.log, Version: n.o.Version, Child: n.o.DrillChild, Link: n.site.Link,
-		Witness: witnessCheck(&n.cfg), Spare: n.alarms.spareBytes, Audit: func(e audit.Event) { n.audit.Keep(e) },
+		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.alarms.spareBytes, Audit: func(e audit.Event) { n.audit.Keep(e) },
 	})
 }
 
@@ -36,12 +37,12 @@ func (a *alarms) spareBytes() int64 {
 }
 
 // witnessCheck returns a drill's test of the witness, or nil without a witness.
-func witnessCheck(c *config.Config) func(context.Context, string) error {
+func witnessCheck(host platform.Host, c *config.Config) func(context.Context, string) error {
 	if c.Witness == "" {
 		return nil
 	}
 	return func(ctx context.Context, name string) error {
-		w, err := witness.Open(standby.WitnessOptions(c))
+		w, err := witness.Open(standby.WitnessOptions(host, c))
 		if err != nil {
 			return err
 		}

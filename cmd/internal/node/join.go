@@ -58,7 +58,7 @@ func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 }
 
 func (n *Node) joining(password string) (*joining, error) {
-	web, err := certs.Web(n.cfg.AdminCA)
+	web, err := certs.WebOn(n.o.host(), n.cfg.AdminCA)
 	if err != nil {
 		return nil, fmt.Errorf("--admin-ca: %w", err)
 	}

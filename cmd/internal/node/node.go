@@ -41,6 +41,7 @@ import (
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/gate"
@@ -54,8 +55,11 @@ type Options struct {
 	Config  config.Config
 	Version string
 	Logger  *slog.Logger
-	// FS is the file system of the data directory; nil is the operating system's.
+	// FS is the file system of the data directory, the token files and the invitation; nil is the
+	// operating system's.
 	FS vfs.FS
+	// Network carries the node's connections; nil is the operating system's.
+	Network platform.Network
 	// Boot identifies the host's current boot: see replication.Options.Boot.
 	Boot string
 	// Opened is called once the data directory is locked and its keys are accepted. May be nil.
@@ -82,6 +86,9 @@ type Options struct {
 
 	BeforeCommand func(rest []byte) // set by tests, to make a group panic or stall
 }
+
+// host returns the machine on which the node runs.
+func (o *Options) host() platform.Host { return platform.Host{Network: o.Network, FS: o.FS} }
 
 // program describes this binary to the data directory.
 func (o *Options) program() datadir.Program {
@@ -170,7 +177,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if o.Opened != nil {
 		o.Opened()
 	}
-	if err := rejoin.Prepare(ctx, dir, &o.Config, o.Export, o.Logger); err != nil {
+	if err := rejoin.Prepare(ctx, o.host(), dir, &o.Config, o.Export, o.Logger); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	n := newNode(o, dir)
@@ -378,6 +385,7 @@ func (n *Node) startRaft(listen string) error {
 		NodeID:  n.cfg.NodeID,
 		Dir:     n.dir.Path(datadir.LogDir),
 		FS:      n.dir.FS(),
+		Network: n.o.Network,
 		Listen:  listen,
 		Peers:   peers,
 		Join:    n.dir.Identity().Joined,

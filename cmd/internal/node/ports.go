@@ -41,7 +41,7 @@ func (n *Node) listen() (err error) {
 	if n.keys, err = pairing.Open(n.dir); err != nil {
 		return err
 	}
-	n.linkPort = pairing.NewPort(n.keys, &n.cfg)
+	n.linkPort = pairing.NewPort(n.o.host(), n.keys, &n.cfg)
 	if err := n.readAdminTLS(); err != nil {
 		return fmt.Errorf("--admin-tls-cert: %w", err)
 	}
@@ -56,7 +56,7 @@ func (n *Node) listen() (err error) {
 		if l.address == "" {
 			continue
 		}
-		open, err := net.Listen("tcp", l.address)
+		open, err := n.o.host().Listen("tcp", l.address)
 		if err != nil {
 			return occupied(l.flag, err)
 		}

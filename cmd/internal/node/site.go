@@ -23,8 +23,8 @@ func (n *Node) Site() *standby.Site { return n.site }
 func (n *Node) openSite() {
 	n.pairing = newPairing(n)
 	n.site = standby.New(standby.Options{
-		Pairing: n.pairing,
-		Config:  n.cfg, Logger: n.log, Dir: n.dir, Groups: n.groups, Broker: n.broker, Level: n.levels.reads, Downloaded: n.downloaded,
+		Host: n.o.host(), Pairing: n.pairing,
+		Config: n.cfg, Logger: n.log, Dir: n.dir, Groups: n.groups, Broker: n.broker, Level: n.levels.reads, Downloaded: n.downloaded,
 		ClusterID: n.ClusterID, Hosts: n.hosts, ClientAddress: n.clientAddress, VhostHome: n.vhostHome,
 		Ready: n.Ready, Served: n.served.Load, Stopping: n.draining.Load, Promoted: n.serveAsPromoted,
 		Levels: n.levels.status, MembersLevel: n.levels.membersLevel, Readable: n.levels.readable, RoomForSeed: n.alarms.roomForSeed,
@@ -61,7 +61,7 @@ func (n *Node) fetchSeed(ctx context.Context) (*standby.Seed, error) {
 			fmt.Fprintf(w, "# TYPE understudy_link_seed_progress_ratio gauge\nunderstudy_link_seed_progress_ratio %g\n", *ratio.Load())
 		},
 	}
-	seed, err := standby.FetchSeed(ctx, n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
+	seed, err := standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
 			n.showMeanwhile("the node is downloading the initial snapshot from the primary", pages)
 		}

@@ -15,7 +15,7 @@ const protocolLocal = "local"
 func serveSocket(n *Node) *http.Server {
 	var ports []port
 	if n.cfg.Admin != "" { // a drill's copy has no admin API
-		if l, err := n.dir.Listen(); err == nil {
+		if l, err := n.dir.Listen(n.o.host()); err == nil {
 			ports = []port{{l, protocolLocal}}
 		} else {
 			n.log.Warn("cannot create the admin socket; rabbitmqctl needs UNDERSTUDY_ADMIN_URL and UNDERSTUDY_USER",

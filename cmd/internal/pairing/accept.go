@@ -31,7 +31,7 @@ func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reas
 	if cfg.PairFile == "" || cfg.LinkSource != "" || cfg.Join != "" && k.dir.Fresh() {
 		return nil, nil
 	}
-	v, err := readInvitation(cfg.PairFile)
+	v, err := readInvitation(port.host, cfg.PairFile)
 	known := k.Paired() && (err != nil || v.id() == k.Pair().Other.Invitation)
 	switch {
 	case !k.dir.Fresh():
@@ -100,7 +100,7 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 	var reason string
 	var logged time.Time
 	for {
-		w, err := ask(ctx, k, v, q)
+		w, err := ask(ctx, port, v, q)
 		switch {
 		case err == nil:
 			return k.update(func(s *stored) { s.welcomed(w, v, q, members) })
@@ -123,8 +123,8 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 }
 
 // ask tries each node of the invitation once.
-func ask(ctx context.Context, k *Keyring, v invitation, q redemption) (w welcome, err error) {
-	client := newClient(k.clientTLS(func(key string) bool { return pinned(v.Nodes, key) }))
+func ask(ctx context.Context, port *Port, v invitation, q redemption) (w welcome, err error) {
+	client := newClient(port.host, port.keys.clientTLS(func(key string) bool { return pinned(v.Nodes, key) }))
 	defer client.CloseIdleConnections()
 	var reasons []string
 	all, foreign := addresses(v.Nodes), 0

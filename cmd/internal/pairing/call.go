@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -50,9 +51,11 @@ func (r refusal) Error() string { return string(r) }
 
 func refuse(format string, args ...any) error { return refusal(fmt.Sprintf(format, args...)) }
 
-func newClient(secure *tls.Config) *http.Client {
+func newClient(host platform.Host, secure *tls.Config) *http.Client {
 	return &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: secure, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: callTimeout},
+		Transport: &http.Transport{
+			DialContext: host.DialContext, TLSClientConfig: secure, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: callTimeout,
+		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Timeout:       callTimeout,
 	}

@@ -7,10 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
@@ -75,18 +75,18 @@ func parseInvitation(text string) (v invitation, err error) {
 	return v, nil
 }
 
-func readInvitation(path string) (invitation, error) {
+func readInvitation(host platform.Host, path string) (invitation, error) {
 	if strings.HasPrefix(path, invitationPrefix) { // the path would carry the secret into the log
 		return invitation{}, errors.New("--pair-file takes a path, not the invitation itself: save the invitation in a file")
 	}
-	if info, err := os.Stat(path); err == nil && info.Size() > invitationBytesMax {
+	if info, err := host.Stat(path); err == nil && info.Size() > invitationBytesMax {
 		return invitation{}, fmt.Errorf("--pair-file %s: the file is too large to be an invitation", path)
 	}
-	b, err := textfile.Read(path)
+	b, err := host.ReadFile(path)
 	if err != nil {
 		return invitation{}, fmt.Errorf("--pair-file: %w", err)
 	}
-	v, err := parseInvitation(string(b))
+	v, err := parseInvitation(string(textfile.Decode(b)))
 	if err != nil {
 		return v, fmt.Errorf("--pair-file %s: %w", path, err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 func TestEveryTruncationOrChangeOfAnInvitationIsRefusedWithoutQuotingIt(t *testing.T) {
@@ -37,7 +38,7 @@ func TestEveryTruncationOrChangeOfAnInvitationIsRefusedWithoutQuotingIt(t *testi
 			}
 		}
 	}
-	if _, err := readInvitation(text); err == nil || strings.Contains(err.Error(), text[30:40]) {
+	if _, err := readInvitation(platform.Host{}, text); err == nil || strings.Contains(err.Error(), text[30:40]) {
 		t.Errorf("an invitation in place of a path: %v", err)
 	}
 }
@@ -163,7 +164,7 @@ func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *t
 		if scheme == "https" {
 			cfg.LinkTLSCert = "set"
 		}
-		if l = NewPort(server, &cfg).Share(l); scheme == "https" {
+		if l = NewPort(platform.Host{}, server, &cfg).Share(l); scheme == "https" {
 			l = tls.NewListener(l, server.ShareTLS(certificate.serverTLS()))
 		}
 		s := New(Options{Keys: server, Groups: groups.New(1, 1, nil), Logger: slog.New(slog.DiscardHandler)})
@@ -178,10 +179,10 @@ func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *t
 			r.Body.Close()
 			return r.StatusCode
 		}
-		open := newClient(friend.ClientTLS())
+		open := newClient(platform.Host{}, friend.ClientTLS())
 		got := [5]int{
-			status(open, "https"), status(newClient(stranger.ClientTLS()), "https"), status(newClient(certificate.ClientTLS()), "https"),
-			status(newClient(configured), scheme),
+			status(open, "https"), status(newClient(platform.Host{}, stranger.ClientTLS()), "https"), status(newClient(platform.Host{}, certificate.ClientTLS()), "https"),
+			status(newClient(platform.Host{}, configured), scheme),
 		}
 		server.pin(t, 2, stranger)
 		if got[4] = status(open, "https"); got != [5]int{200, 403, 0, 200, 403} {
@@ -198,7 +199,7 @@ func TestTheLinkAddressFollowsFromTheSettings(t *testing.T) {
 		{"127.0.0.1:7400", "b:9", "b:9", "b"},
 		{"0.0.0.0:7400", "", "0.0.0.0:7500", ""},
 	} {
-		p := NewPort(nil, &config.Config{NodeID: 1, Peer: c.peer, Link: c.link})
+		p := NewPort(platform.Host{}, nil, &config.Config{NodeID: 1, Peer: c.peer, Link: c.link})
 		if host, port := p.listenAddress(); net.JoinHostPort(host, port) != c.listen || p.advertisedHost(host) != c.advertised {
 			t.Errorf("%+v: %s, %s, %s", c, host, port, p.advertisedHost(host))
 		}

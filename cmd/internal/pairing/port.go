@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const (
@@ -22,6 +23,7 @@ const (
 // Port is the link port as a paired node uses it. If tokens or certificates have opened the port
 // already, pinned keys share it.
 type Port struct {
+	host   platform.Host
 	keys   *Keyring
 	cfg    *config.Config
 	shared *net.TCPAddr // of the configured listener; nil if there is none
@@ -32,7 +34,9 @@ type Port struct {
 }
 
 // NewPort returns a closed port.
-func NewPort(keys *Keyring, cfg *config.Config) *Port { return &Port{keys: keys, cfg: cfg} }
+func NewPort(host platform.Host, keys *Keyring, cfg *config.Config) *Port {
+	return &Port{host: host, keys: keys, cfg: cfg}
+}
 
 // Share makes the listener that the settings have opened accept pinned keys too.
 func (p *Port) Share(l net.Listener) net.Listener {
@@ -74,7 +78,7 @@ func (p *Port) open() (address string, err error) {
 		return "", fmt.Errorf("--peer %s names no host at which the other site can reach this node: set --link-advertise HOST:PORT", p.cfg.Peer)
 	}
 	if !p.covers(host) {
-		if p.own, err = net.Listen("tcp", net.JoinHostPort(host, port)); err != nil {
+		if p.own, err = p.host.Listen("tcp", net.JoinHostPort(host, port)); err != nil {
 			return "", fmt.Errorf("cannot open the link port: %w; set --link to a free address", err)
 		}
 		_, port, _ = net.SplitHostPort(p.own.Addr().String())

@@ -253,7 +253,7 @@ func (s *Service) addMembers(ctx context.Context) error {
 // Exchange sends this site's committed list of nodes to the other site and merges the answer,
 // until ctx ends. Every node does so, because the other site may not have pinned the leader yet.
 func (s *Service) Exchange(ctx context.Context) {
-	client := newClient(s.keys.clientTLS(func(key string) bool { return pinned(s.keys.Pair().Other.Nodes, key) }))
+	client := newClient(s.o.Port.host, s.keys.clientTLS(func(key string) bool { return pinned(s.keys.Pair().Other.Nodes, key) }))
 	defer client.CloseIdleConnections()
 	turn := 0
 	every(ctx, exchangeInterval, func() {

@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -49,6 +50,7 @@ type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) (exa
 // preparation is the work between a node's two lives.
 type preparation struct {
 	*record
+	host   platform.Host
 	dir    *datadir.Dir
 	cfg    *config.Config
 	log    *slog.Logger
@@ -58,7 +60,7 @@ type preparation struct {
 // Prepare carries out the plan that the node has accepted, as far as that is not done, and adjusts
 // cfg to it. It changes nothing on a node that has never rejoined. Without export, old data is
 // never removed.
-func Prepare(ctx context.Context, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger) error {
+func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger) error {
 	r, err := readRecord(dir)
 	if err != nil || r == nil {
 		return err
@@ -75,7 +77,7 @@ func Prepare(ctx context.Context, dir *datadir.Dir, cfg *config.Config, export E
 	if id == r.Plan.Standby {
 		return nil
 	}
-	p := preparation{r, dir, cfg, log, export}
+	p := preparation{r, host, dir, cfg, log, export}
 	if err := p.run(ctx); err != nil {
 		return fmt.Errorf("cannot rejoin as a standby: %w (the next start continues; the old data is in %s)", err, dir.Path(formerDir))
 	}
@@ -154,7 +156,8 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 		return err
 	}
 	o := standby.RewindOptions{
-		Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), Keys: keys, To: p.dir.Path(nextDir), Logger: p.log,
+		Host: p.host, Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), Keys: keys,
+		To: p.dir.Path(nextDir), Logger: p.log,
 	}
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
 	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -54,7 +55,7 @@ func prepare(t *testing.T, fs vfs.FS, path string, r *record, export Export) (*d
 		return nil, cfg, err
 	}
 	defer dir.Close()
-	err = Prepare(t.Context(), dir, &cfg, export, slog.New(slog.DiscardHandler))
+	err = Prepare(t.Context(), platform.Host{}, dir, &cfg, export, slog.New(slog.DiscardHandler))
 	return dir, cfg, err
 }
 
@@ -122,7 +123,7 @@ func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
 		dir, _, err := prepare(t, mem, path, r, nil)
 		r.Configured = configured
 		cfg := config.Config{LinkSource: "moved:7500"}
-		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), dir, &cfg, nil, slog.New(slog.DiscardHandler))))
+		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), platform.Host{}, dir, &cfg, nil, slog.New(slog.DiscardHandler))))
 		if cfg.LinkSource != want {
 			t.Errorf("configured %v: link-source is %s", configured, cfg.LinkSource)
 		}

@@ -16,7 +16,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 )
 
@@ -30,6 +32,7 @@ const (
 // Options connect a Service to its node.
 type Options struct {
 	Config  config.Config
+	Host    platform.Host
 	Dir     *datadir.Dir
 	Groups  *groups.Set
 	Members Members
@@ -55,7 +58,7 @@ type Service struct {
 	caller   *link.Caller
 	pinned   *link.Caller // for the paired site
 	accepted chan struct{}
-	leaving  sync.Mutex // held while a plan is accepted
+	leaving  longlock.Mutex // held while a plan is accepted
 }
 
 // New returns a Service. Errors: the link's certificates or the node's record cannot be read.
@@ -73,7 +76,8 @@ func New(o Options) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.caller, s.pinned = link.NewCaller(tokenFile(&o.Config), secure), link.NewCaller("", o.Keys.ClientTLS())
+	s.caller = link.NewCallerOn(o.Host, tokenFile(&o.Config), secure)
+	s.pinned = link.NewCallerOn(o.Host, "", o.Keys.ClientTLS())
 	return s, nil
 }
 

@@ -9,21 +9,24 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/failover/driver"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/witness"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 )
 
 func (s *Site) newFailover() *driver.Driver {
 	return driver.New(driver.Options{
 		Groups: s.groups, ClusterID: s.o.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
-		Witness:   WitnessOptions(&s.cfg),
+		Witness:   WitnessOptions(s.o.Host, &s.cfg),
 		LevelHeld: func() string { return s.o.Levels().HeldBy }, CloseClients: s.o.CloseClients, Logger: s.log,
 		Audit: func(event, text string) { s.o.Audit(audit.Event{Event: event, Text: text}) },
 	})
 }
 
 // WitnessOptions returns the settings of the witness.
-func WitnessOptions(c *config.Config) witness.Options {
-	return witness.Options{URL: c.Witness, TokenFile: c.WitnessTokenFile, CA: c.WitnessTLSCA, Cert: c.WitnessTLSCert, Key: c.WitnessTLSKey}
+func WitnessOptions(host platform.Host, c *config.Config) witness.Options {
+	return witness.Options{
+		Host: host, URL: c.Witness, TokenFile: c.WitnessTokenFile, CA: c.WitnessTLSCA, Cert: c.WitnessTLSCert, Key: c.WitnessTLSKey,
+	}
 }
 
 // Failover returns this node's part in automatic failover.

@@ -33,7 +33,7 @@ func (s *Site) serveLink() error {
 		if t.file == "" {
 			continue
 		}
-		if *t.to, err = source.OpenTokens(t.file, s.log); err != nil {
+		if *t.to, err = source.OpenTokensOn(s.o.Host, t.file, s.log); err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -36,6 +37,7 @@ const RewindDir = "rewind"
 
 // RewindOptions name the node of a former primary to rewind, and the promoted cluster.
 type RewindOptions struct {
+	Host    platform.Host
 	Dir     *datadir.Dir // of the stopped node
 	Sources []string     // HOST:LINKPORT of the promoted cluster
 	Token   string       // file
@@ -91,7 +93,7 @@ func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, e
 		return link.Cuts{}, err
 	}
 	told, err := link.AskCuts(ctx, link.SeedOptions{
-		Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: ReaderName(standby), Standby: standby,
+		Host: o.Host, Addresses: o.Sources, TokenFile: o.Token, TLS: secure, Reader: ReaderName(standby), Standby: standby,
 	}, o.Dir.Identity().ClusterID)
 	if errors.Is(err, link.ErrRefused) {
 		err = fmt.Errorf("%w: %w", ErrNoRewind, err)

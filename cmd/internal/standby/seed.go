@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -87,7 +88,10 @@ func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 // FetchSeed downloads the initial snapshot if a fresh directory is configured to start from one, or
 // resumes a download. It returns only when the snapshot is complete, because the node would
 // otherwise start empty. It returns nil for a directory that has none.
-func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, keys *pairing.Keyring, logger *slog.Logger, progress func(done, total int64)) (*Seed, error) {
+func FetchSeed(
+	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, keys *pairing.Keyring, logger *slog.Logger,
+	progress func(done, total int64),
+) (*Seed, error) {
 	r, err := readSeed(dir)
 	if err != nil || r != nil && r.Whole {
 		return r, err
@@ -109,7 +113,7 @@ func FetchSeed(ctx context.Context, dir *datadir.Dir, cfg *config.Config, keys *
 	shown := time.Now()
 	r.Seed, err = link.FetchSeed(ctx, link.SeedOptions{
 		Addresses: cfg.LinkSources(), TokenFile: cfg.LinkTokenFile, TLS: secure, Reader: ReaderName(r.Standby), Standby: r.Standby,
-		FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress,
+		Host: host, FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress,
 		Progress: func(done, total int64) {
 			progress(done, total)
 			if time.Since(shown) > 2*time.Second || done == total {

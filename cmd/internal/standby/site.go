@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -29,6 +30,7 @@ import (
 // Options connect a Site to its node.
 type Options struct {
 	Config  config.Config
+	Host    platform.Host
 	Logger  *slog.Logger
 	Dir     *datadir.Dir
 	Groups  *groups.Set
@@ -151,7 +153,7 @@ func (s *Site) Start(work context.Context) error {
 		replicas[id] = &replica{s.groups, id}
 	}
 	s.follow = link.New(link.Options{
-		Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
+		Host: s.o.Host, Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
 		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
 		Groups: ids, Replicas: replicas, Active: s.groups.IsStandby,
 		Failover: s.failover.Note, Heard: s.failover.Heard,

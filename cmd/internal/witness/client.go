@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/textfile"
 	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
@@ -28,11 +29,12 @@ var errMalformed = errors.New("the answer is not that of the expected kind of st
 type client struct {
 	http      *http.Client
 	base      url.URL
+	host      platform.Host
 	tokenFile string
 }
 
 func newClient(at location, o Options) (*client, error) {
-	c := &client{base: url.URL{Scheme: "https", Host: at.host}, tokenFile: o.TokenFile}
+	c := &client{base: url.URL{Scheme: "https", Host: at.host}, host: o.Host, tokenFile: o.TokenFile}
 	if !at.secure {
 		if c.base.Scheme = "http"; o.CA != "" || o.Cert != "" {
 			return nil, errors.New("--witness-tls-ca or --witness-tls-cert is set, but the witness URL turns TLS off: remove +http from it")
@@ -47,7 +49,7 @@ func newClient(at location, o Options) (*client, error) {
 	}
 	c.http = &http.Client{
 		Transport: &http.Transport{
-			TLSClientConfig: secure, TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: time.Minute,
+			DialContext: o.Host.DialContext, TLSClientConfig: secure, TLSHandshakeTimeout: 5 * time.Second, IdleConnTimeout: time.Minute,
 			MaxIdleConnsPerHost: 2 * racers, MaxResponseHeaderBytes: answerBytesMax, DisableCompression: true,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -87,7 +89,7 @@ func (c *client) token() (string, error) {
 	if c.tokenFile == "" {
 		return "", nil
 	}
-	b, err := textfile.Read(c.tokenFile)
+	b, err := c.host.ReadFile(c.tokenFile)
 	if err != nil {
 		return "", fmt.Errorf("--witness-token-file: %w", err)
 	}

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // ErrConflict is Swap's error if the store has another version. Nothing was written.
@@ -30,7 +32,8 @@ type Options struct {
 	URL string
 	// TokenFile holds Consul's ACL token, USER:PASSWORD for etcd, or ACCESS_KEY:SECRET_KEY for S3.
 	TokenFile     string
-	CA, Cert, Key string // PEM files; without CA, the system's CAs are trusted
+	CA, Cert, Key string        // PEM files; without CA, the system's CAs are trusted
+	Host          platform.Host // has the network and the token file
 }
 
 // A Witness has the key of a pair's record, and a scratch key for tests of the store.

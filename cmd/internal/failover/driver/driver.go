@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/witness"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -54,7 +55,7 @@ type Driver struct {
 	began   time.Time
 	process uint64 // tells this process's stamps from those of an earlier one
 
-	commands sync.Mutex // held during an operator's command
+	commands longlock.Mutex // held during an operator's command
 
 	mu         sync.Mutex
 	site       failover.Site
