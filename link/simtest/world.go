@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/source"
 )
@@ -83,10 +84,11 @@ func (w *World) start(token string) error {
 	var addresses []string
 	quiet := slog.New(slog.DiscardHandler)
 	for node := range nodes {
-		l := w.network.listen(node, fmt.Sprintf("source-%d:7500", node))
-		addresses = append(addresses, l.address)
-		tokens, err := source.OpenTokens(token, quiet)
-		if err != nil {
+		address := sourceName(node) + ":7500"
+		addresses = append(addresses, address)
+		l, listenErr := w.network.Host(sourceName(node)).Listen("tcp", address)
+		tokens, tokenErr := source.OpenTokens(token, quiet)
+		if err := errors.Join(listenErr, tokenErr); err != nil {
 			cancel()
 			return err
 		}
@@ -105,7 +107,8 @@ func (w *World) start(token string) error {
 			replicas[g] = replica{m, g}
 		}
 		l := link.New(link.Options{
-			Addresses: addresses, TokenFile: token, Dial: w.network.dialer(node), Name: func() string { return "standby" }, Cluster: m.ID,
+			Host:      platform.Host{Network: w.network.Host(standbyName(node))},
+			Addresses: addresses, TokenFile: token, Name: func() string { return "standby" }, Cluster: m.ID,
 			Groups: m.Groups(), Replicas: replicas, Active: func() bool { return m.Standing(0).Role != link.Promoted }, Logger: quiet,
 		})
 		c := link.NewConductor(m, l, quiet)
@@ -193,7 +196,7 @@ func (w *World) injectFault() {
 		w.network.set(r, false)
 	case 4:
 		w.Met["broken connections"]++
-		w.network.broken(r)
+		w.network.Reset(standbyName(r.standby), sourceName(r.source))
 	case 5:
 		w.Met["new leaders"]++
 		if g, node := w.standby[w.rng.IntN(len(w.standby))], w.rng.IntN(nodes); node != g.without {

@@ -1,0 +1,286 @@
+package simnet
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"os"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/platform"
+)
+
+const (
+	firstEphemeralPort = 32768
+	connectTimeout     = 127 * time.Second // Linux gives up after six retransmissions
+)
+
+var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+
+// Host is one process's access to the network, from its start to its crash.
+type Host struct {
+	network   *Network
+	machine   *machine
+	listeners map[string]*listener // by port, or by the path of a Unix socket
+	conns     map[*conn]struct{}
+}
+
+var _ platform.Network = (*Host)(nil)
+
+// Host returns the process that runs on a machine. If none does, it turns the machine on and
+// starts one.
+func (n *Network) Host(name string) *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	m := n.machine(name)
+	if m.host == nil {
+		m.host = &Host{network: n, machine: m, listeners: map[string]*listener{}, conns: map[*conn]struct{}{}}
+		n.changePaths(func() { m.off = false })
+	}
+	return m.host
+}
+
+// Crash ends the process: its peers get resets, and the machine refuses new connections. The
+// process's goroutines may still use the Host, but they reach nobody.
+func (h *Host) Crash() { h.end(false) }
+
+// PowerOff is Crash without an answer: peers hear nothing until the machine has a Host again.
+func (h *Host) PowerOff() { h.end(true) }
+
+func (h *Host) end(off bool) {
+	n := h.network
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if h.ended() {
+		return
+	}
+	h.machine.host = nil
+	n.changePaths(func() { h.machine.off = off })
+	for c := range h.conns {
+		if off {
+			c.out.discardUnsent()
+		}
+		c.out.finish(errReset)
+		c.fail(syscall.ECONNABORTED)
+	}
+}
+
+func (h *Host) ended() bool { return h.machine.host != h }
+
+// LookupNetIP implements platform.Network.
+func (h *Host) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	ip, err := h.lookup(host)
+	if err != nil {
+		return nil, err
+	}
+	return []netip.Addr{ip}, nil
+}
+
+func (h *Host) lookup(host string) (netip.Addr, error) {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return ip, nil
+	}
+	switch m := h.network.machines[host]; {
+	case host == "":
+		return netip.IPv4Unspecified(), nil
+	case host == "localhost":
+		return loopback, nil
+	case m != nil:
+		return m.ip, nil
+	}
+	return netip.Addr{}, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+}
+
+func (h *Host) resolve(address string) (*net.TCPAddr, error) {
+	host, service, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
+	}
+	port, err := strconv.ParseUint(service, 10, 16)
+	if err != nil {
+		return nil, &net.AddrError{Err: "invalid port", Addr: address}
+	}
+	ip, err := h.lookup(host)
+	if err != nil {
+		return nil, err
+	}
+	return &net.TCPAddr{IP: ip.AsSlice(), Port: int(port)}, nil
+}
+
+// machineAt returns the machine that has an address, as this host sees it, or nil.
+func (h *Host) machineAt(at *net.TCPAddr) *machine {
+	if at.IP.IsLoopback() || at.IP.IsUnspecified() {
+		return h.machine
+	}
+	return h.network.byIP[at.AddrPort().Addr()]
+}
+
+func (m *machine) ephemeralPort() int {
+	m.lastPort++
+	return firstEphemeralPort + int(m.lastPort)%firstEphemeralPort
+}
+
+// Listen implements platform.Network.
+func (h *Host) Listen(network, address string) (net.Listener, error) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	l := &listener{host: h, key: address, addr: &net.UnixAddr{Net: network, Name: address}}
+	if network != "unix" {
+		at, err := h.resolve(address)
+		if err == nil && h.machineAt(at) != h.machine {
+			err = os.NewSyscallError("bind", syscall.EADDRNOTAVAIL)
+		}
+		if err != nil {
+			return nil, &net.OpError{Op: "listen", Net: network, Err: err}
+		}
+		if at.Port == 0 {
+			at.Port = h.machine.ephemeralPort()
+		}
+		l.key = strconv.Itoa(at.Port)
+		l.addr = at
+	}
+	if h.listeners[l.key] != nil {
+		return nil, &net.OpError{Op: "listen", Net: network, Addr: l.addr, Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}
+	}
+	h.listeners[l.key] = l
+	return l, nil
+}
+
+// DialContext implements platform.Network. It takes a round trip, and waits during a cut.
+func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	dial := h.dialTCP
+	if network == "unix" {
+		dial = h.dialUnix
+	}
+	c, err := dial(ctx, address)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
+	return c, nil
+}
+
+func (h *Host) dialUnix(_ context.Context, path string) (*conn, error) {
+	l := h.listeners[path]
+	if l == nil || h.ended() {
+		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
+	}
+	return h.connect(l, &net.UnixAddr{Net: "unix"}, l.addr), nil
+}
+
+func (h *Host) dialTCP(ctx context.Context, address string) (*conn, error) {
+	remote, err := h.resolve(address)
+	if err != nil {
+		return nil, err
+	}
+	to := h.machineAt(remote)
+	if to == nil {
+		return nil, os.NewSyscallError("connect", syscall.EHOSTUNREACH)
+	}
+	if err := h.roundTrip(ctx, to); err != nil {
+		return nil, err
+	}
+	local := &net.TCPAddr{IP: h.machine.ip.AsSlice(), Port: h.machine.ephemeralPort()}
+	if remote.IP.IsLoopback() || remote.IP.IsUnspecified() {
+		local.IP = loopback.AsSlice()
+		remote.IP = local.IP
+	}
+	if to.host != nil {
+		if l := to.host.listeners[strconv.Itoa(remote.Port)]; l != nil && l.covers(remote.IP) {
+			return h.connect(l, local, remote), nil
+		}
+	}
+	return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
+}
+
+// roundTrip waits until both directions to a machine have been open for their delays.
+func (h *Host) roundTrip(ctx context.Context, to *machine) error {
+	n := h.network
+	there, back := n.path(h.machine, to), n.path(to, h.machine)
+	giveUp := time.Now().Add(connectTimeout)
+	var answered time.Time
+	for {
+		now := time.Now()
+		if !there.open() || !back.open() {
+			answered = time.Time{}
+		} else if answered.IsZero() {
+			answered = now.Add(there.delay + back.delay)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case h.ended():
+			return os.NewSyscallError("connect", syscall.ENETDOWN)
+		case passed(answered, now):
+			return nil
+		case passed(giveUp, now):
+			return os.NewSyscallError("connect", syscall.ETIMEDOUT)
+		}
+		n.wait(&n.changed, earlier(answered, giveUp), ctx.Done())
+	}
+}
+
+// connect queues one end of a new connection at a listener, and returns the other.
+func (h *Host) connect(l *listener, local, remote net.Addr) *conn {
+	near := &conn{host: h, local: local, remote: remote}
+	far := &conn{host: l.host, local: remote, remote: local}
+	join(near, far)
+	join(far, near)
+	l.backlog = append(l.backlog, far)
+	l.changed.notify()
+	return near
+}
+
+// listener is a listening socket. After a crash, Accept waits until it is closed.
+type listener struct {
+	host    *Host
+	key     string // in host.listeners
+	addr    net.Addr
+	backlog []*conn
+	closed  bool
+	changed signal
+}
+
+func (l *listener) covers(ip net.IP) bool {
+	at, ok := l.addr.(*net.TCPAddr)
+	return ok && (at.IP.IsUnspecified() || at.IP.Equal(ip))
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	n := l.host.network
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for len(l.backlog) == 0 && !l.closed {
+		n.wait(&l.changed, time.Time{}, nil)
+	}
+	if l.closed {
+		return nil, &net.OpError{Op: "accept", Net: l.addr.Network(), Addr: l.addr, Err: net.ErrClosed}
+	}
+	c := l.backlog[0]
+	l.backlog = l.backlog[1:]
+	return c, nil
+}
+
+func (l *listener) Close() error {
+	l.host.network.mu.Lock()
+	defer l.host.network.mu.Unlock()
+	if l.closed {
+		return &net.OpError{Op: "close", Net: l.addr.Network(), Addr: l.addr, Err: net.ErrClosed}
+	}
+	l.closed = true
+	delete(l.host.listeners, l.key)
+	for _, c := range l.backlog {
+		c.out.finish(errReset)
+		c.fail(net.ErrClosed)
+	}
+	l.backlog = nil
+	l.changed.notify()
+	return nil
+}
+
+func (l *listener) Addr() net.Addr { return l.addr }

@@ -1,0 +1,182 @@
+package simnet
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// Network connects named machines. Each has one address, and its name resolves to that address.
+type Network struct {
+	mu       sync.Mutex // guards every field of this package's types
+	machines map[string]*machine
+	byIP     map[netip.Addr]*machine
+	paths    map[[2]*machine]*path
+	streams  map[*stream]struct{} // whose receiver is open
+	changed  signal               // of the paths
+	delay    time.Duration        // of new paths
+}
+
+// machine outlasts the Hosts that run on it.
+type machine struct {
+	ip       netip.Addr
+	host     *Host // nil while nothing runs
+	off      bool  // it has no power, and answers nothing
+	lastPort uint16
+}
+
+// path is one direction between two machines.
+type path struct {
+	from, to *machine
+	cuts     int
+	delay    time.Duration
+}
+
+func (p *path) open() bool { return p.cuts == 0 && !p.from.off && !p.to.off }
+
+// New returns a network in which data takes the given time from one machine to another.
+func New(delay time.Duration) *Network {
+	return &Network{
+		machines: map[string]*machine{},
+		byIP:     map[netip.Addr]*machine{},
+		paths:    map[[2]*machine]*path{},
+		streams:  map[*stream]struct{}{},
+		delay:    delay,
+	}
+}
+
+// machine returns the machine with a name, which it adds if necessary.
+func (n *Network) machine(name string) *machine {
+	m := n.machines[name]
+	if m == nil {
+		number := len(n.machines) + 1
+		m = &machine{ip: netip.AddrFrom4([4]byte{10, 0, byte(number >> 8), byte(number)})}
+		n.machines[name] = m
+		n.byIP[m.ip] = m
+	}
+	return m
+}
+
+func (n *Network) path(from, to *machine) *path {
+	key := [2]*machine{from, to}
+	p := n.paths[key]
+	if p == nil {
+		p = &path{from: from, to: to}
+		if from != to {
+			p.delay = n.delay
+		}
+		n.paths[key] = p
+	}
+	return p
+}
+
+// SetDelay sets the time that data takes in one direction. Data under way keeps its time.
+func (n *Network) SetDelay(from, to string, delay time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.path(n.machine(from), n.machine(to)).delay = delay
+}
+
+// Cut stops all traffic in one direction until heal is called. Cuts may overlap: the direction is
+// open once each has been healed. Further calls of heal do nothing.
+func (n *Network) Cut(from, to string) (heal func()) {
+	count := func(cuts int) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.changePaths(func() { n.path(n.machine(from), n.machine(to)).cuts += cuts })
+	}
+	count(1)
+	return sync.OnceFunc(func() { count(-1) })
+}
+
+// Partition cuts both directions between each machine of one side and each machine of the other.
+func (n *Network) Partition(side, other []string) (heal func()) {
+	var heals []func()
+	for _, a := range side {
+		for _, b := range other {
+			heals = append(heals, n.Cut(a, b), n.Cut(b, a))
+		}
+	}
+	return func() {
+		for _, heal := range heals {
+			heal()
+		}
+	}
+}
+
+// Reset breaks the connections between two machines, as a firewall that loses its state does.
+func (n *Network) Reset(a, b string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	there, back := n.path(n.machine(a), n.machine(b)), n.path(n.machine(b), n.machine(a))
+	for s := range n.streams {
+		if s.path == there || s.path == back {
+			s.receiver.fail(errReset)
+		}
+	}
+}
+
+// changePaths opens or closes paths. Data that has arrived before the change stays readable, and
+// data on a path that opens is sent again.
+func (n *Network) changePaths(change func()) {
+	now := time.Now()
+	var stalled []*stream
+	for s := range n.streams {
+		s.advance(now)
+		if !s.path.open() {
+			stalled = append(stalled, s)
+		}
+	}
+	change()
+	for _, s := range stalled {
+		if s.path.open() {
+			s.resend(now)
+		}
+	}
+	for s := range n.streams {
+		s.changed.notify()
+	}
+	n.changed.notify()
+}
+
+// signal wakes all goroutines that wait for a change.
+type signal struct{ waiting chan struct{} }
+
+func (s *signal) notify() {
+	if s.waiting != nil {
+		close(s.waiting)
+		s.waiting = nil
+	}
+}
+
+// wait releases the network's mutex until a signal, a time, or the end of done. A zero time and a
+// nil channel never end the wait.
+func (n *Network) wait(s *signal, until time.Time, done <-chan struct{}) {
+	if s.waiting == nil {
+		s.waiting = make(chan struct{})
+	}
+	changed := s.waiting
+	n.mu.Unlock()
+	defer n.mu.Lock()
+	var due <-chan time.Time
+	if !until.IsZero() {
+		timer := time.NewTimer(time.Until(until))
+		defer timer.Stop()
+		due = timer.C
+	}
+	select {
+	case <-changed:
+	case <-due:
+	case <-done:
+	}
+}
+
+// earlier returns the earlier of two times, of which a zero one means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+func passed(deadline, now time.Time) bool { return !deadline.IsZero() && !now.Before(deadline) }

@@ -1,0 +1,102 @@
+package simnet
+
+import (
+	"bytes"
+	"syscall"
+	"time"
+)
+
+// bufferBytes is how much a sender can write before the receiver has read and acknowledged it.
+const bufferBytes = 256 << 10
+
+const errReset = syscall.ECONNRESET
+
+// stream is one direction of a connection.
+type stream struct {
+	path     *path
+	receiver *conn
+	changed  signal // for the reader and for the writer
+
+	underWay       []segment
+	arrived        bytes.Buffer
+	end            error // that has arrived: io.EOF or errReset
+	finished       bool  // the sender has sent an end
+	refused        bool  // the sender knows that the receiver is gone
+	unacknowledged int   // bytes that were written and still occupy the sender's buffer
+	read           int   // of those, the bytes whose acknowledgement is held back by a cut
+}
+
+// segment is data, or else the end of a stream.
+type segment struct {
+	due  time.Time
+	data []byte
+	end  error
+	gone bool // the sender no longer reads either
+}
+
+// join creates the stream from one end of a connection to the other.
+func join(sender, receiver *conn) {
+	n := sender.host.network
+	s := &stream{path: n.path(sender.host.machine, receiver.host.machine), receiver: receiver}
+	sender.out = s
+	receiver.in = s
+	n.streams[s] = struct{}{}
+	receiver.host.conns[receiver] = struct{}{}
+}
+
+func (s *stream) send(x segment) {
+	if s.receiver.failure != nil {
+		return
+	}
+	x.due = time.Now().Add(s.path.delay)
+	s.underWay = append(s.underWay, x)
+	if len(s.underWay) == 1 { // otherwise the reader waits for an earlier segment
+		s.changed.notify()
+	}
+}
+
+// finish tells the receiver that the sender is gone, after the data that is under way.
+func (s *stream) finish(end error) {
+	s.finished = true
+	s.send(segment{end: end, gone: true})
+	s.receiver.out.changed.notify() // a writer there learns of it too
+}
+
+// advance delivers the segments that are due, in order. It returns when the next one is, or zero.
+func (s *stream) advance(now time.Time) (next time.Time) {
+	for len(s.underWay) > 0 && s.path.open() {
+		x := s.underWay[0]
+		if x.due.After(now) {
+			return x.due
+		}
+		s.underWay[0] = segment{}
+		s.underWay = s.underWay[1:]
+		s.arrived.Write(x.data)
+		if s.end == nil {
+			s.end = x.end
+		}
+		if x.gone {
+			s.receiver.out.refused = true
+		}
+	}
+	return time.Time{}
+}
+
+// resend starts the segments that a cut has held back.
+func (s *stream) resend(now time.Time) {
+	for i := range s.underWay {
+		s.underWay[i].due = now.Add(s.path.delay)
+	}
+}
+
+// discardUnsent drops the segments that have not arrived.
+func (s *stream) discardUnsent() { s.underWay = nil }
+
+// room returns how many bytes the sender may write.
+func (s *stream) room() int {
+	if s.receiver.out.path.open() {
+		s.unacknowledged -= s.read
+		s.read = 0
+	}
+	return bufferBytes - s.unacknowledged
+}
