@@ -22,7 +22,7 @@ func (d *Disk) Restart() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	out := d.copy(func(n *node) *node {
-		return &node{data: slices.Clone(n.data), disk: slices.Clone(n.disk), dirty: maps.Clone(n.dirty), unregistered: maps.Clone(n.unregistered),
+		return &node{data: n.data.clone(), disk: n.disk.clone(), dirty: maps.Clone(n.dirty), unregistered: maps.Clone(n.unregistered),
 			names: maps.Clone(n.names), past: cloneAll(n.past)}
 	})
 	out.readOnly = d.readOnly

@@ -41,9 +41,7 @@ func (f *file) read(kind errorfs.OpKind, b []byte, at int64) (n int, err error) 
 	if f.node.names != nil {
 		return 0, syscall.EISDIR
 	}
-	if at < int64(len(f.node.data)) {
-		n = copy(b, f.node.data[at:])
-	}
+	n = f.node.data.read(b, int(at))
 	if n < len(b) {
 		err = io.EOF
 	}
@@ -123,7 +121,7 @@ type info struct {
 }
 
 func (n *node) info(name string) info {
-	return info{path.Base(name), int64(len(n.data)), n.names != nil}
+	return info{path.Base(name), int64(n.data.size), n.names != nil}
 }
 
 func (i info) Name() string       { return i.name }

@@ -5,12 +5,10 @@ import (
 	"slices"
 )
 
-const pageBytes = 4096
-
 // node is a file or a folder, however many names it has.
 type node struct {
-	data []byte // a file's bytes as processes read them
-	disk []byte // as a power cut leaves them
+	data content // a file's bytes as processes read them
+	disk content // as a power cut leaves them
 	// dirty pages are written by the next sync. Those that a failed sync has lost are deaf: no sync writes them any
 	// more.
 	dirty, unregistered map[int]bool
@@ -38,18 +36,10 @@ func (n *node) write(b []byte, at int64) {
 		return
 	}
 	end := int(at) + len(b)
-	n.data = extended(n.data, end)
-	copy(n.data[at:], b)
+	n.data.write(b, int(at))
 	for page := int(at) / pageBytes; page*pageBytes < end; page++ {
 		n.dirty[page] = true
 	}
-}
-
-func extended(b []byte, size int) []byte {
-	if size <= len(b) {
-		return b
-	}
-	return append(b, make([]byte, size-len(b))...)
 }
 
 // writeBack is what a sync does. Pages that do not survive are lost.
@@ -66,25 +56,20 @@ func (n *node) writeBack(survives func() bool) {
 	}
 	clear(n.dirty)
 	if whole {
-		n.disk = extended(n.disk, len(n.data))
+		n.disk.size = n.data.size
 	}
 }
 
 // save puts a page on the disk.
 func (n *node) save(page int) {
-	from, to := page*pageBytes, min((page+1)*pageBytes, len(n.data))
-	n.disk = extended(n.disk, to)
-	copy(n.disk[from:], n.data[from:to])
+	n.disk.size = max(n.disk.size, min((page+1)*pageBytes, n.data.size))
+	n.disk.copyPage(&n.data, page)
 }
 
 // evict takes the clean pages from the cache.
 func (n *node) evict() {
 	for page := range n.unregistered {
-		from, to := page*pageBytes, min((page+1)*pageBytes, len(n.data))
-		clear(n.data[from:to])
-		if from < len(n.disk) {
-			copy(n.data[from:to], n.disk[from:])
-		}
+		n.data.copyPage(&n.disk, page)
 		delete(n.dirty, page)
 	}
 	clear(n.unregistered)
@@ -92,11 +77,11 @@ func (n *node) evict() {
 
 // cut is what a power cut leaves of a file.
 func (n *node) cut(survives func() bool) *node {
-	kept := &node{data: n.data, disk: slices.Clone(n.disk)}
+	kept := &node{data: n.data, disk: n.disk.clone()}
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {
 		if !n.unregistered[page] && survives() {
 			kept.save(page)
 		}
 	}
-	return &node{data: slices.Clone(kept.disk), disk: kept.disk, dirty: map[int]bool{}, unregistered: map[int]bool{}}
+	return &node{data: kept.disk.clone(), disk: kept.disk, dirty: map[int]bool{}, unregistered: map[int]bool{}}
 }
