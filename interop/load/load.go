@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,8 @@ type Options struct {
 	BothProtocols bool
 	// Offset shifts the URLs at which the clients begin: each takes the next, from URLs[Offset+1] on.
 	Offset int
+	// Dial opens the clients' connections; nil uses the operating system's network.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Load is a running load.
@@ -91,6 +94,9 @@ func (o Options) withDefaults() Options {
 	if o.Heartbeat == 0 {
 		o.Heartbeat = time.Second
 	}
+	if o.Dial == nil {
+		o.Dial = new(net.Dialer).DialContext
+	}
 	return o
 }
 
@@ -128,9 +134,25 @@ func (l *Load) Stop() {
 	l.producing.Wait()
 }
 
+// connect opens a connection within the timeout, and gives its handshake the same time.
+func (l *Load) connect(address string, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	conn, err := l.Dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	if err := conn.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
 // dial opens a connection and a channel to URL i. The whole handshake is bounded: a stopped node accepts and is silent.
 func (l *Load) dial(i int) (*amqp.Connection, *amqp.Channel, error) {
-	conn, err := amqp.DialConfig(l.URLs[i], amqp.Config{Heartbeat: l.Heartbeat, Dial: amqp.DefaultDial(3 * time.Second)})
+	conn, err := amqp.DialConfig(l.URLs[i], amqp.Config{Heartbeat: l.Heartbeat, Dial: func(_, address string) (net.Conn, error) {
+		return l.connect(address, 3*time.Second)
+	}})
 	if err != nil {
 		return nil, nil, fmt.Errorf("dial %s: %w", l.URLs[i], err)
 	}

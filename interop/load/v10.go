@@ -3,8 +3,7 @@ package load
 import (
 	"context"
 	"fmt"
-	"net"
-	"strings"
+	"net/url"
 	"sync"
 	"time"
 
@@ -27,13 +26,19 @@ type sessionV10 struct {
 func (l *Load) onV10(node int, work func(*sessionV10) bool) (connected, useful bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), handshake)
 	defer cancel()
-	server, err := net.DialTimeout("tcp", host(l.URLs[node]), handshake)
+	target, err := url.Parse(l.URLs[node])
+	if err != nil {
+		return false, false
+	}
+	password, _ := target.User.Password()
+	server, err := l.Dial(ctx, "tcp", target.Host)
 	if err != nil {
 		return false, false
 	}
 	defer func() { _ = server.Close() }()
 	conn, err := amqp.NewConn(ctx, server, &amqp.ConnOptions{
-		SASLType: amqp.SASLTypePlain("guest", "guest"), HostName: "vhost:/", IdleTimeout: 3 * l.Heartbeat, WriteTimeout: handshake,
+		SASLType: amqp.SASLTypePlain(target.User.Username(), password), HostName: "vhost:/",
+		IdleTimeout: 3 * l.Heartbeat, WriteTimeout: handshake,
 	})
 	if err != nil {
 		return false, false
@@ -51,13 +56,6 @@ func (l *Load) onV10(node int, work func(*sessionV10) bool) (connected, useful b
 	life, end := context.WithCancel(context.Background())
 	defer end()
 	return true, work(&sessionV10{session, life})
-}
-
-// host is the address in a URL without path or with the vhost / alone.
-func host(url string) string {
-	_, address, _ := strings.Cut(url, "@")
-	address, _, _ = strings.Cut(address, "/")
-	return address
 }
 
 // linkOutlet is a sender of AMQP 1.0.
