@@ -153,6 +153,7 @@ func (l *Link) follower(group uint64) *follower {
 
 // Run follows and beats until ctx ends.
 func (l *Link) Run(ctx context.Context) {
+	defer l.Close()
 	for ctx.Err() == nil {
 		l.runUntilReaddressed(ctx)
 	}

@@ -64,6 +64,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 		o.FS = vfs.Default
 	}
 	f := &fetch{o: o, client: newClient(o.Host, o.TokenFile, o.TLS, nil), seed: known, save: save}
+	defer f.client.http.CloseIdleConnections()
 	f.client.compress = o.Compress
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
 		return Fetched{}, fmt.Errorf("initial snapshot: %w", err)

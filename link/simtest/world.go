@@ -119,9 +119,6 @@ func (w *World) start(token string) error {
 	w.stop = func() {
 		w.heal()
 		cancel()
-		for _, l := range w.links {
-			l.Close()
-		}
 		for _, s := range servers {
 			_ = s.Close()
 		}

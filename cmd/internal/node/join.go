@@ -50,6 +50,7 @@ func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 	if err != nil {
 		return api.Cluster{}, err
 	}
+	defer j.web.CloseIdleConnections()
 	cluster, err := j.run(ctx)
 	if err != nil {
 		return cluster, err

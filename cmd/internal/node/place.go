@@ -53,6 +53,7 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 	if err != nil {
 		return nil
 	}
+	defer j.web.CloseIdleConnections()
 	for _, u := range n.cfg.JoinURLs() {
 		var cluster api.Cluster
 		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
