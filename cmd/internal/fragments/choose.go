@@ -3,11 +3,11 @@ package fragments
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -19,7 +19,7 @@ var useOf = groups.NewQuery("fragment-use", func(m *core.Machine, x groups.Objec
 
 // load is the number of sessions in each fragment of a vhost.
 type load struct {
-	mu       sync.Mutex
+	mu       longlock.Mutex // held while the fragments are asked
 	read     time.Time
 	sessions map[uint64]int // by group
 }
