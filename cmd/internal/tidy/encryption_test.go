@@ -16,7 +16,6 @@ import (
 var pastEncryption = map[string]string{
 	"cmd/internal/alarm/gauges.go":              "asks for the free space",
 	"cmd/internal/audit/audit.go":               "the default of an option that the node sets",
-	"cmd/internal/backup/folder.go":             "backups, which age encrypts",
 	"cmd/internal/ctl/objects.go":               "an export, to the caller's path",
 	"cmd/internal/datadir/dir.go":               "the lock file, and the file system below the encryption",
 	"cmd/internal/drill/protocol.go":            "below the copy's own encryption",
@@ -30,6 +29,7 @@ var pastEncryption = map[string]string{
 	"cmd/understudy/migrate.go":                 "translated settings, to the caller's path",
 	"cmd/understudy/rejoin.go":                  "renames directories",
 	"cmd/understudy/system_linux.go":            "a file in memory",
+	"internal/platform/platform.go":             "token files, which are only read, and backups, which age encrypts",
 	"link/seed.go":                              "the default of an option that the node sets",
 	"link/source/seeds.go":                      "OpenSeeds, which the node does not call",
 	"replication/api.go":                        "the default of an option that the node sets",
