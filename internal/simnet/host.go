@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -65,6 +66,21 @@ func (h *Host) end(off bool) {
 		c.out.finish(errReset)
 		c.fail(syscall.ECONNABORTED)
 	}
+}
+
+// Sockets describes the listeners and connections that the process has open, in sorted order.
+func (h *Host) Sockets() []string {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	var open []string
+	for _, l := range h.listeners {
+		open = append(open, "listener on "+l.addr.String())
+	}
+	for c := range h.conns {
+		open = append(open, "connection from "+c.local.String()+" to "+c.remote.String())
+	}
+	slices.Sort(open)
+	return open
 }
 
 func (h *Host) ended() bool { return h.machine.host != h }

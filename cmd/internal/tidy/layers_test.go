@@ -41,6 +41,8 @@ var exceptions = map[[2]string]string{
 	{"interop/faults/sessions", "amqp/v10/wire"}:         "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
 	{"interop/faults/sessions", "core/message/amqp10"}:   "it is the values of that codec",
 	{"interop/bench", "internal/loadgen"}:                "it is a client, which `understudy bench` uses too",
+	{"cmd/internal/simulation", "interop/load"}:          "its clients are those of the black-box tests",
+	{"cmd/internal/simulation", "interop/checker"}:       "there is one ledger of messages",
 	{"core/store", "internal/panics"}:                    "it runs the machine, and reports a panic of it",
 	{"core/store/streams", "internal/atrest"}:            "it starts a new file where encryption cannot continue one",
 	{"core/store/streams", "internal/atrest/atresttest"}: "its tests look for a reused keystream",

@@ -18,19 +18,23 @@ import (
 
 // Authority issues certificates.
 type Authority struct {
-	t    testing.TB
-	dir  string
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
-	last int64 // serial number
+	t        testing.TB
+	dir      string
+	key      *ecdsa.PrivateKey
+	cert     *x509.Certificate
+	last     int64 // serial number
+	lifetime time.Duration
 }
 
 // New makes an authority of its own.
-func New(t testing.TB) *Authority {
-	a := &Authority{t: t, dir: t.TempDir(), last: 1}
+func New(t testing.TB) *Authority { return NewLasting(t, time.Hour) }
+
+// NewLasting is New for certificates that are valid for the given time.
+func NewLasting(t testing.TB, lifetime time.Duration) *Authority {
+	a := &Authority{t: t, dir: t.TempDir(), last: 1, lifetime: lifetime}
 	a.key = newKey(t)
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "authority"}, NotAfter: time.Now().Add(time.Hour),
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "authority"}, NotAfter: time.Now().Add(a.lifetime),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	der := a.sign(template, template, &a.key.PublicKey)
@@ -51,11 +55,16 @@ func (a *Authority) Pool() *x509.CertPool {
 
 // Issue writes a new certificate with its key, over a former one of that name, and answers its serial number.
 func (a *Authority) Issue(name string) (f certs.Files, serial int64) {
+	return a.IssueFor(name, "localhost")
+}
+
+// IssueFor is Issue for a host other than localhost.
+func (a *Authority) IssueFor(name, host string) (f certs.Files, serial int64) {
 	a.last++
 	key := newKey(a.t)
 	der := a.sign(&x509.Certificate{
-		SerialNumber: big.NewInt(a.last), Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(time.Hour),
-		DNSNames: []string{"localhost"},
+		SerialNumber: big.NewInt(a.last), Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(a.lifetime),
+		DNSNames: []string{host},
 	}, a.cert, &key.PublicKey)
 	keyDER, err := x509.MarshalECPrivateKey(key)
 	if err != nil {

@@ -1,0 +1,47 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// loggedLines is the number of the newest log lines that a journal always keeps.
+const loggedLines = 2000
+
+// journal records a run for the report of its failure.
+type journal struct {
+	title string
+
+	mu       sync.Mutex
+	schedule []string // the events that the scenario caused
+	lines    []string // the same events, and the nodes' logs
+	omitted  int
+}
+
+// event records a step of the scenario.
+func (j *journal) event(at time.Duration, text string) {
+	j.mu.Lock()
+	j.schedule = append(j.schedule, fmt.Sprintf("%8.3f  %s", at.Seconds(), text))
+	j.mu.Unlock()
+	j.log(at, "***", text)
+}
+
+func (j *journal) log(at time.Duration, source, text string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if len(j.lines) == 2*loggedLines {
+		j.lines = slices.Delete(j.lines, 0, loggedLines)
+		j.omitted += loggedLines
+	}
+	j.lines = append(j.lines, fmt.Sprintf("%8.3f  %-3s  %s", at.Seconds(), source, text))
+}
+
+func (j *journal) String() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return fmt.Sprintf("%s\n\nschedule, in simulated seconds:\n%s\n\nlogs, without the first %d lines:\n%s",
+		j.title, strings.Join(j.schedule, "\n"), j.omitted, strings.Join(j.lines, "\n"))
+}

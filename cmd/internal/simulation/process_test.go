@@ -1,0 +1,123 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/internal/simnet"
+)
+
+// stopTimeout is the time in which a node must stop completely, with or without a quorum.
+const stopTimeout = time.Minute
+
+// process stands in for one run of "understudy serve".
+type process struct {
+	world     *World
+	name      string
+	host      *simnet.Host
+	terminate context.CancelFunc
+	ended     chan struct{}
+	abandoned atomic.Bool // it has crashed, and its goroutines are only being ended
+}
+
+func startProcess(n *Node) *process {
+	w := n.world
+	ctx, terminate := context.WithCancel(context.Background())
+	p := &process{world: w, name: n.Name, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
+	o := node.Options{
+		Config:  n.Config,
+		Version: "simulated",
+		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
+		Network: p.host,
+		FS:      n.disk,
+		Gauges:  idleGauges,
+		Boot:    fmt.Sprint("boot ", n.boots),
+		Fatal:   func(err error) { p.failf("has a fatal error: %v", err) },
+	}
+	w.running.Go(func() {
+		defer close(p.ended)
+		for p.serve(ctx, o) {
+			p.checkSockets()
+		}
+		p.checkSockets()
+	})
+	return p
+}
+
+// serve runs a node until ctx ends or the node must start again for a rejoin.
+func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
+	n, err := node.Start(ctx, o)
+	if err != nil {
+		if ctx.Err() == nil {
+			p.failf("cannot start: %v", err)
+		}
+		return false
+	}
+	select {
+	case <-n.Rejoining():
+	case <-ctx.Done():
+	}
+	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	if err := n.Stop(stopping); err != nil {
+		p.failf("cannot stop: %v", err)
+	}
+	return ctx.Err() == nil
+}
+
+// checkSockets fails the run if a stopped node has left a socket open.
+func (p *process) checkSockets() {
+	time.Sleep(time.Millisecond) // net/http closes connections in goroutines of their own
+	if open := p.host.Sockets(); len(open) > 0 {
+		p.failf("has stopped, and has left open: %s", strings.Join(open, ", "))
+	}
+}
+
+func (p *process) stop() {
+	p.terminate()
+	<-p.ended
+}
+
+// abandon disconnects the process and lets it stop in isolation, because Go cannot kill goroutines.
+func (p *process) abandon(disconnect func()) {
+	p.abandoned.Store(true)
+	disconnect()
+	p.terminate()
+}
+
+func (p *process) failf(format string, args ...any) {
+	if !p.abandoned.Load() {
+		p.world.Errorf(p.name+" "+format, args...)
+	}
+}
+
+// Write receives one line of the node's log.
+func (p *process) Write(line []byte) (int, error) {
+	if p.abandoned.Load() {
+		return len(line), nil
+	}
+	text := strings.TrimSpace(string(line))
+	p.world.journal.log(time.Since(p.world.began), p.name, text)
+	if strings.Contains(text, `error="panic: `) { // the node contains panics, and continues
+		p.failf("has panicked: %s", text)
+	}
+	return len(line), nil
+}
+
+// idleGauges keeps the real host's memory and disk from raising alarms.
+func idleGauges() alarm.Reading {
+	return alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 40, DiskTotal: 1 << 40}
+}
+
+func withoutTime(groups []string, a slog.Attr) slog.Attr {
+	if len(groups) == 0 && a.Key == slog.TimeKey {
+		return slog.Attr{}
+	}
+	return a
+}

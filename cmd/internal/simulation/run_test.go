@@ -1,0 +1,124 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seedsFlag = flag.Int("seeds", 0, "number of seeds for each scenario; 0 is the scenario's own number")
+	seedFlag  = flag.Uint64("seed", 1, "the first seed")
+	logsFlag  = flag.Bool("logs", false, "print the schedule and the nodes' logs of runs that pass, too")
+)
+
+// stallTimeout is the real time after which simulated time counts as stopped.
+const stallTimeout = 2 * time.Minute
+
+// Run runs a scenario once for each seed, in a new world. The flag -seeds overrides the number.
+func Run(t *testing.T, seeds int, scenario func(*World)) {
+	if *seedsFlag > 0 {
+		seeds = *seedsFlag
+	}
+	var simulated time.Duration
+	before := processorTime()
+	for i := range uint64(seeds) {
+		seed := *seedFlag + i
+		replay := fmt.Sprintf("go test ./cmd/internal/simulation -run '^%s$' -count 10 -seed %d -seeds 1", t.Name(), seed)
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulated += runSeed(t, seed, replay, scenario) })
+	}
+	used := processorTime() - before
+	t.Logf("%d seeds: %.0f simulated seconds in %.1f CPU seconds, or %.0f per CPU second",
+		seeds, simulated.Seconds(), used.Seconds(), simulated.Seconds()/used.Seconds())
+}
+
+// runSeed runs one world, and returns the simulated time that its scenario took.
+func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (simulated time.Duration) {
+	j := &journal{title: fmt.Sprintf("seed %d; replay it with\n\t%s", seed, replay)}
+	var seconds atomic.Int64
+	defer watchClock(j, &seconds)()
+	defer emptyPools()
+	defer func() {
+		if deadlock := recover(); deadlock != nil { // of synctest.Test
+			t.Errorf("%v:\n\n%s", deadlock, bubbleStacks())
+		}
+		if t.Failed() || *logsFlag {
+			t.Log(j)
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		defer countSeconds(&seconds)()
+		w := newWorld(t, seed, j)
+		defer w.close()
+		scenario(w)
+		simulated = time.Since(w.began)
+	})
+	return simulated
+}
+
+// emptyPools drops the content of every sync.Pool, which takes two collections. Pebble pools
+// objects with channels, and the runtime ends a process that uses a channel of an earlier bubble.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}
+
+// countSeconds counts simulated seconds until stop is called.
+func countSeconds(seconds *atomic.Int64) (stop func()) {
+	return every(time.Second, func() { seconds.Add(1) })
+}
+
+// watchClock ends the process with a report if simulated time stops. Call it outside the bubble.
+func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
+	last := int64(-1)
+	return every(stallTimeout, func() {
+		now := seconds.Load()
+		if now == last {
+			fmt.Fprintf(os.Stderr, "%v\n%s\n", j, bubbleStacks())
+			panic("simulated time has stopped: a goroutine spins, or waits for a sync.Mutex whose holder waits; see DESIGN.md")
+		}
+		last = now
+	})
+}
+
+func every(interval time.Duration, f func()) (stop func()) {
+	done := make(chan struct{})
+	go func() {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C:
+				f()
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() { close(done) }
+}
+
+// bubbleStacks returns the stacks of the goroutines in bubbles.
+func bubbleStacks() string {
+	all := make([]byte, 64<<20)
+	var stacks []string
+	for stack := range strings.SplitSeq(string(all[:runtime.Stack(all, true)]), "\n\n") {
+		if header, _, _ := strings.Cut(stack, "\n"); strings.Contains(header, "synctest bubble") {
+			stacks = append(stacks, stack)
+		}
+	}
+	return strings.Join(stacks, "\n\n")
+}
+
+func processorTime() time.Duration {
+	var used syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &used) // it fails for wrong arguments only
+	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
+}

@@ -1,0 +1,125 @@
+package simulation
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
+	"github.com/understudy-mq/understudy/internal/simnet"
+)
+
+const (
+	localDelay   = 500 * time.Microsecond // between the machines of a site, and to clients
+	remoteDelay  = 10 * time.Millisecond  // between sites
+	pollInterval = 250 * time.Millisecond
+
+	// Timeout is the simulated time within which a system without faults must reach a goal.
+	Timeout = 2 * time.Minute
+)
+
+// World is one run: a network, and the machines on it.
+type World struct {
+	Network  *simnet.Network
+	Operator *Operator
+	Sites    []*Site
+
+	t         *testing.T
+	seed      uint64
+	began     time.Time
+	journal   *journal
+	authority *certstest.Authority // nil until a certificate is needed
+	cleanups  []func()
+	running   sync.WaitGroup // servers and processes, including those that have crashed
+}
+
+func newWorld(t *testing.T, seed uint64, j *journal) *World {
+	w := &World{Network: simnet.New(localDelay), t: t, seed: seed, began: time.Now(), journal: j}
+	w.Operator = newOperator(w)
+	return w
+}
+
+// Random returns a generator that depends only on the seed and the purpose. Each part of a scenario
+// uses its own, so that adding a part does not change the choices of the others.
+func (w *World) Random(purpose string) *rand.Rand {
+	hash := fnv.New64a()
+	hash.Write([]byte(purpose))
+	return rand.New(rand.NewPCG(w.seed, hash.Sum64()))
+}
+
+// Nodes returns the nodes of all sites, including those that are down.
+func (w *World) Nodes() (all []*Node) {
+	for _, s := range w.Sites {
+		all = append(all, s.Nodes...)
+	}
+	return all
+}
+
+// Eventf adds a line to the schedule that a failure prints.
+func (w *World) Eventf(format string, args ...any) {
+	w.journal.event(time.Since(w.began), fmt.Sprintf(format, args...))
+}
+
+// Errorf fails the run, which continues. Any goroutine may call it.
+func (w *World) Errorf(format string, args ...any) {
+	w.t.Helper()
+	w.Eventf("FAILURE: "+format, args...)
+	w.t.Errorf(format, args...)
+}
+
+// Must ends the run as a failure if a step has returned an error.
+func (w *World) Must(step string, err error) {
+	w.t.Helper()
+	if err != nil {
+		w.Errorf("%s: %v", step, err)
+		w.t.FailNow()
+	}
+}
+
+// Await waits until check returns nil. After Timeout it ends the run with the last error.
+func (w *World) Await(goal string, check func() error) {
+	w.t.Helper()
+	end := time.Now().Add(Timeout)
+	err := check()
+	for err != nil && time.Now().Before(end) {
+		time.Sleep(pollInterval)
+		err = check()
+	}
+	w.Must(fmt.Sprintf("waited %v until %s", Timeout, goal), err)
+	w.Eventf("%s", goal)
+}
+
+// Certificate issues a certificate for a machine. Its files are in a real temporary directory.
+func (w *World) Certificate(machine string) certs.Files {
+	if w.authority == nil {
+		w.authority = certstest.NewLasting(w.t, 365*24*time.Hour)
+	}
+	files, _ := w.authority.IssueFor(machine, machine)
+	return files
+}
+
+// Serve runs an HTTP server on a machine, such as a witness, until the world ends.
+func (w *World) Serve(machine, address string, handler http.Handler) {
+	l, err := w.Network.Host(machine).Listen("tcp", address)
+	w.Must("start a server on "+machine, err)
+	server := &http.Server{Handler: handler}
+	w.running.Go(func() { _ = server.Serve(l) }) // until Close
+	w.Cleanup(func() { _ = server.Close() })
+}
+
+// Cleanup registers a function that runs when the world ends, before those registered earlier.
+func (w *World) Cleanup(f func()) { w.cleanups = append(w.cleanups, f) }
+
+func (w *World) close() {
+	w.Eventf("the run ends")
+	for _, f := range slices.Backward(w.cleanups) {
+		f()
+	}
+	w.running.Wait()
+}
