@@ -22,10 +22,11 @@ var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
 // Host is one process's access to the network, from its start to its crash.
 type Host struct {
-	network   *Network
-	machine   *machine
-	listeners map[string]*listener // by port, or by the path of a Unix socket
-	conns     map[*conn]struct{}
+	network    *Network
+	machine    *machine
+	listeners  map[string]*listener // by port, or by the path of a Unix socket
+	conns      map[*conn]struct{}
+	sendBuffer int
 }
 
 var _ platform.Network = (*Host)(nil)
@@ -37,10 +38,18 @@ func (n *Network) Host(name string) *Host {
 	defer n.mu.Unlock()
 	m := n.machine(name)
 	if m.host == nil {
-		m.host = &Host{network: n, machine: m, listeners: map[string]*listener{}, conns: map[*conn]struct{}{}}
+		m.host = &Host{network: n, machine: m, sendBuffer: bufferBytes, listeners: map[string]*listener{}, conns: map[*conn]struct{}{}}
 		n.changePaths(func() { m.off = false })
 	}
 	return m.host
+}
+
+// SetSendBuffer sets how many bytes each later connection of the process can write before its peer
+// has read and acknowledged them.
+func (h *Host) SetSendBuffer(bytes int) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	h.sendBuffer = bytes
 }
 
 // Crash ends the process: its peers get resets, and the machine refuses new connections. The

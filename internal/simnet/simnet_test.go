@@ -149,6 +149,15 @@ func TestADeadlineInterruptsCallsThatWait(t *testing.T) {
 	})
 }
 
+func TestALargerSendBufferTakesMoreWithoutAReader(t *testing.T) {
+	withPair(t, func(t *testing.T, p pair) {
+		p.Host("a").SetSendBuffer(2 * bufferBytes)
+		c, err := p.Host("a").DialContext(t.Context(), "tcp", "b:80")
+		p.expect(err, nil)
+		p.write(c, string(make([]byte, 2*bufferBytes)))
+	})
+}
+
 func TestAPartitionStallsAConnectionUntilEveryCutHasHealed(t *testing.T) {
 	withPair(t, func(t *testing.T, p pair) {
 		p.write(p.a, "arrived")

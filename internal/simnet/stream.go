@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// bufferBytes is how much a sender can write before the receiver has read and acknowledged it.
+// bufferBytes is the default of Host.SetSendBuffer.
 const bufferBytes = 256 << 10
 
 const errReset = syscall.ECONNRESET
@@ -15,6 +15,7 @@ const errReset = syscall.ECONNRESET
 type stream struct {
 	path     *path
 	receiver *conn
+	capacity int    // of the sender's buffer, in bytes
 	changed  signal // for the reader and for the writer
 
 	underWay       []segment
@@ -37,7 +38,7 @@ type segment struct {
 // join creates the stream from one end of a connection to the other.
 func join(sender, receiver *conn) {
 	n := sender.host.network
-	s := &stream{path: n.path(sender.host.machine, receiver.host.machine), receiver: receiver}
+	s := &stream{path: n.path(sender.host.machine, receiver.host.machine), receiver: receiver, capacity: sender.host.sendBuffer}
 	sender.out = s
 	receiver.in = s
 	n.streams[s] = struct{}{}
@@ -98,5 +99,5 @@ func (s *stream) room() int {
 		s.unacknowledged -= s.read
 		s.read = 0
 	}
-	return bufferBytes - s.unacknowledged
+	return s.capacity - s.unacknowledged
 }

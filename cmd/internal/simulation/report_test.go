@@ -4,7 +4,9 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 )
 
 // plantedVariable makes the test binary run the scenario of the named entry of planted.
@@ -30,6 +32,13 @@ var planted = map[string]struct {
 		Cluster(1)(w)
 		go waitForever()
 	}, "simulation.waitForever"},
+	"mutex held across a timer": {func(w *World) {
+		Cluster(1)(w)
+		var mu sync.Mutex
+		mu.Lock()
+		time.AfterFunc(time.Second, mu.Unlock)
+		mu.Lock()
+	}, "a goroutine waits for a mutex"},
 	"open socket": {func(w *World) {
 		Cluster(1)(w)
 		_, err := w.Network.Host("a1").Listen("tcp", ":1")

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -19,8 +20,14 @@ var (
 	logsFlag  = flag.Bool("logs", false, "print the schedule and the nodes' logs of runs that pass, too")
 )
 
-// stallTimeout is the real time after which simulated time counts as stopped.
-const stallTimeout = 2 * time.Minute
+// spinTimeout is the real time that one simulated second may take.
+const spinTimeout = 5 * time.Minute
+
+// The states of goroutines, as their stacks show them.
+var (
+	waitsForMutex = regexp.MustCompile(`(?m)^goroutine [^[]*\[sync\.(RW)?Mutex\.`)
+	canRun        = regexp.MustCompile(`(?m)^goroutine [^[]*\[(running|runnable|syscall|preempted|copystack|semacquire|GC )`)
+)
 
 // Run runs a scenario once for each seed, in a new world. The flag -seeds overrides the number.
 func Run(t *testing.T, seeds int, scenario func(*World)) {
@@ -77,14 +84,25 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 
 // watchClock ends the process with a report if simulated time stops. Call it outside the bubble.
 func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
-	last := int64(-1)
-	return every(stallTimeout, func() {
-		now := seconds.Load()
-		if now == last {
-			fmt.Fprintf(os.Stderr, "%v\n%s\n", j, bubbleStacks())
-			panic("simulated time has stopped: a goroutine spins, or waits for a sync.Mutex whose holder waits; see DESIGN.md")
+	last, moved := int64(-1), time.Now()
+	return every(time.Second, func() {
+		if now := seconds.Load(); now != last {
+			last = now
+			moved = time.Now()
+			return
 		}
-		last = now
+		stacks := bubbleStacks()
+		var cause string
+		switch {
+		case waitsForMutex.MatchString(stacks) && !canRun.MatchString(stacks):
+			cause = "a goroutine waits for a mutex whose holder waits too"
+		case time.Since(moved) > spinTimeout:
+			cause = "a goroutine spins, or waits for something outside the simulation"
+		default:
+			return
+		}
+		fmt.Fprintf(os.Stderr, "%v\n\n%s\n\n", j, stacks)
+		panic("simulated time has stopped: " + cause + "; see DESIGN.md")
 	})
 }
 
@@ -107,7 +125,7 @@ func every(interval time.Duration, f func()) (stop func()) {
 
 // bubbleStacks returns the stacks of the goroutines in bubbles.
 func bubbleStacks() string {
-	all := make([]byte, 64<<20)
+	all := make([]byte, 16<<20)
 	var stacks []string
 	for stack := range strings.SplitSeq(string(all[:runtime.Stack(all, true)]), "\n\n") {
 		if header, _, _ := strings.Cut(stack, "\n"); strings.Contains(header, "synctest bubble") {

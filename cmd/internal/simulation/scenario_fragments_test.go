@@ -24,7 +24,7 @@ func TestClientsConnectToAFragmentedVhostThroughAProxyAtOnce(t *testing.T) {
 			return w.Operator.Call(proxy, http.MethodPut, "/api/vhosts/wide", map[string]int{"fragments": 2}, nil)
 		})
 		dial := func(network, address string) (net.Conn, error) {
-			return w.Network.Host("clients").DialContext(context.Background(), network, address)
+			return w.Clients.DialContext(context.Background(), network, address)
 		}
 		var clients sync.WaitGroup
 		for range 3 {

@@ -37,7 +37,7 @@ func StartTraffic(w *World, o load.Options) *Traffic {
 	for _, n := range w.Nodes() {
 		o.URLs = append(o.URLs, n.AMQPURL())
 	}
-	o.Dial = w.Network.Host("clients").DialContext
+	o.Dial = w.Clients.DialContext
 	o.Seed = w.Random("traffic on " + o.Queues[0].Name).Uint64()
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()

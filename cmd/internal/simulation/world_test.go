@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"hash/fnv"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -28,6 +29,7 @@ const (
 type World struct {
 	Network  *simnet.Network
 	Operator *Operator
+	Clients  *simnet.Host // the machine "clients"
 	Sites    []*Site
 
 	t         *testing.T
@@ -42,6 +44,8 @@ type World struct {
 func newWorld(t *testing.T, seed uint64, j *journal) *World {
 	w := &World{Network: simnet.New(localDelay), t: t, seed: seed, began: time.Now(), journal: j}
 	w.Operator = newOperator(w)
+	w.Clients = w.Network.Host("clients")
+	w.Clients.SetSendBuffer(math.MaxInt) // client libraries hold a mutex while they write
 	return w
 }
 
