@@ -181,7 +181,9 @@ func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *t
 		}
 		open := newClient(platform.Host{}, friend.ClientTLS())
 		got := [5]int{
-			status(open, "https"), status(newClient(platform.Host{}, stranger.ClientTLS()), "https"), status(newClient(platform.Host{}, certificate.ClientTLS()), "https"),
+			status(open, "https"),
+			status(newClient(platform.Host{}, stranger.ClientTLS()), "https"),
+			status(newClient(platform.Host{}, certificate.ClientTLS()), "https"),
 			status(newClient(platform.Host{}, configured), scheme),
 		}
 		server.pin(t, 2, stranger)

@@ -30,3 +30,13 @@ func TestAllNodesLosePowerAndNoConfirmedMessage(t *testing.T) {
 		w.Check(EqualReplicas, Healthy)
 	})
 }
+
+func TestClientsOfBothProtocolsOutlastASeriesOfFaults(t *testing.T) {
+	Run(t, 2, Plan{
+		Shape:     Cluster(3),
+		Workloads: []Workload{QueuesByBothProtocols},
+		Faults:    []Fault{KillLeader, CrashLeader, PowerOffLeader, IsolateLeader, CutOneWay},
+		Rounds:    5,
+		Checks:    []Check{EqualReplicas, Healthy},
+	}.Run)
+}

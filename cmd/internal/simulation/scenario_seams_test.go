@@ -22,12 +22,10 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-func TestANodeJoinsWhileClientsOfBothProtocolsWork(t *testing.T) {
+func TestANodeJoinsWhileClientsWork(t *testing.T) {
 	Run(t, 2, func(w *World) {
 		Cluster(2)(w)
-		o := QueueOptions()
-		o.BothProtocols = true
-		traffic := StartTraffic(w, o)
+		traffic := Queues(w)
 		w.Sites[0].AddJoiner().Start()
 		w.AwaitReady()
 		traffic.AwaitProgress()

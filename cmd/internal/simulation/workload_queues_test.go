@@ -22,6 +22,13 @@ type Traffic struct {
 // keeps its messages until the end, so that they must survive every fault.
 func Queues(w *World) Clients { return StartTraffic(w, QueueOptions()) }
 
+// QueuesByBothProtocols is Queues, with go-amqp for about half of the clients.
+func QueuesByBothProtocols(w *World) Clients {
+	o := QueueOptions()
+	o.BothProtocols = true
+	return StartTraffic(w, o)
+}
+
 // QueueOptions returns the options of Queues.
 func QueueOptions() load.Options {
 	return load.Options{

@@ -22,7 +22,7 @@ var pastPlatform = map[string]string{
 
 // systemNetwork matches the names, by import path, that reach the operating system's network.
 var systemNetwork = map[string]*regexp.Regexp{
-	"net":                            regexp.MustCompile(`^(Dial.*|Listen(|[A-Z].*)|Lookup.*|Resolve.*|DefaultResolver|File(Conn|Listener))$`),
+	"net":                            regexp.MustCompile(`^(Dial.*|Listen([A-Z].*)?|Lookup.*|Resolve.*|DefaultResolver|File.*)$`),
 	"crypto/tls":                     regexp.MustCompile(`^(Dial.*|Listen)$`),
 	"net/http":                       regexp.MustCompile(`^(Default(Client|Transport)|Get|Head|Post|PostForm|ListenAndServe.*)$`),
 	"syscall":                        regexp.MustCompile(`^Socket$`),
@@ -31,7 +31,7 @@ var systemNetwork = map[string]*regexp.Regexp{
 	"github.com/Azure/go-amqp":       regexp.MustCompile(`^Dial$`),
 }
 
-// networkField is the field of a net/http type without which it uses the operating system's network.
+// networkField is the field without which a type of net/http uses the system's network.
 var networkField = map[string]string{"Client": "Transport", "Transport": "DialContext"}
 
 // usesOfSystemNetwork returns the places where a file reaches the operating system's network.
