@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -85,7 +86,7 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 	for i := range connections {
 		first[i], second[i] = token(i, 0), token(i, 1)
 	}
-	holders := make([]*amqp.Connection, connections)
+	holders := make([]*tokenHolder, connections)
 	for _, step := range []struct {
 		name string
 		do   func() error
@@ -97,9 +98,7 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 			})
 		}},
 		{"a change of the rules", func() error { return node.Put(t.Context(), "/api/global-parameters/oauth2", tokenRules(1)) }},
-		{"a refresh by each", func() error {
-			return forEach(connections, connections, func(i int) error { return holders[i].UpdateSecret(second[i], "refresh") })
-		}},
+		{"a refresh by each", func() error { return refreshAll(holders, second) }},
 		{"a change of a user", func() error { return node.Put(t.Context(), "/api/users/unrelated", `{"password":"secret","tags":""}`) }},
 	} {
 		began, done := time.Now(), make(chan error, 1)
@@ -125,18 +124,61 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 	}
 }
 
-// consumeWithToken opens a connection that consumes from a queue to which nobody publishes.
-func consumeWithToken(t *testing.T, node *harness.Node, token string) (*amqp.Connection, error) {
-	c, err := amqp.DialConfig(node.URL(), amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Password: token}}, Heartbeat: time.Minute})
+// tokenHolder is a connection that consumes from a queue to which nobody publishes.
+type tokenHolder struct {
+	*amqp.Connection
+	socket *watchedSocket
+}
+
+// watchedSocket signals each write that can be a token.
+type watchedSocket struct {
+	net.Conn
+	wrote chan struct{} // buffered
+}
+
+func (s *watchedSocket) Write(b []byte) (int, error) {
+	n, err := s.Conn.Write(b)
+	if len(b) > largestToken/2 {
+		s.wrote <- struct{}{}
+	}
+	return n, err
+}
+
+func consumeWithToken(t *testing.T, node *harness.Node, token string) (*tokenHolder, error) {
+	conn, err := net.Dial("tcp", node.AMQP)
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(func() { _ = c.CloseDeadline(time.Now()) })
-	ch, err := c.Channel()
+	t.Cleanup(func() { _ = conn.Close() })
+	h := &tokenHolder{socket: &watchedSocket{conn, make(chan struct{}, 1)}}
+	login := amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Password: token}}, Vhost: "/", Heartbeat: time.Minute}
+	if h.Connection, err = amqp.Open(h.socket, login); err != nil {
+		return nil, err
+	}
+	<-h.socket.wrote
+	ch, err := h.Channel()
 	if err == nil {
 		_, err = ch.Consume(harness.QueueName(1), "", true, false, false, false, nil)
 	}
-	return c, err
+	return h, err
+}
+
+// refreshAll sends each connection's new token without waiting for any answer. It writes one after
+// the other: thousands of runnable goroutines would delay the measuring client in this process.
+func refreshAll(holders []*tokenHolder, tokens []string) error {
+	var all errgroup.Group
+	for i, h := range holders {
+		returned := make(chan struct{})
+		all.Go(func() error {
+			defer close(returned)
+			return h.UpdateSecret(tokens[i], "refresh")
+		})
+		select {
+		case <-h.socket.wrote:
+		case <-returned:
+		}
+	}
+	return all.Wait()
 }
 
 // forEach calls do for 0 to n-1, with so many calls at once.

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/events"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -42,7 +43,7 @@ type Accounts struct {
 	registry *auth.Registry
 	rules    LoginRules // may be nil
 	homes    homes
-	limiting sync.Mutex
+	limiting longlock.Mutex
 
 	refreshing sync.Mutex
 	wake       chan struct{} // holds one: something may have changed

@@ -17,6 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
@@ -102,7 +103,7 @@ type shared struct {
 	assessment assessment
 	reports    reports
 	guest      guestCheck
-	importing  sync.Mutex // held while definitions are imported
+	importing  longlock.Mutex // held while definitions are imported
 
 	clusterHistory clusterHistory
 }
