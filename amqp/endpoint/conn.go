@@ -99,6 +99,8 @@ type Conn struct {
 	readers   *Readers
 	status    Status
 
+	releaseSecret func() // set while a large token is read; the reader's
+
 	opened   func()
 	expiring sync.Once
 	over     chan struct{} // closed when the connection is to end without more ado

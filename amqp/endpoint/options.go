@@ -137,6 +137,8 @@ type Options struct {
 	// Hosts are the addresses, host:port, at which the cluster serves clients; may be nil.
 	Hosts  func() []string
 	Logger *slog.Logger // discards
+
+	secrets chan struct{} // has an element for each connection that reads a large token
 }
 
 // EnsureDefaults fills in what is zero.
@@ -148,6 +150,9 @@ func (o *Options) EnsureDefaults() {
 	defaults(&o.OccupiedWait, 10*time.Second)
 	defaults(&o.Product, compatibleProduct)
 	defaults(&o.Platform, "Go")
+	if o.secrets == nil {
+		o.secrets = make(chan struct{}, secretsAtOnce)
+	}
 	if o.Occupied == nil {
 		o.Occupied = func(string, string) func(context.Context) { return nil }
 	}

@@ -15,8 +15,11 @@ func (c *Conn) read() error {
 	receiver.Start()
 	in.open(c.nc)
 	defer in.change(nil)
+	defer c.finishSecret()
 	for !receiver.Finished() {
-		in.arrange(receiver.FrameSize(in.octets()))
+		frame, frameMax := receiver.FrameSize(in.octets())
+		c.awaitSecret(frame)
+		in.arrange(frame, frameMax)
 		timeout := c.status.pacer.BeforeRead()
 		if called := c.setReadDeadline(timeout); called {
 			c.answerCalls()
@@ -27,7 +30,11 @@ func (c *Conn) read() error {
 		c.status.owed = 0
 		c.received.Add(uint64(n))
 		if n > 0 {
-			in.taken(receiver.Input(in.octets()))
+			taken := receiver.Input(in.octets())
+			in.taken(taken)
+			if taken > 0 {
+				c.finishSecret()
+			}
 			c.burst()
 		}
 		timedOut := timeout > 0 && errors.Is(err, os.ErrDeadlineExceeded)

@@ -146,6 +146,13 @@ func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	return wire.Want(b), int(r.payloadMax()) + wire.FrameOverhead
 }
 
+var _ endpoint.SecretReceiver = (*receiver)(nil)
+
+// MayHoldSecret implements endpoint.SecretReceiver. Logins and refreshes are methods on channel 0.
+func (r *receiver) MayHoldSecret(b []byte) bool {
+	return b[0] == wire.FrameMethod && b[1] == 0 && b[2] == 0
+}
+
 // Finished says that no more frames are taken.
 func (r *receiver) Finished() bool { return r.phase == finished }
 

@@ -60,11 +60,12 @@ func TestLargeTokensDelayNoOtherClient(t *testing.T) {
 	if *measuring {
 		connections = 5000
 	}
+	common := []string{largeToken(t, 0, 0), largeToken(t, 0, 1)}
 	for _, c := range []struct {
 		name  string
 		token func(connection, generation int) string
 	}{
-		{"equal tokens", func(_, generation int) string { return largeToken(t, 0, generation) }},
+		{"equal tokens", func(_, generation int) string { return common[generation] }},
 		{"equal scopes", func(i, generation int) string { return largeToken(t, 0, 2*i+generation) }},
 		{"distinct scopes", func(i, generation int) string { return largeToken(t, i, generation) }},
 	} {

@@ -19,6 +19,7 @@ var guardedDirs = []string{
 // unguarded are the functions that may start goroutines without a guard, each with its reason.
 var unguarded = map[string]string{
 	"amqp/endpoint.signal":            "it starts Conn.write, which is guarded",
+	"amqp/endpoint.awaitSecret":       "the timer only receives from a channel",
 	"amqp/endpoint.call":              "the timer calls Outbox.signal",
 	"cmd/internal/audit.Open":         "the loop only calls flush, which guards the writing",
 	"cmd/internal/bridge.connect":     "the timer only closes the socket",
@@ -34,7 +35,7 @@ var unguarded = map[string]string{
 	"replication.arm":                 "the timer sets flags and wakes the group",
 	"session.attached":                "it only submits a command that is encoded already",
 	"session.leave":                   "it only submits a command that is encoded already",
-	"session.closeIfOutlawed":         "it only submits a command that is encoded already",
+	"session.expel":                   "it only submits a command that is encoded already",
 	"replication.env":                 "the timers only wake a group",
 }
 

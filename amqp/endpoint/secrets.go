@@ -1,0 +1,57 @@
+package endpoint
+
+import (
+	"sync"
+	"time"
+)
+
+// A login or a refresh may carry a token of 64 KiB, which takes about 200 kB until it is checked. If
+// thousands of connections read theirs at once, allocating and collecting that memory would stall
+// every other client for seconds. So only a few do, and the other tokens wait in their sockets.
+const (
+	secretsAtOnce = 8
+	// secretHold is the time after which a connection no longer counts, so that neither a client
+	// that stops sending nor a slow login backend keeps the others waiting.
+	secretHold = 200 * time.Millisecond
+)
+
+// SecretReceiver is an optional interface of a Receiver.
+type SecretReceiver interface {
+	// MayHoldSecret reports whether the incomplete frame at the start of b can be a login or a
+	// refresh. FrameSize already knows its size.
+	MayHoldSecret(b []byte) bool
+}
+
+// awaitSecret waits until the connection may read the rest of a frame of so many bytes, if that is
+// a large login or refresh. It belongs to the reading goroutine, as does finishSecret.
+func (c *Conn) awaitSecret(frame int) {
+	if frame <= readBytesMin || c.releaseSecret != nil {
+		return
+	}
+	if r, ok := c.protocol.Receiver.(SecretReceiver); !ok || !r.MayHoldSecret(c.in.octets()) {
+		return
+	}
+	began, places := time.Now(), c.opts.secrets
+	select {
+	case places <- struct{}{}:
+	case <-c.over:
+		return
+	}
+	c.due = c.due.Add(time.Since(began)) // the wait is not the client's fault
+	release := sync.OnceFunc(func() { <-places })
+	timer := time.AfterFunc(secretHold, release)
+	c.releaseSecret = func() {
+		timer.Stop()
+		release()
+	}
+}
+
+// finishSecret lets the next connection read its token.
+func (c *Conn) finishSecret() {
+	if c.releaseSecret == nil {
+		return
+	}
+	c.releaseSecret()
+	c.releaseSecret = nil
+	c.in.small = smallReadsMax // the buffer shrinks, so that the next token must wait again
+}
