@@ -84,7 +84,15 @@ func (b *Broker) eachSession(visit func(*Session)) {
 // With Client.Links, a consumer that may no longer read ends alone. Call Reauthorize after each
 // change of the registry, the login rules or the vhosts. It delays no other client.
 func (b *Broker) Reauthorize() {
-	b.eachSession(func(s *Session) { s.reauthorize(s.links) })
+	// Local users come first, because their checks parse nothing. However many tokens must be read
+	// again, a deleted user is disconnected at once.
+	for _, external := range []bool{false, true} {
+		b.eachSession(func(s *Session) {
+			if (s.external != nil) == external {
+				s.reauthorize(s.links)
+			}
+		})
+	}
 }
 
 // linkGrace is the time that an endpoint has to close the channels of revoked consumers. A client

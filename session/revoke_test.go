@@ -202,6 +202,26 @@ func TestAConsumerThatStartsDuringARevocationIsRefused(t *testing.T) {
 	})
 }
 
+func TestALocalUserIsRevokedBeforeAnyTokenIsChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x, local := newBackend(t), &fakeEndpoint{}
+		allow(x.broker, 1, &core.PermissionInfo{})
+		attach(t, x.broker, x.group, local, 1000)
+		for range 50 {
+			s, _, _ := x.connect(false, time.Time{})
+			consume(s, 1, "t", "q")
+		}
+		allow(x.broker, 2, nil)
+		x.next = x.identity("q")
+		x.during = func() {
+			if local.closed == nil {
+				t.Error("the local user is still connected")
+			}
+		}
+		x.broker.Reauthorize()
+	})
+}
+
 // countingLock counts the values that are read during each hold.
 type countingLock struct{ read, most int }
 

@@ -108,7 +108,7 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 			defer cancel()
 			done <- step.do()
 			if *measuring {
-				time.Sleep(time.Second) // for work that follows the answer
+				awaitIdle(node)
 			}
 		}()
 		confirms := publishSteadily(ctx, t, ch, 1)
@@ -121,6 +121,18 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 	for i, c := range holders {
 		if c.IsClosed() {
 			t.Fatalf("connection %d was closed", i)
+		}
+	}
+}
+
+// awaitIdle waits for the work that follows an answer: until the node uses under a quarter of a core
+// for a second, or for five minutes.
+func awaitIdle(node *harness.Node) {
+	for range 300 {
+		before, _ := node.CPU()
+		time.Sleep(time.Second)
+		if after, _ := node.CPU(); after-before < time.Second/4 {
+			return
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"log/slog"
+	"time"
+
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/identity"
@@ -8,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/login"
 	"github.com/understudy-mq/understudy/cmd/internal/management"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -22,8 +26,27 @@ func identityHost(n *Node) identity.Host {
 	return identity.Host{
 		Local:     func(name string) (auth.User, bool) { return n.accounts.Registry().User(name) },
 		Connected: func() []*auth.Identity { return n.broker.External() },
-		Changed:   func() { n.broker.Reauthorize() },
+		Changed:   func() { awaitBriefly(n.log, n.broker.Reauthorize) },
 		Logger:    n.log,
+	}
+}
+
+// reauthorizeWait bounds the time for which a change waits until all sessions are checked. New rules
+// take half a minute for 5,000 distinct tokens of the largest size. Further changes, such as the
+// deletion of a user, must not wait for that.
+const reauthorizeWait = 2 * time.Second
+
+// awaitBriefly runs a check of all sessions, and returns when it ends or after reauthorizeWait.
+func awaitBriefly(log *slog.Logger, check func()) {
+	done := make(chan struct{})
+	go func() {
+		defer panics.Recover(log, panics.Task, nil)
+		defer close(done)
+		check()
+	}()
+	select {
+	case <-done:
+	case <-time.After(reauthorizeWait):
 	}
 }
 
@@ -32,7 +55,7 @@ func (n *Node) openAccounts() {
 	n.accounts = management.NewAccounts(management.AccountsOptions{
 		Loopback: n.cfg.LoopbackUsers(), View: n.groups.System().State.View, Submit: n.groups.System().Submit,
 		ReadOnly: func() error { return n.site.ReadOnly() },
-		Changed:  func() { n.broker.Reauthorize() },
+		Changed:  func() { awaitBriefly(n.log, n.broker.Reauthorize) },
 		Audit:    func(e audit.Event) { n.audit.Keep(e) },
 		Events:   n.reports.Hub,
 	})
