@@ -246,8 +246,10 @@ func (h *holds) makeRoom() {
 		oldest := slices.MinFunc(slices.Collect(maps.Keys(h.list)), func(a, b string) int {
 			return cmp.Or(h.list[a].Seen.Compare(h.list[b].Seen), cmp.Compare(a, b))
 		})
+		if !h.lapsed(h.list[oldest]) {
+			limits.Holds.Report(h.logger, oldest)
+		}
 		delete(h.list, oldest)
-		limits.Holds.Report(h.logger, oldest)
 	}
 }
 
@@ -277,12 +279,17 @@ func (h *holds) needs(group, last uint64) bool {
 // lasts says whether anything is kept for x. mu is held.
 func (h *holds) lasts(x *hold) bool {
 	x.loosened = ""
-	if idle := h.now().Sub(x.Seen); idle > h.silent && h.now().Sub(x.recalled) > holdGrace {
+	if h.lapsed(x) {
 		x.loosened = fmt.Sprintf("unreachable for more than %v", h.silent)
 	} else if h.look(); h.full != "" {
 		x.loosened = h.full
 	}
 	return x.loosened == ""
+}
+
+// lapsed reports whether the reader of x has been silent for too long. mu is held.
+func (h *holds) lapsed(x *hold) bool {
+	return h.now().Sub(x.Seen) > h.silent && h.now().Sub(x.recalled) > holdGrace
 }
 
 // look looks at the volume, once a second at most. mu is held.

@@ -24,7 +24,7 @@ import (
 const (
 	loginLasts      = api.LoginLasts
 	loginIdles      = time.Hour
-	loginsMax       = 1000        // that are known at once; see logins.surplus
+	loginsMax       = 1000        // that have not ended, and as many that have; see surplus
 	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
 )
 
@@ -130,17 +130,28 @@ func (l *knownLogin) told(now time.Time, hash string) login {
 	}
 }
 
-// keep makes room where that is needed. The caller holds the lock.
+// keep stores a login, and makes room if necessary. Ended logins are counted apart from the others:
+// they must not displace a valid one, and a node that missed the logout must not revive them. The
+// caller holds the lock.
 func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 	if l.known == nil {
 		l.known = map[string]knownLogin{}
 	}
+	was, there := l.known[hash]
 	l.known[hash] = x
-	if len(l.known) > loginsMax {
-		maps.DeleteFunc(l.known, func(_ string, x knownLogin) bool { return now.Sub(x.begun) >= loginLasts })
+	if len(l.known) <= loginsMax || there && was.ended == x.ended {
+		return
 	}
-	if len(l.known) > loginsMax {
-		surplus := l.surplus(now)
+	var alike []string
+	for other, y := range l.known {
+		if now.Sub(y.begun) >= loginLasts {
+			delete(l.known, other)
+		} else if y.ended == x.ended {
+			alike = append(alike, other)
+		}
+	}
+	if len(alike) > loginsMax {
+		surplus := l.surplus(now, alike)
 		if x := l.known[surplus]; !x.over(now) {
 			limits.Logins.Report(l.log, "user '"+x.user+"'")
 		}
@@ -148,20 +159,22 @@ func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 	}
 }
 
-// surplus returns the hash of the login that makes way for another. That is an idle one, or else
+// surplus returns the one of hashes whose login makes way for another. That is an idle one, or else
 // the least recently used one of the principal that has the most, so that a user who logs in very
 // often displaces nobody else. The caller holds the lock.
-func (l *logins) surplus(now time.Time) string {
-	counts, weights := map[string]int{}, make(map[string]int, len(l.known))
-	for _, x := range l.known {
+func (l *logins) surplus(now time.Time, hashes []string) string {
+	counts, weights := map[string]int{}, make(map[string]int, len(hashes))
+	for _, hash := range hashes {
+		x := l.known[hash]
 		counts[x.principal()]++
 	}
-	for hash, x := range l.known {
+	for _, hash := range hashes {
+		x := l.known[hash]
 		if weights[hash] = counts[x.principal()]; now.Sub(x.used) >= loginIdles {
 			weights[hash] = math.MaxInt
 		}
 	}
-	return slices.MinFunc(slices.Collect(maps.Keys(l.known)), func(a, b string) int {
+	return slices.MinFunc(hashes, func(a, b string) int {
 		return cmp.Or(cmp.Compare(weights[b], weights[a]), l.known[a].used.Compare(l.known[b].used), strings.Compare(a, b))
 	})
 }

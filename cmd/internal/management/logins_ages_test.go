@@ -91,7 +91,7 @@ func TestAUserWhoLogsInVeryOftenDisplacesNobodyElse(t *testing.T) {
 		there.exchange(now, here.all(now))
 		now = now.Add(time.Minute)
 		for i := range loginsMax {
-			flood.Hash, flood.Ended = fmt.Sprint(i), i%2 == 0
+			flood.Hash = fmt.Sprint(i)
 			here.exchange(now, []login{flood})
 		}
 		there.exchange(now, here.all(now))

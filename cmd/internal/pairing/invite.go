@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	invitationsMax = 8               // that are remembered; a further one voids the oldest
+	invitationsMax = 8               // that are remembered; see register.issue
 	keysTimeout    = 5 * time.Second // for the members to publish their keys
 	nameBytesMax   = 300             // of an address or an id from the other site
 )
@@ -46,10 +46,7 @@ func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitati
 	valid := time.Duration(cmp.Or(n.ValidSeconds, time.Hour.Seconds()) * float64(time.Second))
 	v := invitation{Cluster: s.set.ClusterID(), Expires: s.set.Now(groups.System).Add(valid).UnixMilli(), Secret: rand.Text()}
 	err := s.change(ctx, func(r *register) error {
-		if !slices.ContainsFunc(r.Invitations, func(i issued) bool { return i.ID == v.id() }) {
-			r.Invitations = append(r.Invitations, issued{ID: v.id(), Expires: v.Expires})
-			r.Invitations = r.Invitations[max(0, len(r.Invitations)-invitationsMax):]
-		}
+		r.issue(issued{ID: v.id(), Expires: v.Expires}, s.set.Now(groups.System))
 		return nil
 	})
 	if err == nil {
@@ -63,6 +60,31 @@ func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitati
 	_ = s.set.Await(wait, groups.System, func() bool { return len(s.unlisted()) == 0 }) // see warnings
 	v.Nodes = slices.DeleteFunc(s.read().Pair.Nodes, func(n api.PairNode) bool { return n.Key == "" })
 	return api.Invitation{Invitation: v.text(), Expires: v.Expires, Addresses: addresses(v.Nodes), Warnings: s.warnings(v)}, nil
+}
+
+// issue records an invitation, and is idempotent. To make room it forgets an invitation that admits
+// no further node, and voids the oldest only if there is none. Of the former, the paired site's goes
+// last, because a node whose answer was lost may repeat its redemption.
+func (r *register) issue(n issued, now time.Time) {
+	if slices.ContainsFunc(r.Invitations, func(i issued) bool { return i.ID == n.ID }) {
+		return
+	}
+	spent := func(i issued) bool { return r.spent(i, now) }
+	for len(r.Invitations) >= invitationsMax {
+		at := slices.IndexFunc(r.Invitations, func(i issued) bool { return spent(i) && i.ID != r.Pair.Other.Invitation })
+		if at < 0 {
+			at = max(0, slices.IndexFunc(r.Invitations, spent))
+		}
+		r.Invitations = slices.Delete(r.Invitations, at, at+1)
+	}
+	r.Invitations = append(r.Invitations, n)
+}
+
+// spent reports whether an invitation admits no further node.
+func (r *register) spent(i issued, now time.Time) bool {
+	other := &r.Pair.Other
+	missing := func(id uint64) bool { return find(other.Nodes, id).ID == 0 }
+	return now.UnixMilli() > i.Expires || i.Cluster != "" && (i.ID != other.Invitation || !slices.ContainsFunc(i.Members, missing))
 }
 
 func (s *Service) mayInvite() error {
@@ -136,7 +158,8 @@ func (r *register) redeem(q redemption, key string, now time.Time) (welcome, err
 	id := invitation{Secret: q.Secret}.id()
 	at := slices.IndexFunc(r.Invitations, func(i issued) bool { return i.ID == id })
 	if at < 0 {
-		return welcome{}, refuse("the primary does not know this invitation, or %d newer ones have voided it: %s", invitationsMax, inviteAgain)
+		return welcome{}, refuse("the primary does not know this invitation, or has forgotten it because it remembers only %d: %s",
+			invitationsMax, inviteAgain)
 	}
 	i, other := &r.Invitations[at], &r.Pair.Other
 	used, was := i.Cluster != "", find(other.Nodes, q.Node)

@@ -207,3 +207,28 @@ func TestTheLinkAddressFollowsFromTheSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestSpentInvitationsVoidNoValidOne(t *testing.T) {
+	const now, later = 100, 200
+	valid, paired := issued{ID: "valid", Expires: later}, issued{ID: "paired", Expires: later, Cluster: "c", Members: []uint64{1}}
+	former := issued{ID: "former", Expires: later, Cluster: "b", Members: []uint64{7}}
+	pairing := paired
+	pairing.Members = []uint64{1, 2}
+	for name, x := range map[string]struct {
+		first     []issued
+		forgotten string
+	}{
+		"an expired one":                 {[]issued{valid, paired, {ID: "expired", Expires: now - 1}}, "expired"},
+		"a former site's":                {[]issued{valid, paired, former}, "former"},
+		"the paired site's, if complete": {[]issued{valid, paired}, "paired"},
+		"else the oldest":                {[]issued{valid, pairing}, "valid"},
+	} {
+		r := register{Pair: api.Pair{Other: api.PairSite{Invitation: "paired", Nodes: []api.PairNode{{ID: 1}}}}, Invitations: x.first}
+		for i := range invitationsMax + 1 - len(x.first) {
+			r.issue(issued{ID: strings.Repeat("n", i+1), Expires: later}, time.UnixMilli(now))
+		}
+		if len(r.Invitations) != invitationsMax || slices.ContainsFunc(r.Invitations, func(i issued) bool { return i.ID == x.forgotten }) {
+			t.Errorf("%s should make way, but these are remembered: %+v", name, r.Invitations)
+		}
+	}
+}
