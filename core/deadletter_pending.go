@@ -65,7 +65,7 @@ const letterRetryMax = 10_000
 // keepLetter has a message that has died stay in its queue.
 func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
 	x.Until = m.waitOfLetter(v, x, missing)
-	m.addDelay(v, *x)
+	m.addDelay(v, *x).markOverBudget(missing == aBudget)
 	m.fx.Unread = m.fx.Unread || missing == aReader
 }
 
@@ -104,8 +104,22 @@ func (m *Machine) postpone(x *delayed, missing missingPart) {
 	x.vhost.countUnread(x, -1)
 	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
 	x.vhost.countUnread(x, 1)
+	x.markOverBudget(missing == aBudget)
 	m.fx.Unread = m.fx.Unread || missing == aReader
 	m.touch(x)
+}
+
+// markOverBudget sets a dead letter's overBudget, and keeps its queue's count.
+func (x *delayed) markOverBudget(over bool) {
+	if over == x.overBudget {
+		return
+	}
+	x.overBudget = over
+	if q := x.vhost.queue[x.Queue]; q != nil && over {
+		q.heldBack++
+	} else if q != nil {
+		q.heldBack--
+	}
 }
 
 // countUnread counts a dead letter in or out among those that wait for a reader.

@@ -39,6 +39,8 @@ type delayed struct {
 	timer   timer
 	vhost   *vhost
 	atQueue int // in queue.delayed
+	// overBudget marks a dead letter whose last try was over budget. Only listings read it.
+	overBudget bool
 }
 
 func (x *delayed) key(dst []byte) []byte { return keyOf(dst, tableDelayed, uint64(x.Vhost), x.ID) }
@@ -99,18 +101,21 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 }
 
 // addDelay keeps a message until its time. Its reference to the content is the caller's.
-func (m *Machine) addDelay(v *vhost, row delayedRow) {
+func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 	m.steps += stepsObject + row.Annotations.annotationData.steps() + len(row.Parts)*stepsVisit
 	v.Delayed++
 	m.touch(v)
 	row.Vhost, row.ID = v.Vhost, v.Delayed
-	m.touch(v.addDelayed(row))
+	x := v.addDelayed(row)
+	m.touch(x)
+	return x
 }
 
 // endDelay ends a message's wait.
 func (m *Machine) endDelay(x *delayed) {
 	m.steps += stepsObject
 	x.vhost.countUnread(x, -1)
+	x.markOverBudget(false)
 	if q := x.vhost.queue[x.Queue]; q != nil {
 		if y := take(&q.delayed, x.atQueue); y != nil {
 			y.atQueue = x.atQueue

@@ -161,6 +161,7 @@ func (q *QueueInfo) Add(x *QueueInfo) {
 	q.ReadyBytes += x.ReadyBytes
 	q.UnacknowledgedBytes += x.UnacknowledgedBytes
 	q.Waiting += x.Waiting
+	q.HeldBack += x.HeldBack
 	q.MemoryBytes += x.MemoryBytes
 	q.Consumers += x.Consumers
 	q.LetterNext = q.LetterNext || x.LetterNext

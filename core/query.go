@@ -25,6 +25,9 @@ type VhostInfo struct {
 	// Fragments is set for a fragment, and Fragment is its place among them. The counts are its own.
 	Fragments entry.Fragments
 	Fragment  int
+	// Backlogged is set while its commands wait because of a work limit, and TearingDown if they wait
+	// for the end of a channel, session, queue or exchange.
+	Backlogged, TearingDown bool
 }
 
 // PolicyInfo is a policy or operator policy, for listings.
@@ -71,6 +74,9 @@ type QueueInfo struct {
 	Stream                         *StreamInfo // nil for a queue that is none
 	// Created and Purged are the topology versions of those events in a fragmented vhost, else 0.
 	Created, Purged uint64
+	// HeldBack counts the dead letters whose last try was over budget. It is not replicated state: a
+	// replica that was loaded counts each from its next try.
+	HeldBack int
 }
 
 // StreamInfo is what a stream has beside a queue's, for listings.
@@ -131,12 +137,14 @@ type SessionInfo struct {
 	ExpiresAt    int64 // Unix ms, 0 while attached
 	// Owner identifies an external user; it is "" for a local one.
 	Owner string
+	// AtLimit is set while deliveries pause because too many are in flight.
+	AtLimit bool
 }
 
 func (s *session) info() SessionInfo {
 	x := SessionInfo{ID: s.ID, Epoch: s.Epoch, Vhost: s.vhost.Name, User: s.User, Owner: s.Owner, Key: s.Key, Connection: s.Connection,
 		Node: s.Node, Incarnation: s.Incarnation, InFlight: s.inFlight(), Attached: s.attached(),
-		Process: s.Process, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight}
+		Process: s.Process, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, AtLimit: s.pressure() != belowLimit}
 	for _, h := range s.channels {
 		if !h.Parked {
 			x.Channels++
@@ -246,7 +254,7 @@ func (m *Machine) Vhosts() []VhostInfo {
 func (v *vhost) info() VhostInfo {
 	return VhostInfo{Name: v.Name, ID: v.ID, Queues: len(v.queues) - v.replies, Exchanges: len(v.exchanges) + 1, Consumers: len(v.consumer), Sessions: v.sessions.len() - v.reporting, Named: len(v.byKey),
 		Detached: v.detached, Ready: v.ready, Unacknowledged: v.unacked, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections,
-		Fragments: v.Fragments, Fragment: v.fragment}
+		Fragments: v.Fragments, Fragment: v.fragment, Backlogged: len(v.backlog) > 0, TearingDown: v.tearingDown()}
 }
 
 // Vhost is one vhost, for listings; false if the group does not have it.
@@ -301,7 +309,7 @@ func (q *queue) info() QueueInfo {
 	}
 	x := QueueInfo{Active: active, DeliveryLimit: q.set.deliveryLimit, LetterNext: q.leadsWithLetter(), Paused: q.Paused, Counters: q.counters, Vhost: q.vhost.Name, Name: q.Name, Durable: q.Durable, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete,
 		Owner: q.Owner, Ready: q.messages(), Unacknowledged: int(q.Unacked), ReadyBytes: q.bytes, Waiting: len(q.delayed),
-		UnacknowledgedBytes: q.flying, Consumers: len(q.consumers), MemoryBytes: q.memory(),
+		UnacknowledgedBytes: q.flying, Consumers: len(q.consumers), MemoryBytes: q.memory(), HeldBack: int(q.heldBack),
 		Arguments: q.Arguments, Policy: q.policy.nameOf(), OperatorPolicy: q.operator.nameOf(), Created: q.Created, Purged: q.Purged}
 	if q.stream != nil {
 		x.ReadyBytes, x.Stream = q.stream.bytes, q.stream.info()

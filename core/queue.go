@@ -60,7 +60,8 @@ type queue struct {
 	last      *consumer
 	exclusive *consumer // the one that asked to be alone
 	bindings  []*binding
-	waiting   bool // on Machine.waiting
+	waiting   bool  // on Machine.waiting
+	heldBack  int32 // of delayed, those with overBudget
 	counters  QueueCounters
 }
 

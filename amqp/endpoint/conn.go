@@ -135,8 +135,8 @@ func NewConn(nc net.Conn, since time.Time, opts *Options, speak func(*Conn, *Opt
 	}
 	c.out.writer = c.write
 	c.out.resting.Store(true)
-	c.readers = &Readers{wake: c.out.signal}
 	c.log = opts.Logger.With("connection", c.name)
+	c.readers = &Readers{wake: c.out.signal, log: c.log}
 	c.protocol = speak(c, opts)
 	return c
 }

@@ -3,13 +3,17 @@ package endpoint
 import (
 	"container/list"
 	"errors"
+	"fmt"
+	"log/slog"
 	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -30,7 +34,8 @@ func tagsFrom(stamp uint64) uint64 { return streamTags + stamp%(1<<40)*tagsMilli
 // Settle belongs to the reading goroutine, Report to both, all else to the writing one. Nil has none.
 type Readers struct {
 	wake func()
-	some atomic.Bool // there was one
+	log  *slog.Logger // may be nil
+	some atomic.Bool  // there was one
 	// lineage is set for a bridge, before it has a reader.
 	lineage func(stream uint64) (core.Lineage, bool)
 
@@ -65,8 +70,11 @@ type reader struct {
 	noAck   bool
 	channel uint16
 	name    string
+	stream  string
 	waits   atomic.Bool   // for messages
 	lineage *core.Lineage // nil unless the client is a bridge
+
+	reported time.Time // when it was last reported to be at limits.StreamUnsettled
 
 	queued bool // in turns, whose lock guards it
 	moved  bool // in Readers.moved
@@ -112,6 +120,7 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 		return
 	}
 	x := &reader{from: s.Read(e), to: to, noAck: c.NoAck, channel: c.Channel, name: c.Consumer, credit: c.Credit, next: c.Offset, told: c.Offset}
+	x.stream = c.Queue
 	if r.lineage != nil {
 		if l, known := r.lineage(c.Stream); known {
 			x.lineage = &l
@@ -278,11 +287,23 @@ func (r *Readers) due(x *reader) int {
 	r.mu.Lock()
 	limit := min(x.credit, room)
 	r.mu.Unlock()
+	if limit == 0 && x.to != nil { // the client has room, and has set no prefetch
+		r.reportLimit(x)
+	}
 	if limit == 0 || x.waits.Load() {
 		x.dry()
 		return 0
 	}
 	return limit
+}
+
+// reportLimit reports that a reader has as many unsettled deliveries as the broker allows, at most
+// once a minute.
+func (r *Readers) reportLimit(x *reader) {
+	if time.Since(x.reported) >= time.Minute {
+		x.reported = time.Now()
+		limits.StreamUnsettled.Report(r.log, fmt.Sprintf("consumer '%s' of stream '%s'", x.name, x.stream))
+	}
 }
 
 func (x *reader) dry() {

@@ -3,11 +3,13 @@ package endpoint
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -237,5 +239,35 @@ func TestIdleReadersCostNothingWhileAnotherReads(t *testing.T) {
 	sends(t, r, 2)
 	if r.Report(true, p); !slices.Equal(p.told, []string{"full499 on 1 at 1"}) {
 		t.Errorf("reported %v", p.told)
+	}
+}
+
+// roomyTaker is a client that grants the same credit whatever it is sent.
+type roomyTaker struct{ room int }
+
+func (x *roomyTaker) Room() int     { return x.room }
+func (*roomyTaker) Dry()            {}
+func (*roomyTaker) Progress(uint64) {}
+
+func TestAReaderThatOnlyTheBrokersLimitStopsIsReported(t *testing.T) {
+	var tally limits.Tally
+	r := &Readers{wake: func() {}, log: tally.Recording(slog.New(slog.DiscardHandler))}
+	reading(r, "with a prefetch", 3, &toyStream{end: 100})
+	sends(t, r, 3)
+	to, e := &roomyTaker{room: 10}, &session.Event{Kind: core.EffectReading, Channel: 2, Name: "c", Text: "s", Count: 3}
+	r.Change(e, &streamSession{stream: &toyStream{end: 100}}, 0, to)
+	if events, _, _, _ := r.Next(); len(events) != 3 {
+		t.Fatalf("%d messages are sent, want 3", len(events))
+	}
+	to.room = 0
+	sends(t, r, 0)
+	if got := tally.Reached(); len(got) > 0 {
+		t.Errorf("the clients' own limits are reported: %v", got)
+	}
+	to.room = 10
+	sends(t, r, 0)
+	sends(t, r, 0)
+	if got := tally.Reached()[limits.StreamUnsettled]; got.Count != 1 || got.Subject != "consumer 'c' of stream 's'" {
+		t.Errorf("reported: %+v, want the consumer once", got)
 	}
 }

@@ -86,7 +86,9 @@ func describeMove(m api.ReplicaMove) string {
 	} else if m.To == 0 {
 		text = fmt.Sprintf("remove the %s of node %d", noun, m.From)
 	}
-	if m.Waiting != "" {
+	if m.Waiting != "" && m.Step == "" {
+		return fmt.Sprintf("%s (waiting)", text)
+	} else if m.Waiting != "" {
 		return fmt.Sprintf("%s (%s: %s)", text, m.Step, m.Waiting)
 	} else if m.Step != "" {
 		return fmt.Sprintf("%s (%s)", text, m.Step)
@@ -122,7 +124,15 @@ func showPlan(c *client, _ []string) error {
 		_, err := fmt.Fprintln(c.out, "no moves are running or planned")
 		return err
 	}
-	return table(c.out, []string{"GROUP", "STATE", "MOVE", "REASON"}, rows)
+	err := table(c.out, []string{"GROUP", "STATE", "MOVE", "REASON"}, rows)
+	seen := map[string]bool{}
+	for _, m := range p.Plan {
+		if !seen[m.Waiting] {
+			seen[m.Waiting] = true
+			printWaiting(c.out, "a planned move", m.Waiting)
+		}
+	}
+	return err
 }
 
 func setBalance(c *client, args []string) error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -77,6 +78,13 @@ func list[T any](c *client, path string, titles []string, row func(T) []any) err
 
 func tableOf[T any](out io.Writer, titles []string, items []T, row func(T) []any) error {
 	return table(out, titles, rowsOf(items, row))
+}
+
+// printWaiting prints, below a table, why one of its objects waits. An empty reason prints nothing.
+func printWaiting(out io.Writer, object, reason string) {
+	if reason != "" {
+		fmt.Fprintf(out, "%s waits: %s\n", cell(object), cell(reason))
+	}
 }
 
 func rowsOf[T any](items []T, row func(T) []any) [][]any {

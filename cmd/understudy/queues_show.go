@@ -54,5 +54,8 @@ func queueProperties(q *api.Queue) [][]any {
 	if q.Stream != nil {
 		rows = append(rows, []any{"first-offset", q.FirstOffset}, []any{"next-offset", q.NextOffset})
 	}
+	if q.Waiting != "" {
+		rows = append(rows, []any{"waiting", q.Waiting})
+	}
 	return rows
 }

@@ -33,7 +33,9 @@ func showSession() *cobra.Command {
 		if err != nil || printed {
 			return err
 		}
-		return table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames())})
+		err = table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames())})
+		printWaiting(c.out, "the session", s.Waiting)
+		return err
 	})
 }
 

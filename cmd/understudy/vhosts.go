@@ -22,7 +22,11 @@ func vhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name
 
 func listVhosts() *cobra.Command {
 	return verb("list", "List virtual hosts", cobra.NoArgs, func(c *client, _ []string) error {
-		return list(c, "/api/vhosts", []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS"}, func(v api.Vhost) []any {
+		var all []api.Vhost
+		if printed, err := c.get("/api/vhosts", &all); err != nil || printed {
+			return err
+		}
+		err := tableOf(c.out, []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS"}, all, func(v api.Vhost) []any {
 			state := ""
 			for _, s := range v.ClusterState { // the responding node's
 				state = s
@@ -33,6 +37,10 @@ func listVhosts() *cobra.Command {
 			}
 			return []any{v.Name, where, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class}
 		})
+		for _, v := range all {
+			printWaiting(c.out, "vhost '"+v.Name+"'", v.Waiting)
+		}
+		return err
 	})
 }
 

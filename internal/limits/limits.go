@@ -100,6 +100,16 @@ var (
 		Effect: "Messages for the exchange were dropped; understudy_reports_total counts them. Clients' own messages are not affected.",
 		Remedy: "Remove the cause that is named: consume the bound queues, or turn the firehose off under heavy load.",
 	}
+	StreamUnsettled = &Limit{
+		Name: "unsettled stream deliveries without a prefetch", Value: "65,535",
+		Effect: "Deliveries to the consumer pause until it settles some. No message is lost.",
+		Remedy: "Have the consumer settle its deliveries, or receive them pre-settled.",
+	}
+	DirectoryLogins = &Limit{
+		Name: "logins that a node checks with LDAP at once", Value: "32",
+		Effect: "Further logins waited for their turn, and failed if their time ran out.",
+		Remedy: "Check how fast the directory answers, or spread reconnects over time.",
+	}
 	Logins = &Limit{
 		Name: "browser logins", Value: "1,000",
 		Effect: "The least recently used login was ended.",

@@ -40,10 +40,16 @@ func TestTheManualHasEveryLimitWithItsValueAndItsProblem(t *testing.T) {
 		return string(text)
 	}
 	manual := read("../../docs/limits.md")
-	all := regexp.MustCompile(`Name: "(.+?)", Value: "(.+?)"`).FindAllStringSubmatch(read("limits.go"), -1)
+	declared := regexp.MustCompile(`Name: "(.+?)", Value: "(.+?)"`)
+	all := declared.FindAllStringSubmatch(read("limits.go"), -1)
 	for _, l := range all {
 		if !regexp.MustCompile(regexp.QuoteMeta("| "+l[1]+" | "+l[2]+" |") + ".*`limit-reached`").MatchString(manual) {
 			t.Errorf("docs/limits.md has no row for %q with the value %s and the problem", l[1], l[2])
+		}
+	}
+	for _, l := range declared.FindAllStringSubmatch(read("waits.go"), -1) {
+		if !regexp.MustCompile(regexp.QuoteMeta("| "+l[1]+" | "+l[2]+" |") + ".*`waiting`").MatchString(manual) {
+			t.Errorf("docs/limits.md has no row for %q with the value %s and the status", l[1], l[2])
 		}
 	}
 	if rows := regexp.MustCompile("(?m)^\\|.*`limit-reached`").FindAllString(manual, -1); len(rows) != len(all) || len(all) == 0 {

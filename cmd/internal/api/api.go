@@ -243,6 +243,8 @@ type Queue struct {
 	// SingleActiveConsumerTag is of a queue that serves one consumer alone, null for none.
 	SingleActiveConsumerTag *string        `json:"single_active_consumer_tag"`
 	MessageStats            map[string]any `json:"message_stats"`
+	// Waiting describes the limit because of which its dead letters wait, and is absent otherwise.
+	Waiting string `json:"waiting,omitempty"`
 	*Stream
 }
 

@@ -23,9 +23,12 @@ type ReplicaMove struct {
 	Reason string `json:"reason"`
 
 	// These are set for a move in progress.
-	Since   int64  `json:"since,omitempty"`   // Unix ms
-	Step    string `json:"step,omitempty"`    // copying, voting, retiring, transferring or cancelling
-	Waiting string `json:"waiting,omitempty"` // why the step has not finished; not in /api/groups
+	Since int64  `json:"since,omitempty"` // Unix ms
+	Step  string `json:"step,omitempty"`  // copying, voting, retiring, transferring or cancelling
+
+	// Waiting says why the step has not finished, or which limit keeps a planned move from starting.
+	// It is not in /api/groups.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // UnmetRule is a placement rule that the cluster's nodes cannot satisfy.

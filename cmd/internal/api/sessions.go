@@ -14,4 +14,6 @@ type Session struct {
 	Channels   int    `json:"channels"`
 	Expiry     uint32 `json:"expiry"`     // seconds that it outlives its connection
 	ExpiresAt  *int64 `json:"expires_at"` // Unix ms, null while attached
+	// Waiting describes the limit because of which its deliveries wait, and is absent otherwise.
+	Waiting string `json:"waiting,omitempty"`
 }

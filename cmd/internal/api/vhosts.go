@@ -20,6 +20,8 @@ type Vhost struct {
 	MessagesReadyDetails          Rate              `json:"messages_ready_details"`
 	MessagesUnacknowledgedDetails Rate              `json:"messages_unacknowledged_details"`
 	MessageStats                  map[string]any    `json:"message_stats"`
+	// Waiting describes the limit because of which its commands wait, and is absent otherwise.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // VhostMetadata is what people say of a vhost.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -225,16 +226,34 @@ func (s *Service) accountOf(name string) string {
 	return strings.ToLower(strings.Join(strings.Fields(name), " ")) // as directories compare names
 }
 
+// awaitDirectoryTurn takes a place in directoryTurns, and reports the limit if it has to wait.
+func (s *Service) awaitDirectoryTurn(ctx context.Context, peer net.Addr) error {
+	select {
+	case s.directoryTurns <- struct{}{}:
+		return nil
+	default:
+	}
+	subject := "a login"
+	if peer != nil {
+		subject += " from " + peer.String()
+	}
+	limits.DirectoryLogins.Report(s.o.Host.Logger, subject)
+	select {
+	case s.directoryTurns <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return Unavailable{errors.New(limits.DirectoryLogins.Reason())}
+	}
+}
+
 func (s *Service) loginByDirectory(ctx context.Context, x Secret, t *Trace) (*auth.Identity, error) {
 	if u, _ := s.o.Host.Local(x.User); !u.MayComeFrom(x.Peer) {
 		return nil, t.Fail("address", "user '%s' can only connect via localhost", x.User)
 	}
-	select {
-	case s.directoryTurns <- struct{}{}:
-		defer func() { <-s.directoryTurns }()
-	case <-ctx.Done():
-		return nil, Unavailable{errors.New("too many logins wait for the directory")}
+	if err := s.awaitDirectoryTurn(ctx, x.Peer); err != nil {
+		return nil, err
 	}
+	defer func() { <-s.directoryTurns }()
 	if err := s.directoryFailures.Check(s.accountOf(x.User), x.Peer); err != nil {
 		return nil, err
 	}

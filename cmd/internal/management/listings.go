@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/jsontable"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -114,6 +115,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 	row.MessagesPersistent = row.Messages
 	row.ConsumerCapacity, row.ConsumerUtilisation = consumerCapacity(&q.QueueInfo), consumerCapacity(&q.QueueInfo)
 	row.IdleSince = q.IdleSince
+	row.Waiting = limits.DeadLetterWork.ReasonIf(q.HeldBack > 0)
 	if row.Node == "" {
 		row.State = "down"
 	}

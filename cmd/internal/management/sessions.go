@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -20,7 +21,7 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 	return gather(c, vhost, named, func(s core.SessionInfo) api.Session {
 		row := api.Session{
 			ID: s.Key, User: s.User, Owner: s.Owner, Vhost: s.Vhost, State: "attached", Connection: s.Connection, Epoch: s.Epoch, InFlight: s.InFlight,
-			Channels: s.Channels, Expiry: s.Expiry, Node: api.NodeName(s.Node),
+			Channels: s.Channels, Expiry: s.Expiry, Node: api.NodeName(s.Node), Waiting: limits.InFlight.ReasonIf(s.AtLimit),
 		}
 		if !s.Attached {
 			row.State, row.Node, row.ExpiresAt = "detached", "", &s.ExpiresAt

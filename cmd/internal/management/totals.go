@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/limits"
 )
 
 var vhostTotals = groups.NewServedQuery[totalsRequest, []totals]("vhost-totals")
@@ -25,6 +27,7 @@ type totals struct {
 	ID                           string // of the one vhost
 	Queues, Exchanges, Consumers int
 	Depths, Passed, Churn        []trend // of totalCounts, vhostCounts and churnCounts
+	Waiting                      string  // see api.Vhost; of the one vhost
 }
 
 var errStalled = errors.New("the replica is stalled")
@@ -49,7 +52,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		size = 1
 	}
 	for part := range slices.Chunk(list, size) {
-		row := totals{ID: part[0].ID}
+		row := totals{ID: part[0].ID, Waiting: vhostWaiting(&part[0].VhostInfo)}
 		var whose []subject
 		var ready, unacknowledged uint64
 		var sum core.Counters
@@ -115,7 +118,13 @@ func (c *Cluster) sumOf(vhosts []string, spans api.Ranges) (sum totals) {
 	return sum
 }
 
+// vhostWaiting describes the limit because of which a vhost's commands wait, or returns "".
+func vhostWaiting(v *core.VhostInfo) string {
+	return cmp.Or(limits.Teardown.ReasonIf(v.TearingDown), limits.VhostShare.ReasonIf(v.Backlogged))
+}
+
 func (t *totals) add(x *totals) {
+	t.Waiting = cmp.Or(t.Waiting, x.Waiting)
 	t.Queues, t.Exchanges, t.Consumers = t.Queues+x.Queues, t.Exchanges+x.Exchanges, t.Consumers+x.Consumers
 	t.Depths, t.Passed, t.Churn = addTrends(t.Depths, x.Depths), addTrends(t.Passed, x.Passed), addTrends(t.Churn, x.Churn)
 }

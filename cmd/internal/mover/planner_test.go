@@ -1,10 +1,13 @@
 package mover
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
+	"github.com/understudy-mq/understudy/internal/limits"
 )
 
 func TestAMoveThatCannotEndIsCancelledOrDropped(t *testing.T) {
@@ -46,6 +49,30 @@ func TestAMoveThatCannotEndIsCancelledOrDropped(t *testing.T) {
 		}
 		if got != x.want {
 			t.Errorf("%s: the move is %s, want %s", x.name, got, x.want)
+		}
+	}
+}
+
+func TestAPlannedMoveNamesTheLimitThatItWaitsFor(t *testing.T) {
+	running := func(n int, from, to uint64) []placement.Move {
+		return slices.Repeat([]placement.Move{{From: from, To: to}}, n)
+	}
+	busy := api.NodeName(1) + ": " + limits.NodeMoves.Reason()
+	for name, x := range map[string]struct {
+		moves   []placement.Move
+		planned placement.Move
+		want    string
+	}{
+		"below the limit":          {running(placement.NodeMovesMax-1, 1, 2), placement.Move{From: 1, To: 2}, ""},
+		"from a busy node":         {running(placement.NodeMovesMax, 0, 1), placement.Move{From: 1, To: 2}, busy},
+		"to a busy node":           {running(placement.NodeMovesMax, 1, 0), placement.Move{From: 2, To: 1}, busy},
+		"to another node":          {running(placement.NodeMovesMax, 0, 1), placement.Move{To: 2}, ""},
+		"from a node that is down": {running(placement.NodeMovesMax, 3, 1), placement.Move{From: 3, To: 2}, ""},
+		"in a busy cluster":        {running(movesMax, 4, 5), placement.Move{From: 1, To: 2}, limits.ClusterMoves.Reason()},
+	} {
+		c := placement.Cluster{Nodes: []placement.Node{{ID: 1}, {ID: 2}, {ID: 3, Down: time.Minute}}, Moves: x.moves}
+		if got := limitOf(c, x.planned); got != x.want {
+			t.Errorf("%s: the reason is %q, want %q", name, got, x.want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/limits"
 )
 
 // The values of api.ReplicaMove.Step.
@@ -78,12 +79,35 @@ func (s *Service) Placement(ctx context.Context) api.Placement {
 	on.Balance = new(true)
 	c := s.cluster(&on)
 	for _, m := range placement.Preview(c) {
-		p.Plan = append(p.Plan, row(m))
+		r := row(m)
+		r.Waiting = limitOf(c, m)
+		p.Plan = append(p.Plan, r)
 	}
 	for _, u := range placement.Unmet(c) {
 		p.Unmet = append(p.Unmet, api.UnmetRule{Rule: u.Rule, Groups: u.Groups, Cause: u.Cause, Remedy: u.Remedy})
 	}
 	return p
+}
+
+// limitOf describes the limit that keeps a planned move from starting, or returns "". As in the
+// planner, the moves of a node that is down do not count.
+func limitOf(c placement.Cluster, planned placement.Move) string {
+	if len(c.Moves) >= movesMax {
+		return limits.ClusterMoves.Reason()
+	}
+	for _, id := range []uint64{planned.From, planned.To} {
+		moves := 0
+		for _, m := range c.Moves {
+			if m.From == id || m.To == id {
+				moves++
+			}
+		}
+		up := func(n placement.Node) bool { return n.ID == id && n.Down == 0 }
+		if moves >= placement.NodeMovesMax && slices.ContainsFunc(c.Nodes, up) {
+			return api.NodeName(id) + ": " + limits.NodeMoves.Reason()
+		}
+	}
+	return ""
 }
 
 // Drain returns everything that a node still has. It asks the other nodes.

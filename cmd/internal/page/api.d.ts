@@ -163,6 +163,7 @@ declare namespace api {
     idle_since?: string;
     single_active_consumer_tag: string | null;
     message_stats: Record<string, any>;
+    waiting?: string;
   }
   interface Stream {
     segments: number;
@@ -1049,6 +1050,7 @@ declare namespace api {
     channels: number;
     expiry: number;
     expires_at: number | null;
+    waiting?: string;
   }
   interface SignInOption {
     id: string;
@@ -1180,6 +1182,7 @@ declare namespace api {
     messages_ready_details: Rate;
     messages_unacknowledged_details: Rate;
     message_stats: Record<string, any>;
+    waiting?: string;
   }
   interface VhostMetadata {
     description: string;
