@@ -89,6 +89,13 @@ func (n *Network) Cut(from, to string) (heal func()) {
 	return sync.OnceFunc(func() { count(-1) })
 }
 
+// Reaches reports whether data can travel from one machine to another.
+func (n *Network) Reaches(from, to string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.path(n.machine(from), n.machine(to)).open()
+}
+
 // Partition cuts both directions between each machine of one side and each machine of the other.
 func (n *Network) Partition(side, other []string) (heal func()) {
 	var heals []func()

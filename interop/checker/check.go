@@ -78,6 +78,7 @@ type trial struct {
 	consumers  []*Consumer
 	lastHeard  map[int]Time // consumer -> its last committed ack: it was attached until then
 	drain      map[int]bool
+	unordered  map[string]bool // by queue
 }
 
 // Check judges a history. single names the queues that never had two consumers at a time; nil means all of them.
@@ -98,6 +99,7 @@ func Check(h *History, single func(queue string) bool) *Report {
 
 func (t *trial) collect(h *History) {
 	h.forgetUnreplicatedAcks()
+	t.unordered = h.unordered
 	for _, p := range h.Producers {
 		for i := range p.Attempts {
 			t.attempts[p.Attempts[i].ID] = &p.Attempts[i]
@@ -215,7 +217,7 @@ func (t *trial) checkOrder(single func(string) bool) {
 	lifelong := map[stream]*Attempt{} // per producer, over its connections
 	for _, d := range t.deliveries {
 		a := t.attempts[d.ID]
-		if a == nil || d.Redelivered {
+		if a == nil || d.Redelivered || t.unordered[d.Queue] {
 			continue
 		}
 		lane := lane{d.Queue, a.Priority}

@@ -123,8 +123,9 @@ type History struct {
 	Producers []*Producer
 	Consumers []*Consumer
 
-	siteLost      Time // 0 unless LoseSite was called
-	siteConsumers int  // the number of consumers at that time
+	siteLost      Time            // 0 unless LoseSite was called
+	siteConsumers int             // the number of consumers at that time
+	unordered     map[string]bool // by queue
 }
 
 // NewHistory begins a history; its clock starts.
@@ -177,6 +178,39 @@ func (h *History) forgetUnreplicatedAcks() {
 			}
 		}
 	}
+}
+
+// LoseWrites records that the broker may have forgotten everything that it did between two times, as
+// the memory class may after a loss of power. Call it after all clients have ended.
+func (h *History) LoseWrites(from, until Time) {
+	within := func(at Time) bool { return at != 0 && from <= at && at <= until }
+	for _, p := range h.Producers {
+		for i := range p.Attempts {
+			if a := &p.Attempts[i]; a.Fate == Confirmed && within(a.FateAt) {
+				a.Fate = Unknown
+			}
+		}
+	}
+	for _, c := range h.Consumers {
+		for i := range c.Deliveries {
+			d := &c.Deliveries[i]
+			if within(d.Committed) {
+				d.Committed = 0
+			}
+			if within(d.At) {
+				d.Redelivered = true // so that the next delivery may be the first
+			}
+		}
+	}
+}
+
+// WaiveOrder records that the broker promises no order in a queue. Call it after all clients have
+// ended.
+func (h *History) WaiveOrder(queue string) {
+	if h.unordered == nil {
+		h.unordered = map[string]bool{}
+	}
+	h.unordered[queue] = true
 }
 
 // Confirmed counts the publishes confirmed so far; safe while the load runs.

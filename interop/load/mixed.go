@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"time"
@@ -14,8 +15,10 @@ import (
 type Manner struct {
 	// Transactions names a second queue: publishes come in transactions of batchSize, to either in turn. "" for confirms.
 	Transactions string
-	Priorities   int           // publishes have one from 0 to this
-	Slow         time.Duration // what a consumer takes over a message
+	// TransactionPace is the time between two transactions; 30 ms if 0.
+	TransactionPace time.Duration
+	Priorities      int           // publishes have one from 0 to this
+	Slow            time.Duration // what a consumer takes over a message
 	// Verdict of a consumer on a message, by its sequence number; nil accepts all.
 	Verdict func(seq uint64) Verdict
 }
@@ -133,7 +136,7 @@ func (p *producer) transact(ctx context.Context, node int, out channelOutlet) (c
 	if ch.Tx() != nil {
 		return 0
 	}
-	tick := time.NewTicker(batchPace)
+	tick := time.NewTicker(cmp.Or(p.queue.TransactionPace, batchPace))
 	defer tick.Stop()
 	for {
 		p.batches++

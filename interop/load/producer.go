@@ -108,7 +108,7 @@ const behindMax = 2000
 
 // due is how many publishes the rate asks for now.
 func (p *producer) due(begin time.Time, sent int) int {
-	if h := p.load.History; p.load.Rules == nil && h.Confirmed()-h.Delivered() > behindMax {
+	if h := p.load.History; p.load.Rules == nil && h.Confirmed()-h.Delivered() > int64(p.load.BacklogMax) {
 		return 0
 	}
 	if p.load.Rate == 0 {

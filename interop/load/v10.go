@@ -1,9 +1,11 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 
@@ -31,13 +33,14 @@ func (l *Load) onV10(node int, work func(*sessionV10) bool) (connected, useful b
 		return false, false
 	}
 	password, _ := target.User.Password()
+	vhost := cmp.Or(strings.TrimPrefix(target.Path, "/"), "/")
 	server, err := l.Dial(ctx, "tcp", target.Host)
 	if err != nil {
 		return false, false
 	}
 	defer func() { _ = server.Close() }()
 	conn, err := amqp.NewConn(ctx, server, &amqp.ConnOptions{
-		SASLType: amqp.SASLTypePlain(target.User.Username(), password), HostName: "vhost:/",
+		SASLType: amqp.SASLTypePlain(target.User.Username(), password), HostName: "vhost:" + vhost,
 		IdleTimeout: 3 * l.Heartbeat, WriteTimeout: handshake,
 	})
 	if err != nil {

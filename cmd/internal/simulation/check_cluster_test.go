@@ -1,7 +1,9 @@
 package simulation
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -40,6 +42,35 @@ func Healthy(w *World) error {
 		}
 		if !status.Ready || status.Verdict != "ok" && status.Verdict != "warning" {
 			return fmt.Errorf("%s reports %s: %s", n.Name, status.Verdict, status.Summary)
+		}
+	}
+	return nil
+}
+
+// Settled is the check that requires a site to have no move left to make, and no warning but those
+// that its settings or its past explain.
+func Settled(w *World) error {
+	s := w.Sites[0]
+	explained := []string{"port-without-tls", "exposed", api.ProblemNotEncrypted, api.ProblemRuleUnmet}
+	if len(s.reboots) > 0 {
+		explained = append(explained, api.ProblemWritesLost)
+	}
+	if s.hadWrongClock {
+		explained = append(explained, "cluster-time")
+	}
+	for _, n := range s.Nodes {
+		var status api.Status
+		var placement api.Placement
+		if err := errors.Join(w.Operator.Get(n, "/api/status", &status), w.Operator.Get(n, "/api/cluster/placement", &placement)); err != nil {
+			return err
+		}
+		for _, p := range status.Problems {
+			if !slices.Contains(explained, p.ID) {
+				return fmt.Errorf("%s reports the problem %s: %s. %s", n.Name, p.ID, p.What, p.Why)
+			}
+		}
+		if len(placement.Moves)+len(placement.Plan) > 0 {
+			return fmt.Errorf("%s reports the moves %+v, and the plan %+v", n.Name, placement.Moves, placement.Plan)
 		}
 	}
 	return nil

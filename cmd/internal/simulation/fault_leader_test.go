@@ -1,9 +1,6 @@
 package simulation
 
-import (
-	"math/rand/v2"
-	"slices"
-)
+import "math/rand/v2"
 
 // awaitLeader returns the leader of the default vhost's group at the first site.
 func awaitLeader(w *World) (leader *Node) {
@@ -38,11 +35,5 @@ func PowerOffLeader(w *World, _ *rand.Rand) (end func()) {
 // IsolateLeader is the fault in which the leader loses its peers, and keeps its clients.
 func IsolateLeader(w *World, _ *rand.Rand) (end func()) {
 	leader := awaitLeader(w)
-	peers := slices.DeleteFunc(Names(leader.Site.Nodes), func(name string) bool { return name == leader.Name })
-	w.Eventf("%s is cut off from %v", leader.Name, peers)
-	heal := w.Network.Partition([]string{leader.Name}, peers)
-	return func() {
-		w.Eventf("%s is connected again", leader.Name)
-		heal()
-	}
+	return partition(w, []string{leader.Name}, peersOf(leader))
 }

@@ -45,3 +45,14 @@ func (j *journal) String() string {
 	return fmt.Sprintf("%s\n\nschedule, in simulated seconds:\n%s\n\nlogs, without the first %d lines:\n%s",
 		j.title, strings.Join(j.schedule, "\n"), j.omitted, strings.Join(j.lines, "\n"))
 }
+
+// journalWriter adds the lines of a log to a world's journal.
+type journalWriter struct {
+	world  *World
+	source string
+}
+
+func (j journalWriter) Write(line []byte) (int, error) {
+	j.world.journal.log(time.Since(j.world.began), j.source, strings.TrimSpace(string(line)))
+	return len(line), nil
+}

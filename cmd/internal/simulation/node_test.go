@@ -2,6 +2,8 @@ package simulation
 
 import (
 	"net/url"
+	"sync/atomic"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
@@ -18,6 +20,12 @@ type Node struct {
 	disk    *pagecache.Disk
 	boots   int
 	process *process // nil while the node is down
+
+	clockOffset atomic.Int64 // of the wall clock, as a time.Duration
+	diskFull    atomic.Bool
+	diskFails   atomic.Bool // so the process may exit
+	leaving     atomic.Bool // an operator is removing the node, so the process may exit
+	rebooted    bool        // since every node was last ready
 }
 
 func newNode(s *Site, name string) *Node {
@@ -56,8 +64,8 @@ func (n *Node) Kill() {
 	}
 	n.world.Eventf("%s is killed", n.Name)
 	n.process.abandon(n.process.host.Crash)
+	n.disk = n.process.diskAtExit().Restart()
 	n.process = nil
-	n.disk = n.disk.Restart()
 }
 
 // Crash is Kill and a reboot, after which only synced data is left.
@@ -85,6 +93,11 @@ func (n *Node) PowerOff() {
 // every promise that left it was made before the copy.
 func (n *Node) reboot(unsyncedPercent int) {
 	n.boots++
+	n.rebooted = true
+	n.Site.reboots = append(n.Site.reboots, time.Now())
+	if n.Running() {
+		n.disk = n.process.diskAtExit()
+	}
 	n.disk.Keep = unsyncedPercent
 	n.disk = n.disk.Cut()
 	n.process = nil

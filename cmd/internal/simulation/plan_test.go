@@ -70,6 +70,9 @@ func (p Plan) Run(w *World) {
 // AwaitReady waits until every node is ready.
 func (w *World) AwaitReady() {
 	w.Await("every node is ready", func() error { return w.Operator.Ready(w.Nodes()...) })
+	for _, n := range w.Nodes() {
+		n.rebooted = false
+	}
 }
 
 // Check waits until all checks pass.

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
@@ -19,26 +21,29 @@ const stopTimeout = time.Minute
 // process stands in for one run of "understudy serve".
 type process struct {
 	world     *World
-	name      string
+	node      *Node
+	disk      *pagecache.Disk
 	host      *simnet.Host
 	terminate context.CancelFunc
 	ended     chan struct{}
-	abandoned atomic.Bool // it has crashed, and its goroutines are only being ended
+	abandoned atomic.Bool                    // it has crashed, and its goroutines are only being ended
+	remains   atomic.Pointer[pagecache.Disk] // a copy from the moment at which it exited by itself
 }
 
 func startProcess(n *Node) *process {
 	w := n.world
 	ctx, terminate := context.WithCancel(context.Background())
-	p := &process{world: w, name: n.Name, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
+	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
 	o := node.Options{
 		Config:  n.Config,
 		Version: "simulated",
 		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 		Network: p.host,
 		FS:      n.disk,
-		Gauges:  idleGauges,
+		Gauges:  n.gauges,
+		Wall:    func() time.Time { return time.Now().Add(time.Duration(n.clockOffset.Load())) },
 		Boot:    fmt.Sprint("boot ", n.boots),
-		Fatal:   func(err error) { p.failf("has a fatal error: %v", err) },
+		Fatal:   p.exit,
 	}
 	w.running.Go(func() {
 		defer close(p.ended)
@@ -55,7 +60,7 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 	n, err := node.Start(ctx, o)
 	if err != nil {
 		if ctx.Err() == nil {
-			p.failf("cannot start: %v", err)
+			p.exit(fmt.Errorf("cannot start: %w", err))
 		}
 		return false
 	}
@@ -91,9 +96,26 @@ func (p *process) abandon(disconnect func()) {
 	p.terminate()
 }
 
+// exit ends the process after a fatal error, which fails the run unless a fault explains it.
+func (p *process) exit(err error) {
+	if p.abandoned.Load() {
+		return
+	}
+	if !p.node.diskFails.Load() && !p.node.leaving.Load() {
+		p.failf("has a fatal error: %v", err)
+		return
+	}
+	p.world.Eventf("%s exits: %v", p.node.Name, err)
+	p.abandon(p.host.Crash)
+	p.remains.CompareAndSwap(nil, p.disk.Restart())
+}
+
+// diskAtExit returns the disk without anything that the process has written after its exit.
+func (p *process) diskAtExit() *pagecache.Disk { return cmp.Or(p.remains.Load(), p.disk) }
+
 func (p *process) failf(format string, args ...any) {
 	if !p.abandoned.Load() {
-		p.world.Errorf(p.name+" "+format, args...)
+		p.world.Errorf(p.node.Name+" "+format, args...)
 	}
 }
 
@@ -103,16 +125,20 @@ func (p *process) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	text := strings.TrimSpace(string(line))
-	p.world.journal.log(time.Since(p.world.began), p.name, text)
+	p.world.journal.log(time.Since(p.world.began), p.node.Name, text)
 	if strings.Contains(text, `error="panic: `) { // the node contains panics, and continues
 		p.failf("has panicked: %s", text)
 	}
 	return len(line), nil
 }
 
-// idleGauges keeps the real host's memory and disk from raising alarms.
-func idleGauges() alarm.Reading {
-	return alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 40, DiskTotal: 1 << 40}
+// gauges keeps the real host's memory and disk from raising alarms.
+func (n *Node) gauges() alarm.Reading {
+	r := alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 40, DiskTotal: 1 << 40}
+	if n.diskFull.Load() {
+		r.DiskFree = 0
+	}
+	return r
 }
 
 func withoutTime(groups []string, a slog.Attr) slog.Attr {

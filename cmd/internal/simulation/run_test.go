@@ -38,12 +38,21 @@ func Run(t *testing.T, seeds int, scenario func(*World)) {
 	before := processorTime()
 	for i := range uint64(seeds) {
 		seed := *seedFlag + i
-		replay := fmt.Sprintf("go test ./cmd/internal/simulation -run '^%s$' -count 10 -seed %d -seeds 1", t.Name(), seed)
+		replay := replayCommand(t, seed, *faultsFlag)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulated += runSeed(t, seed, replay, scenario) })
 	}
 	used := processorTime() - before
 	t.Logf("%d seeds: %.0f simulated seconds in %.1f CPU seconds, or %.0f per CPU second",
 		seeds, simulated.Seconds(), used.Seconds(), simulated.Seconds()/used.Seconds())
+}
+
+// replayCommand returns the command that runs one seed ten times. faults is the value of -faults.
+func replayCommand(t *testing.T, seed uint64, faults string) string {
+	command := fmt.Sprintf("go test ./cmd/internal/simulation -run '^%s$' -count 10 -seed %d -seeds 1", t.Name(), seed)
+	if faults != "" {
+		command += " -faults " + faults
+	}
+	return command
 }
 
 // runSeed runs one world, and returns the simulated time that its scenario took.
@@ -64,8 +73,8 @@ func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (s
 		defer countSeconds(&seconds)()
 		w := newWorld(t, seed, j)
 		defer w.close()
+		defer func() { simulated = time.Since(w.began) }()
 		scenario(w)
-		simulated = time.Since(w.began)
 	})
 	return simulated
 }

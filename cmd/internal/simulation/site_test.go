@@ -3,8 +3,10 @@ package simulation
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
 // The settings that all nodes share.
@@ -23,13 +25,22 @@ type Site struct {
 	Name  string
 	Nodes []*Node
 
-	world *World
+	world         *World
+	lastID        int
+	reboots       []time.Time  // of any node
+	keyFile       string       // of all nodes; empty without encryption
+	keys          []atrest.Key // in keyFile
+	founders      int          // the number of nodes that formed the cluster
+	hadWrongClock bool
+	vhosts        []string // of workloads
+	rules         map[string]placementRule
+	busy          map[string]bool // the kinds of operation that are under way
 }
 
 // AddSite adds a cluster of nodes that form it together. The nodes of the site "a" are the machines
 // "a1", "a2" and so on. They are not started yet, so that their settings can be changed.
 func (w *World) AddSite(name string, nodes int) *Site {
-	s := &Site{Name: name, world: w}
+	s := &Site{Name: name, world: w, founders: nodes, rules: map[string]placementRule{}, busy: map[string]bool{}}
 	w.Sites = append(w.Sites, s)
 	var members []string
 	for range nodes {
@@ -54,7 +65,8 @@ func (s *Site) AddJoiner() *Node {
 }
 
 func (s *Site) addNode() *Node {
-	id := len(s.Nodes) + 1
+	s.lastID++
+	id := s.lastID
 	n := newNode(s, fmt.Sprint(s.Name, id))
 	n.Config = config.Default()
 	n.Config.NodeID = uint64(id)

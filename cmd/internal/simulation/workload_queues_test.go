@@ -3,18 +3,22 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/interop/checker"
 	"github.com/understudy-mq/understudy/interop/load"
 )
 
-// progressMessages is the number of new confirms and of new deliveries that counts as progress.
+// progressMessages is the number of new confirms and of new deliveries that counts as progress,
+// unless one producer takes more than a second for them.
 const progressMessages = 20
 
-// Traffic is a load on the default vhost, whose clients reconnect to any node of any site.
+// Traffic is a load on one vhost, whose clients reconnect to any node of any site.
 type Traffic struct {
 	*load.Load
+	vhost api.Vhost
 	world *World
 }
 
@@ -40,26 +44,41 @@ func QueueOptions() load.Options {
 }
 
 // StartTraffic starts a load on the machine "clients". It sets the URLs, the network and the seed.
-func StartTraffic(w *World, o load.Options) *Traffic {
+func StartTraffic(w *World, o load.Options) *Traffic { return startTrafficIn(w, api.Vhost{}, o) }
+
+// startTrafficIn is StartTraffic for any vhost. The zero value stands for the default vhost.
+func startTrafficIn(w *World, vhost api.Vhost, o load.Options) *Traffic {
 	for _, n := range w.Nodes() {
-		o.URLs = append(o.URLs, n.AMQPURL())
+		o.URLs = append(o.URLs, n.AMQPURL()+vhost.Name)
 	}
-	o.Dial = w.Clients.DialContext
-	o.Seed = w.Random("traffic on " + o.Queues[0].Name).Uint64()
+	o.Dial = w.dialAsClient
+	o.BacklogMax = math.MaxInt // a queue without consumers must not stop the producers
+	o.Seed = w.Random("traffic on " + vhost.Name + o.Queues[0].Name).Uint64()
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	l, err := load.Start(ctx, o)
 	w.Must("start the clients", err)
 	w.Cleanup(l.Stop)
-	return &Traffic{l, w}
+	return &Traffic{Load: l, vhost: vhost, world: w}
+}
+
+// Groups implements confined.
+func (t *Traffic) Groups() []uint64 {
+	if t.vhost.Fragments == 0 && t.vhost.Group != 0 {
+		return []uint64{t.vhost.Group}
+	}
+	return t.vhost.Groups
 }
 
 // AwaitProgress implements Clients.
-func (t *Traffic) AwaitProgress() {
-	confirmed, delivered := t.History.Confirmed(), t.History.Delivered()
-	t.world.Await("the clients make progress", func() error {
-		confirms, deliveries := t.History.Confirmed()-confirmed, t.History.Delivered()-delivered
-		if min(confirms, deliveries) < progressMessages {
+func (t *Traffic) AwaitProgress() { t.awaitProgress(t.History.Delivered) }
+
+// awaitProgress waits for new confirms, and for new deliveries as the function counts them.
+func (t *Traffic) awaitProgress(countDeliveries func() int64) {
+	confirmed, delivered := t.History.Confirmed(), countDeliveries()
+	t.world.Await("the clients of /"+t.vhost.Name+" make progress", func() error {
+		confirms, deliveries := t.History.Confirmed()-confirmed, countDeliveries()-delivered
+		if min(confirms, deliveries) < int64(min(progressMessages, t.Rate)) {
 			return fmt.Errorf("they got %d confirms and %d deliveries", confirms, deliveries)
 		}
 		return nil
@@ -70,12 +89,26 @@ func (t *Traffic) AwaitProgress() {
 func (t *Traffic) Finish() {
 	t.StopProducers()
 	t.StopConsumers()
+	t.applyLimitsOfVhost()
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	t.world.Must("drain the queues", t.Drain(ctx))
+	t.checkHistory()
+}
+
+func (t *Traffic) checkHistory() {
+	if t.Rules != nil {
+		report := t.Mixed()
+		t.record(report, report.OK(), report.Examples)
+		return
+	}
 	report := checker.Check(t.History, t.Single)
-	t.world.Eventf("messages: %v", report)
-	if !report.OK() {
-		t.world.Errorf("%v\n%s", report, strings.Join(report.Examples, "\n"))
+	t.record(report, report.OK(), report.Examples)
+}
+
+func (t *Traffic) record(report fmt.Stringer, ok bool, examples []string) {
+	t.world.Eventf("messages of /%s: %v", t.vhost.Name, report)
+	if !ok {
+		t.world.Errorf("/%s: %v\n%s", t.vhost.Name, report, strings.Join(examples, "\n"))
 	}
 }

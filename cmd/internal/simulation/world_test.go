@@ -1,10 +1,12 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
 	"hash/fnv"
 	"math"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -32,13 +34,15 @@ type World struct {
 	Clients  *simnet.Host // the machine "clients"
 	Sites    []*Site
 
-	t         *testing.T
-	seed      uint64
-	began     time.Time
-	journal   *journal
-	authority *certstest.Authority // nil until a certificate is needed
-	cleanups  []func()
-	running   sync.WaitGroup // servers and processes, including those that have crashed
+	t          *testing.T
+	seed       uint64
+	began      time.Time
+	journal    *journal
+	authority  *certstest.Authority // nil until a certificate is needed
+	workloads  []Clients            // of Everything
+	successors sync.Map             // from the AMQP address of a replaced node to that of the new one
+	cleanups   []func()
+	running    sync.WaitGroup // servers and processes, including those that have crashed
 }
 
 func newWorld(t *testing.T, seed uint64, j *journal) *World {
@@ -115,6 +119,15 @@ func (w *World) Serve(machine, address string, handler http.Handler) {
 	server := &http.Server{Handler: handler}
 	w.running.Go(func() { _ = server.Serve(l) }) // until Close
 	w.Cleanup(func() { _ = server.Close() })
+}
+
+// dialAsClient connects from the machine "clients", for which the name of a replaced node leads to
+// its successor.
+func (w *World) dialAsClient(ctx context.Context, network, address string) (net.Conn, error) {
+	if next, replaced := w.successors.Load(address); replaced {
+		return w.dialAsClient(ctx, network, next.(string))
+	}
+	return w.Clients.DialContext(ctx, network, address)
 }
 
 // Cleanup registers a function that runs when the world ends, before those registered earlier.

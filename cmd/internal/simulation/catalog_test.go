@@ -1,0 +1,137 @@
+package simulation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	rounds = 3
+	// harmsPerRound is the largest number of faults and operations in a round. A prediction may follow.
+	harmsPerRound = 3
+	stepsPerRound = harmsPerRound + 1
+	workloadsMax  = 3
+
+	// noticeTime is the time after which the nodes' views of each other must include a fault.
+	noticeTime = 5 * time.Second
+)
+
+// Part is an entry of a Catalog.
+type Part[T Workload | Fault | Check] struct {
+	Run  T
+	Fits func(*World) bool // called once the shape is ready
+}
+
+func (p Part[T]) String() string {
+	name := runtime.FuncForPC(reflect.ValueOf(p.Run).Pointer()).Name()
+	_, name, _ = strings.Cut(name, "simulation.")
+	return name
+}
+
+// Catalog is a scenario in which the seed chooses among parts. Unlike those of a Plan, its faults
+// overlap and may cost a quorum.
+type Catalog struct {
+	Shapes    []Shape
+	Workloads []Part[Workload]
+	Faults    []Part[Fault]
+	// Operations begin among the faults, and must finish once those have ended.
+	Operations []Part[Fault]
+	// Predictions follow the other faults of a round. Each asks whether a failure would be
+	// harmless, causes it if so, and checks the answer.
+	Predictions []Part[Fault]
+	Checks      []Part[Check]
+}
+
+// Run is the catalog's scenario.
+func (c Catalog) Run(w *World) {
+	Pick(w.Random("shape"), c.Shapes)(w)
+	for _, p := range someOf(w, "workloads", fitting(w, c.Workloads), workloadsMax) {
+		w.Eventf("workload %v", p)
+		w.workloads = append(w.workloads, p.Run(w))
+	}
+	w.awaitProgress()
+
+	// With few kinds in a run, a rare combination is repeated instead of being crowded out.
+	c.Faults = someOf(w, "faults", fitting(w, c.Faults), 6)
+	c.Operations = someOf(w, "operations", fitting(w, c.Operations), 3)
+	c.Predictions = fitting(w, c.Predictions)
+	for round := range rounds {
+		c.runRound(w, round*stepsPerRound+1)
+	}
+
+	for _, clients := range w.workloads {
+		clients.Finish()
+	}
+	var checks []Check
+	for _, p := range fitting(w, c.Checks) {
+		checks = append(checks, p.Run)
+	}
+	w.Check(checks...)
+}
+
+// runRound runs the steps from a number on, and waits until the world has recovered by itself.
+func (c Catalog) runRound(w *World, first int) {
+	var faults, operations []func()
+	for number := first; number < first+harmsPerRound; number++ {
+		random := w.Random(fmt.Sprint("step ", number))
+		time.Sleep(Between(random, 0, 1500*time.Millisecond))
+		switch kind := random.IntN(10); {
+		case kind < 3:
+			operations = append(operations, beginStep(w, number, random, c.Operations))
+		case kind < 7:
+			faults = append(faults, beginStep(w, number, random, c.Faults))
+		case kind < 9:
+			duration := Between(random, 0, 2*time.Second)
+			end := beginStep(w, number, random, c.Faults)
+			time.Sleep(duration)
+			end()
+		}
+	}
+	time.Sleep(noticeTime)
+	w.awaitProgressWithQuorum()
+	random := w.Random(fmt.Sprint("step ", first+harmsPerRound))
+	if random.IntN(2) == 0 {
+		faults = append(faults, beginStep(w, first+harmsPerRound, random, c.Predictions))
+	}
+
+	random = w.Random(fmt.Sprint("recovery from step ", first))
+	for _, i := range random.Perm(len(faults)) {
+		faults[i]()
+		time.Sleep(Between(random, 0, 500*time.Millisecond))
+	}
+	for _, end := range operations {
+		end()
+	}
+	w.AwaitReady()
+	w.awaitProgress()
+}
+
+// beginStep begins one of the parts, unless the flag -faults leaves the step out.
+func beginStep(w *World, number int, random *rand.Rand, parts []Part[Fault]) (end func()) {
+	if len(parts) == 0 || !stepSelected(number) {
+		return nothing
+	}
+	p := Pick(random, parts)
+	w.Eventf(stepFormat, number, p)
+	return p.Run(w, random)
+}
+
+// nothing ends a fault that has found nothing to harm, or that leaves no harm behind.
+func nothing() {}
+
+func fitting[T Workload | Fault | Check](w *World, parts []Part[T]) []Part[T] {
+	return slices.DeleteFunc(slices.Clone(parts), func(p Part[T]) bool { return !p.Fits(w) })
+}
+
+// someOf returns between one and limit of the parts, if there are any.
+func someOf[T any](w *World, purpose string, parts []T, limit int) []T {
+	random := w.Random(purpose)
+	count := 1 + random.IntN(limit)
+	random.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
+	return parts[:min(count, len(parts))]
+}

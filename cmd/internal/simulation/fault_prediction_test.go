@@ -1,0 +1,54 @@
+package simulation
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
+)
+
+// StopNodeThatMayStop is the fault in which a node is stopped if may-stop allows that. The clients
+// must then be served.
+func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
+	return harmNode(w, random, func(n *Node) func() {
+		var health api.Health
+		if err := w.Operator.Get(n, "/health/may-stop", &health); err != nil || health.Reason == "single node cluster" {
+			w.Eventf("%s is not stopped: %s (error: %v)", n.Name, health.Reason, err)
+			return nothing
+		}
+		w.Eventf("%s says that it may stop", n.Name)
+		return loseHarmlessly(n, (*Node).Stop)
+	})
+}
+
+// LoseNodeThatIsTolerated is the fault in which any node loses power if the status of some node says
+// that a failure is tolerated. The clients must then be served.
+func LoseNodeThatIsTolerated(w *World, random *rand.Rand) (end func()) {
+	return harmNode(w, random, func(n *Node) func() {
+		reporter := Pick(random, soundNodes(w))
+		var status api.Status
+		if err := w.Operator.Get(reporter, "/api/status", &status); err != nil || status.Quorum.Tolerates < 1 {
+			w.Eventf("%s reports no tolerated failure: %s (error: %v)", reporter.Name, status.Summary, err)
+			return nothing
+		}
+		w.Eventf("%s reports %d tolerated failures", reporter.Name, status.Quorum.Tolerates)
+		return loseHarmlessly(n, (*Node).PowerOff)
+	})
+}
+
+// loseHarmlessly ends a node's process, and waits for the progress of the workloads. Both
+// predictions leave out groups of the single class, so their clients need a quorum as usual.
+func loseHarmlessly(n *Node, how func(*Node)) (end func()) {
+	w := n.world
+	var groups []api.Group
+	w.Must("list the groups", w.Operator.Get(n, "/api/groups", &groups))
+	how(n)
+	for _, clients := range w.workloads {
+		single := func(g api.Group) bool { return g.Class == string(placement.Single) && needs(clients, g.Group) }
+		if !slices.ContainsFunc(groups, single) {
+			clients.AwaitProgress()
+		}
+	}
+	return n.Start
+}
