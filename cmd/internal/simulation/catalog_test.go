@@ -24,7 +24,7 @@ const (
 // Part is an entry of a Catalog.
 type Part[T Workload | Fault | Check] struct {
 	Run  T
-	Fits func(*World) bool // called once the shape is ready
+	Fits func(*World) bool // called once the shape is ready, and for faults once the workloads run
 }
 
 func (p Part[T]) String() string {

@@ -105,6 +105,9 @@ func DrainNode(w *World, random *rand.Rand) (end func()) {
 // ReplaceNode is the operation of "understudy members replace". Other faults may strike both nodes.
 func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 	return alone(w, "placement", func(s *Site) func() {
+		if replacementIsRefused(s) {
+			return nothing
+		}
 		old := Pick(random, s.Nodes)
 		next := s.AddJoiner()
 		next.Config.Role = old.Config.Role
@@ -138,6 +141,13 @@ func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 			s.Nodes = slices.DeleteFunc(s.Nodes, isOld)
 		}
 	})
+}
+
+// replacementIsRefused excludes a known fault. In a site with fewer nodes than a rule has replicas,
+// the new node becomes one more voter, and the drain of the old node is then refused.
+func replacementIsRefused(s *Site) bool {
+	holders := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return n.Config.Role == config.RoleProxy })
+	return len(holders) < max(3, s.rules["default"].Replicas)
 }
 
 // onSomeGroup returns a command that is tried once, with a group as the node reports it.

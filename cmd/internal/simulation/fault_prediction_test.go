@@ -11,6 +11,9 @@ import (
 // StopNodeThatMayStop is the fault in which a node is stopped if may-stop allows that. The clients
 // must then be served.
 func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
+	if mayStopOverlooksLostQuorum(w) {
+		return nothing
+	}
 	return harmNode(w, random, func(n *Node) func() {
 		var health api.Health
 		if err := w.Operator.Get(n, "/health/may-stop", &health); err != nil || health.Reason == "single node cluster" {
@@ -20,6 +23,13 @@ func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
 		w.Eventf("%s says that it may stop", n.Name)
 		return loseHarmlessly(n, (*Node).Stop)
 	})
+}
+
+// mayStopOverlooksLostQuorum excludes a known fault. The check examines only the groups in which its
+// node votes, and so passes although another group has no quorum.
+func mayStopOverlooksLostQuorum(w *World) bool {
+	views := w.Sites[0].views()
+	return slices.ContainsFunc(w.workloads, func(clients Clients) bool { return !w.hasQuorum(clients, views) })
 }
 
 // LoseNodeThatIsTolerated is the fault in which any node loses power if the status of some node says

@@ -20,7 +20,6 @@ import (
 type backedUp struct {
 	*Traffic
 	place backup.Place
-	stop  func()
 }
 
 // FollowingBackup is the workload of "backup run --follow", with clients that give it something to
@@ -51,13 +50,11 @@ func FollowingBackup(w *World) Clients {
 			}
 		}
 	})
-	b := &backedUp{place: place, stop: func() {
+	w.Cleanup(func() {
 		cancel()
 		running.Wait()
-	}}
-	w.Cleanup(b.stop)
-	b.Traffic = queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{}))
-	return b
+	})
+	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place}
 }
 
 // Finish implements Clients.
@@ -76,7 +73,6 @@ func (b *backedUp) Finish() {
 		}
 		return nil
 	})
-	b.stop()
 	if faults, err := backup.Verify(context.Background(), newest, func(_, _ int64) {}); err != nil || len(faults) > 0 {
 		w.Errorf("the backup has the faults %v (error: %v)", faults, err)
 	}
