@@ -32,8 +32,8 @@ type Options struct {
 	Prefetch int // 100 if 0
 	Bytes    int // largest body, 512 if 0; one in 64 is sixteen times as big, one in 1,024 over 1 MiB
 	Seed     uint64
-	// BacklogMax is the number of confirmed and undelivered messages at which the producers of a load
-	// without Rules pause; 2,000 if 0.
+	// BacklogMax is the number of confirmed and undelivered messages at which the producers of a
+	// load without Rules pause; 2,000 if 0.
 	BacklogMax int
 	// Heartbeat of the connections; a dead node is noticed after three. 1 s if 0.
 	Heartbeat time.Duration

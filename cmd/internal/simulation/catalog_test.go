@@ -12,7 +12,7 @@ import (
 
 const (
 	rounds = 3
-	// harmsPerRound is the largest number of faults and operations in a round. A prediction may follow.
+	// harmsPerRound limits the faults and operations of a round. A prediction may follow them.
 	harmsPerRound = 3
 	stepsPerRound = harmsPerRound + 1
 	workloadsMax  = 3

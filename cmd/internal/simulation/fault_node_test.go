@@ -70,7 +70,7 @@ func PowerOffZone(w *World, random *rand.Rand) (end func()) {
 	}
 }
 
-// FillDisk is the fault in which a node's disk has no room. The node must recover without a restart.
+// FillDisk is the fault in which a node's disk has no room. It must recover without a restart.
 func FillDisk(w *World, random *rand.Rand) (end func()) {
 	needRoom := []errorfs.OpKind{
 		errorfs.OpCreate, errorfs.OpFilePreallocate, errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpMkdirAll, errorfs.OpLink,

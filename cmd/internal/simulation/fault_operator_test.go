@@ -210,7 +210,8 @@ func AddGroup(w *World, random *rand.Rand) (end func()) {
 // ChangePolicy is the operation that sets a policy in every vhost, with a limit that no workload
 // reaches.
 func ChangePolicy(w *World, random *rand.Rand) (end func()) {
-	policy := map[string]any{"pattern": ".*", "apply-to": "queues", "definition": map[string]int{"max-length-bytes": 1<<30 + random.IntN(1000)}}
+	limit := map[string]int{"max-length-bytes": 1<<30 + random.IntN(1000)}
+	policy := map[string]any{"pattern": ".*", "apply-to": "queues", "definition": limit}
 	var commands []command
 	for _, vhost := range append(w.Sites[0].vhosts, "%2F") {
 		commands = append(commands, request(http.MethodPut, "/api/policies/"+vhost+"/limit", policy))

@@ -25,15 +25,15 @@ func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// mayStopOverlooksLostQuorum excludes a known fault. The check examines only the groups in which its
-// node votes, and so passes although another group has no quorum.
+// mayStopOverlooksLostQuorum excludes a known fault. The check examines only the groups in which
+// its node votes, and so passes although another group has no quorum.
 func mayStopOverlooksLostQuorum(w *World) bool {
 	views := w.Sites[0].views()
 	return slices.ContainsFunc(w.workloads, func(clients Clients) bool { return !w.hasQuorum(clients, views) })
 }
 
-// LoseNodeThatIsTolerated is the fault in which any node loses power if the status of some node says
-// that a failure is tolerated. The clients must then be served.
+// LoseNodeThatIsTolerated is the fault in which any node loses power if the status of some node
+// says that a failure is tolerated. The clients must then be served.
 func LoseNodeThatIsTolerated(w *World, random *rand.Rand) (end func()) {
 	return harmNode(w, random, func(n *Node) func() {
 		reporter := Pick(random, soundNodes(w))

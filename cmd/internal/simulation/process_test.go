@@ -27,7 +27,7 @@ type process struct {
 	terminate context.CancelFunc
 	ended     chan struct{}
 	abandoned atomic.Bool                    // it has crashed, and its goroutines are only being ended
-	remains   atomic.Pointer[pagecache.Disk] // a copy from the moment at which it exited by itself
+	lastDisk  atomic.Pointer[pagecache.Disk] // a copy from the moment at which it exited by itself
 }
 
 func startProcess(n *Node) *process {
@@ -107,12 +107,12 @@ func (p *process) exit(err error) {
 	}
 	p.world.Eventf("%s exits: %v", p.node.Name, err)
 	p.abandon(p.host.Crash)
-	p.remains.CompareAndSwap(nil, p.disk.Restart())
+	p.lastDisk.CompareAndSwap(nil, p.disk.Restart())
 	p.disk.FailWith(nil) // Pebble would repeat a failing flush without a pause, and so stop time
 }
 
 // diskAtExit returns the disk without anything that the process has written after its exit.
-func (p *process) diskAtExit() *pagecache.Disk { return cmp.Or(p.remains.Load(), p.disk) }
+func (p *process) diskAtExit() *pagecache.Disk { return cmp.Or(p.lastDisk.Load(), p.disk) }
 
 func (p *process) failf(format string, args ...any) {
 	if !p.abandoned.Load() {

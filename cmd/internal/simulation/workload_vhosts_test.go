@@ -89,8 +89,8 @@ func DeadLettersAndTransactions(w *World) Clients {
 	return startTrafficIn(w, addVhost(w, "atomic", placementRule{}, api.NewVhost{}), o)
 }
 
-// applyLimitsOfVhost takes out of the history the promises that docs/growth.md does not make for the
-// vhost's class, or for fragments.
+// applyLimitsOfVhost takes out of the history the promises that docs/growth.md does not make for
+// the vhost's class, or for fragments.
 func (t *Traffic) applyLimitsOfVhost() {
 	if t.vhost.Fragments > 0 && len(t.History.Consumers) > 1 { // a consumer may have changed its fragment
 		t.History.WaiveOrder("consumed")
