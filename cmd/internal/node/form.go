@@ -137,6 +137,9 @@ func (n *Node) propose(last *proposal) {
 		return
 	}
 	kind, group, command := n.missing()
+	if kind == entry.KindUserPut && hasUsers(n.groups) { // the node has caught up since learn ran
+		return
+	}
 	g, err := n.groups.Raft(group)
 	if err != nil || g.Status().Leader != n.cfg.NodeID || kind == last.kind && time.Since(last.at) < proposalPause {
 		return
