@@ -334,7 +334,7 @@ func (a *audit) readers(q *queue) {
 	for _, c := range q.consumers {
 		counted[c.channel.session.Node]++
 	}
-	a.must(maps.Equal(q.stream.readers, counted), "stream %s: readers by node are %v, counted %v", q.Name, q.stream.readers, counted)
+	a.must(maps.Equal(q.stream.info().Readers, counted), "stream %s: readers by node are %v, counted %v", q.Name, q.stream.readers, counted)
 }
 
 func (a *audit) queue(q *queue, h *holders) {

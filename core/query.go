@@ -3,7 +3,6 @@ package core
 import (
 	"bytes"
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -89,7 +88,9 @@ type StreamInfo struct {
 
 func (s *streamState) info() *StreamInfo {
 	x, readers := s.oldest(), map[uint64]int{}
-	maps.Copy(readers, s.readers)
+	for _, at := range s.readers {
+		readers[at.node] = at.count
+	}
 	return &StreamInfo{First: x.First, Next: s.Next, Since: x.Since, Segments: len(s.closed) + 1, Readers: readers}
 }
 

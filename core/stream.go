@@ -79,7 +79,7 @@ type streamState struct {
 	count  uint64           // of their messages
 	entry  uint64           // index of the entry that has brought Block
 
-	readers map[uint64]int // the number of its consumers by node; 0 is no node
+	readers []nodeReaders // in no order
 }
 
 func (s *streamState) key(dst []byte) []byte {

@@ -1,6 +1,13 @@
 package core
 
-// A stream counts its consumers by node, so that a listing need not visit them.
+import "slices"
+
+// nodeReaders is the number of a stream's consumers at one node; 0 is no node. A stream keeps these
+// counts, so that a listing need not visit its consumers.
+type nodeReaders struct {
+	node  uint64
+	count int
+}
 
 // countReader adds n to the readers that the consumer's node has of its queue, if that is a stream.
 func (c *consumer) countReader(n int) {
@@ -8,13 +15,15 @@ func (c *consumer) countReader(n int) {
 	if s == nil || c.gone {
 		return
 	}
-	if s.readers == nil {
-		s.readers = map[uint64]int{}
-	}
 	node := c.channel.session.Node
-	s.readers[node] += n
-	if s.readers[node] == 0 {
-		delete(s.readers, node)
+	at := slices.IndexFunc(s.readers, func(x nodeReaders) bool { return x.node == node })
+	if at < 0 {
+		at = len(s.readers)
+		s.readers = append(s.readers, nodeReaders{node: node})
+	}
+	s.readers[at].count += n
+	if s.readers[at].count == 0 {
+		s.readers = slices.Delete(s.readers, at, at+1)
 	}
 }
 

@@ -223,10 +223,10 @@ func TestALocalUserIsRevokedBeforeAnyTokenIsChecked(t *testing.T) {
 }
 
 // countingLock counts the values that are read during each hold.
-type countingLock struct{ read, most int }
+type countingLock struct{ read, longest int }
 
 func (l *countingLock) Lock()   { l.read = 0 }
-func (l *countingLock) Unlock() { l.most = max(l.most, l.read) }
+func (l *countingLock) Unlock() { l.longest = max(l.longest, l.read) }
 
 func TestALockIsHeldForOneSliceAtATime(t *testing.T) {
 	values, lock, visited := map[int]int{}, &countingLock{}, map[int]int{}
@@ -250,7 +250,7 @@ func TestALockIsHeldForOneSliceAtATime(t *testing.T) {
 			t.Fatalf("value %d was visited %d times", i, visited[i])
 		}
 	}
-	if lock.most != lockSlice {
-		t.Errorf("%d values were read during one hold, want %d", lock.most, lockSlice)
+	if lock.longest != lockSlice {
+		t.Errorf("%d values were read during one hold, want %d", lock.longest, lockSlice)
 	}
 }
