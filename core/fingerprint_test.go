@@ -180,6 +180,8 @@ var derived = map[string]string{
 	"streamState.closed":   "the objects themselves are rows",
 	"streamState.bytes":    "sum over the segments",
 	"streamState.count":    "sum over the segments",
+	"queue.heldBack":       "for listings only: no command reads it",
+	"delayed.overBudget":   "for listings only: no command reads it",
 	"streamState.readers":  "counted from the consumers",
 	"streamState.entry":    "tells the entry at hand from others",
 	"queue.ready":          "each reference is hashed by itself: TestEachFieldOfAReferenceCounts",

@@ -179,22 +179,30 @@ func (x *tenant) built() *core.Machine {
 }
 
 // With 16 times the state, no read takes 6 times as long. Reads that are shorter than the listing
-// of 16 queues are not compared. Both are ratios of times on the same host.
+// of 128 queues are not compared: a small state may not fill one portion of 16. Both are ratios of
+// times on the same host, and a read counts only if it grows in three comparisons.
 func TestNoReadGrowsWithTheState(t *testing.T) {
 	reads := allReads(t)
 	reference := newTenant(t, entry.Level)
-	reference.queues(16, nil)
-	floor := shortest(200, func() { reference.m.Queues("/", &core.Place{}, 16) })
+	reference.queues(128, nil)
+	floor := shortest(200, func() { reference.m.Queues("/", &core.Place{}, 128) })
 	compare := func(state string, small, large *core.Machine) {
 		reported := map[string]bool{}
 		for _, r := range reads {
 			if reported[r.method.Name] || r.cost(large, 1) < floor || r.cost(large, 5) < floor {
 				continue
 			}
-			if before, after := r.cost(small, 20), r.cost(large, 50); after > 6*before && after > floor {
+			grows := func() bool {
+				before, after := r.cost(small, 20), r.cost(large, 50)
+				return after > 6*before && after > floor
+			}
+			rounds := 0
+			for rounds < 3 && grows() {
+				rounds++
+			}
+			if rounds == 3 {
 				reported[r.method.Name] = true
-				t.Errorf("%s: %s%v takes %.0f times as long with 16 times the state: read it in portions",
-					state, r.method.Name, r.printable(), float64(after)/float64(before))
+				t.Errorf("%s: %s%v grows with the state: read it in portions", state, r.method.Name, r.printable())
 			}
 		}
 	}

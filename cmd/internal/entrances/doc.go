@@ -1,5 +1,5 @@
-// Package entrances lists, for tests, the ways in which a user reaches a vhost and the ways in which
-// a user logs in.
+// Package entrances lists, for tests, the ways in which a user reaches a vhost and the ways in
+// which a user logs in.
 //
 // Guarantees: package tidy fails if the code has an entrance or a login method that is not listed
 // here. The permission table and the work search call Require, and so fail until they exercise it.

@@ -100,8 +100,8 @@ func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 	return rows
 }
 
-// reportedShovels returns the newest status that any node has of each shovel, by vhost and name. Two
-// nodes report a shovel while it moves.
+// reportedShovels returns the newest status that any node has of each shovel, by vhost and name.
+// Two nodes report a shovel while it moves.
 func (c *Cluster) reportedShovels(ctx context.Context) map[[2]string]api.Shovel {
 	newest := map[[2]string]api.Shovel{}
 	for _, list := range askAll[[]api.Shovel](ctx, c, question{Want: "shovels"}) {
