@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 GO ?= go
-T ?= 30s
+T ?=
 CLIENT ?=
 ONLY ?=
 RUNS ?=
@@ -17,12 +17,12 @@ PACKAGES := $(GO) list ./...
 RUNTESTS := $(GO) run ./cmd/internal/tidy/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
-test check lint lint-go macos race: export GOGC ?= 400
+test check lint lint-go macos race simulate: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make test saves that time, and the time for debug information. make interop and make failover
 # test the binary as it is released.
-test beside check lint lint-go race: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+test unit check lint lint-go race simulate: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -43,6 +43,10 @@ help: ## list the targets
 .PHONY: build
 build: ## build bin/understudy
 	$(GO) build -o bin/understudy ./cmd/understudy
+
+.PHONY: build-powercut
+build-powercut:
+	$(GO) build -tags powercut -o bin/understudy-powercut ./cmd/understudy
 
 .PHONY: run
 run: build ## a node on port 5672 with its data in ./understudy-data
@@ -92,17 +96,17 @@ check: lint-go ## the fast loop: lint of the main module and the tests beside th
 # uses the processor time that the black-box tests leave idle. The slowest packages start first.
 .PHONY: test
 test: ## the tests and the lint that CI runs; a skipped test fails it
-	@$(MAKE) --no-print-directory -j2 installs beside
+	@$(MAKE) --no-print-directory -j2 installs unit
 	@$(GO) list -export -test ./interop/... >/dev/null # or both of the next would compile them
-	@$(MAKE) --no-print-directory -j2 blackbox leisurely
+	@$(MAKE) --no-print-directory -j2 blackbox lint-background
 
 .PHONY: installs
 installs: clients
 	@$(MAKE) --no-print-directory lint-scripts
 	@nice -n 19 $(MAKE) --no-print-directory linter
 
-.PHONY: beside
-beside:
+.PHONY: unit
+unit:
 	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
 	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
 	@if unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag >/dev/null; then \
@@ -116,13 +120,12 @@ device: ## the log on a file system whose device fails; as root
 # Go's cache of results knows nothing of the binary under test, so these run always. The time-outs are for a machine
 # that is busy with something else.
 .PHONY: blackbox
-blackbox: build
-	$(GO) build -tags powercut -o bin/understudy-powercut ./cmd/understudy
+blackbox: build build-powercut
 	UNDERSTUDY_BINARY=$(CURDIR)/bin/understudy UNDERSTUDY_POWERCUT_BINARY=$(CURDIR)/bin/understudy-powercut \
 	  $(RUNTESTS) -count=1 -timeout 40m -p 4 ./interop/faults/standby ./interop/upgrade ./interop/faults/sessions ./interop/clients/amqp091go ./interop/...
 
-.PHONY: leisurely
-leisurely:
+.PHONY: lint-background
+lint-background:
 	@nice -n 19 $(MAKE) --no-print-directory -j2 lint-go lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
@@ -150,111 +153,49 @@ profile: build ## write cmd/understudy/default.pgo, which guides the compiler; a
 release: ## write a release of the last commit to dist/: make release VERSION=0.4.0
 	cd deploy && $(GO) run . -version "$(VERSION)"
 
-.PHONY: race
-race: ## the tests beside the code under the race detector
-	CGO_ENABLED=1 $(GO) test -race -timeout 20m $$($(PACKAGES) | grep -v /interop)
-
 .PHONY: fuzz
 fuzz: ## every fuzz target for T (default 30s) each
 	@grep -rlE '^func Fuzz' --include='*_test.go' . | sort | while read -r file; do \
 	  for target in $$(grep -oE '^func Fuzz[A-Za-z0-9_]*' "$$file" | cut -d' ' -f2); do \
 	    echo "== $$file $$target"; \
-	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(T) -fuzzminimizetime 2s "$$(dirname "$$file")"; \
+	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(or $(T),30s) -fuzzminimizetime 2s "$$(dirname "$$file")"; \
 	  done; \
 	done
-	$(GO) test ./core -count=1 -timeout 0 -run '^(TestWorkIsBounded|TestEventsThatConcernManyObjectsStayWithinBudget)$$' -args -work-seed=0 -work-for=$(T)
+	$(GO) test ./core -count=1 -timeout 0 -run '^(TestWorkIsBounded|TestEventsThatConcernManyObjectsStayWithinBudget)$$' -args -work-seed=0 -work-for=$(or $(T),30s)
 	$(GO) test ./cmd/internal/node -count=1 -run '^TestWorkIsBoundedAtEveryEntrance$$' -args -work-seeds=20
 
-# Client families under interop/ that `make test` runs too, and those that need more of a machine.
-QUICK := amqp091go goamqp pika amqplib rhea page ldap
-MORE := java identity aiopika kombu php bunny librabbitmq lapin watermill rabbithole proton javav10 tools ansible differential release compose tracing bridges streams s3 manual samba
+# The long targets. cmd/internal/tidy/runner/table.go lists their suites, and docs/develop.md their variables.
+RUNNER = GO=$(GO) exec bin/runner $@ $(if $(JOBS),-jobs=$(JOBS)) $(if $(JSON),-json=$(JSON)) $(if $(SEED),-seed=$(SEED))
+SUITES = $(RUNNER) -only='$(ONLY) $(CLIENT)' -runs=$(RUNS) $(if $(LIST),-list=$(LIST)) $(if $(RESUME),-resume=$(RESUME))
 
-# Client suites that `make interop` repeats against a proxy.
-PROXIED := amqp091go goamqp pika
+.PHONY: runner
+runner:
+	@$(GO) build -o bin/runner ./cmd/internal/tidy/runner
 
-# SUITE returns the directory of the test suite with the given name.
-SUITE = $(or $(firstword $(wildcard interop/$(1)/doc.go interop/*/$(1)/doc.go)),$(error no test suite is named $(1); the suites are $(QUICK) $(MORE)))
+.PHONY: simulate
+simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first RACE=1 COVER=1 SHRINK=0
+	@$(RUNNER) -for=$(or $(T),0) -seeds=$(or $(SEEDS),0) -race=$(or $(RACE),0) -cover=$(or $(COVER),0) -shrink=$(or $(SHRINK),1)
 
-# The time for one suite is 20 minutes, except for these. A run of all suites gives each the longest.
-TIMEOUT_differential := 60m
+.PHONY: race
+race: runner ## the unit tests under the race detector; ONLY=packages LIST=1 RESUME=1
+	@$(SUITES)
 
 .PHONY: interop
-interop: ## real clients against one node and against three; CLIENT=name for one of them; of CLIENT=differential RUNS=n SEED=n
-	@$(MAKE) --no-print-directory clients FOR="$(or $(CLIENT),$(QUICK) $(MORE)) $(if $(filter page,$(CLIENT)),java)"
-	$(GO) test -tags interop -count=1 -p 1 -timeout $(or $(TIMEOUT_$(CLIENT)),$(if $(CLIENT),20m,$(TIMEOUT_differential))) -skip FaultMatrix -v $(foreach name,$(or $(CLIENT),$(QUICK) $(MORE)),./$(dir $(call SUITE,$(name)))) \
-	  $(if $(filter differential,$(CLIENT)),-args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED)))
-	$(foreach name,$(filter $(PROXIED),$(or $(CLIENT),$(PROXIED))),INTEROP_PROXY=1 $(GO) test -count=1 -timeout 20m -skip 'Killed|TakeOver' ./interop/clients/$(name) &&) true
+interop: runner ## real clients against one node and against three; CLIENT=suites LIST=1 RESUME=1
+	@$(SUITES)
 
+# The suites share the binaries, which each would otherwise build for itself.
 .PHONY: failover
-failover: clients ## three nodes under load, one fault a round, cut sessions, transactions, standbys; ONLY=fault, growth, encryption, identity, pairing, witness (as root), health (STATE=name), bridges, upgrade, transactions, cuts, helper, helper-standby, return, nodes, planned, crash, crash-cut, sync or sync-consumers; RUNS=n SEED=n
-ifeq ($(filter $(ONLY),growth encryption identity pairing witness health bridges sync-consumers transactions cuts helper helper-standby return nodes planned crash crash-cut sync),)
-	$(GO) test ./interop/faults/failover -count=1 -timeout 40m -v -args -long \
-	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),transactions),transactions),)
-	$(GO) test ./interop/faults/transactions -count=1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),health),health),)
-	$(GO) test ./interop/faults/health -count=1 -timeout 40m -v -args -long $(if $(STATE),-state='$(STATE)') $(if $(STRETCH),-stretch=$(STRETCH))
-endif
-ifneq ($(filter $(or $(ONLY),growth),growth),)
-	$(GO) test ./replication/simtest -run GrowthCase05 -count=1 -timeout 60m -args -move-runs=$(or $(RUNS),10000)
-	$(GO) test ./cmd/internal/placement -count=1 -timeout 40m -args -long $(if $(SEED),-seed=$(SEED))
-	$(GO) test -tags interop ./interop/faults/growth -count=1 -parallel 1 -timeout 90m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-	$(GO) test -tags interop ./interop/faults/failover -run TestGrowthRounds -count=1 -timeout 60m -v -args $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),encryption),encryption),)
-	$(GO) test ./interop/faults/encryption -count=1 -parallel 1 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-	$(GO) test ./interop/upgrade -run EncryptionCase12 -count=1 -timeout 40m -v -args -long -rate=10000
-endif
-ifneq ($(filter $(or $(ONLY),upgrade),upgrade),)
-	$(GO) test ./interop/upgrade -count=1 -timeout 40m -v -args -long
-endif
-ifneq ($(filter $(or $(ONLY),identity),identity),)
-	@$(MAKE) --no-print-directory clients FOR=identity
-	$(GO) test -tags interop ./interop/product/identity -run 'Case0[2-7]' -count=1 -parallel 1 -timeout 40m -v -args -long
-endif
-ifneq ($(filter $(or $(ONLY),pairing),pairing),)
-	$(GO) test ./interop/faults/pairing -count=1 -timeout 40m -v -args -long
-endif
-ifneq ($(filter $(or $(ONLY),witness),witness),)
-	@$(MAKE) --no-print-directory clients FOR="witness pika java"
-	$(GO) test -tags interop ./interop/faults/witness -count=1 -run TestTheClientLibrariesInstall
-	$(GO) test ./cmd/internal/failover -count=1 -timeout 40m -v -args -long
-	$(GO) test -tags interop ./interop/faults/witness -count=1 -timeout 120m -v -args -long $(if $(RUNS),-runs=$(RUNS) -rounds=$(RUNS)) $(if $(STRETCH),-stretch=$(STRETCH))
-endif
-ifneq ($(filter $(or $(ONLY),bridges),bridges),)
-	$(GO) test -tags interop ./interop/rabbitmq/bridges -run FaultMatrix -count=1 -timeout 60m -v $(if $(SEED),-args -seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),cuts),cuts),)
-	$(GO) test ./interop/faults/sessions -run TestACutConversation -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),helper),helper),)
-	$(GO) test ./interop/faults/sessions -run TestHelperPublishes -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),helper-standby),helper-standby),)
-	$(GO) test ./interop/faults/sessions -run TestHelperLoses -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),return),return),)
-	$(GO) test ./interop/faults/sessions -run TestHelperGoes -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),nodes),nodes),)
-	$(GO) test ./interop/faults/sessions -run WhatBecomesOfItsNode -count=1 -timeout 40m -v -args -long $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter $(or $(ONLY),sync-consumers),sync-consumers),)
-	$(GO) test ./interop/faults/standby -run WithSyncACrash -count=1 -parallel 3 -timeout 40m -v -args -long $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-endif
-ifneq ($(filter planned crash crash-cut sync upgrade,$(or $(ONLY),planned)),)
-	$(GO) test ./interop/faults/standby -run TakesOver -count=1 -timeout 40m -v -args -long \
-	  $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-runs=$(RUNS)) $(if $(SEED),-seed=$(SEED))
-endif
+failover: runner ## real processes under load and faults, as root; ONLY=suites RUNS=n SEED=n LIST=1 RESUME=1
+	@$(if $(LIST)$(UNDERSTUDY_BINARY),,$(MAKE) --no-print-directory build >&2)
+	@$(if $(LIST)$(UNDERSTUDY_POWERCUT_BINARY),,$(MAKE) --no-print-directory build-powercut >&2)
+	@UNDERSTUDY_BINARY=$(or $(UNDERSTUDY_BINARY),$(CURDIR)/bin/understudy) \
+	  UNDERSTUDY_POWERCUT_BINARY=$(or $(UNDERSTUDY_POWERCUT_BINARY),$(CURDIR)/bin/understudy-powercut) \
+	  $(SUITES) -state='$(STATE)' -stretch=$(STRETCH)
 
 .PHONY: long
-long: ## backlog, reclamation, catching up and member replacement at full size
-	$(GO) test ./interop/faults/long -count=1 -timeout 40m -v -args -long
-	@$(MAKE) --no-print-directory clients FOR=ldap
-	$(GO) test ./interop/product/ldap -run Case9 -count=1 -timeout 40m -v -args -long
-	$(GO) test ./interop/faults/streams -run Case5 -count=1 -timeout 40m -v -args -long
+long: runner ## backlog, reclamation, catching up and member replacement at full size; ONLY=suites LIST=1 RESUME=1
+	@$(SUITES)
 
 .PHONY: bench
 bench: ## what the broker spends per message; ONLY=loads with commas between them, RUNS=n rounds
@@ -262,7 +203,8 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 	$(GO) test ./interop/bench -count=1 -timeout 180m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
 
 # What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
-FOR ?= $(QUICK)
+# The default is the families that make test runs.
+FOR ?= amqp091go goamqp pika amqplib rhea page ldap
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
 NEEDS_bench := ip:iproute2 nft:nftables
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl

@@ -19,6 +19,7 @@ var pastVFS = map[string]string{
 	"cmd/loopback":                "tests",
 	"cmd/powercut":                "it is the file system whose power goes",
 	"cmd/understudy":              "what verbs write for whoever runs them; a crash's trace",
+	"cmd/internal/tidy/runner":    "the logs of tests",
 	"deploy":                      "a release, which is made anew where it is broken off",
 	"internal/platform":           "a Unix socket, which has no content",
 	"interop":                     "tests",

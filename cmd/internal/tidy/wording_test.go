@@ -76,6 +76,7 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"cmd/internal/page/static/shovels.js", "", "source", "the source of a shovel"},
 	{"docs/bridges.md", "", "source", "the source of a shovel"},
 	{"cmd/understudy/bindings.go", "SOURCE", "source", "a released column title: a binding's source exchange"},
+	{"cmd/internal/tidy/runner", "", "seed", "the seed of a random generator"},
 	{"core/doc.go", "the dispatch of commands", "machine", "a file name, in the index of files"},
 	{"link/source/doc.go", "Package source", "source", "a released package name"},
 	{"link/source", "the source is the standby itself", "source", "released standbys compare this text"},

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+)
+
+// findings are the result of a search.
+type findings struct {
+	FirstSeed      uint64            `json:"first_seed"`
+	Passed         int               `json:"passed"`
+	Failed         []failedSeed      `json:"failed"`
+	SimulatedHours float64           `json:"simulated_hours"`
+	CPUHours       float64           `json:"cpu_hours"`
+	Coverage       []packageCoverage `json:"coverage,omitempty"`
+}
+
+type failedSeed struct {
+	Seed      uint64 `json:"seed"`
+	Log       string `json:"log"`
+	ShrunkLog string `json:"shrunk_log,omitempty"`
+}
+
+func (f findings) summary() string {
+	text := fmt.Sprintf("from seed %d: %d passed, %d failed", f.FirstSeed, f.Passed, len(f.Failed))
+	if f.CPUHours > 0 {
+		text += fmt.Sprintf("; %.2f simulated hours, or %.1f per CPU hour", f.SimulatedHours, f.SimulatedHours/f.CPUHours)
+	}
+	return text
+}
+
+func (f findings) String() string {
+	var rows []string
+	for _, p := range f.Coverage {
+		percent := 100 * float64(p.Executed) / float64(p.Statements)
+		rows = append(rows, fmt.Sprintf("%s\t%.1f %% of %d statements", p.Package, percent, p.Statements))
+	}
+	for _, s := range f.Failed {
+		rows = append(rows, fmt.Sprintf("seed %d failed\t%s %s", s.Seed, s.Log, s.ShrunkLog))
+	}
+	return aligned(append(rows, f.summary()))
+}
+
+func (f findings) err() error {
+	switch {
+	case len(f.Failed) > 0:
+		return fmt.Errorf("the simulation has failed; repeat its first failure with SEED=%d SEEDS=1", f.Failed[0].Seed)
+	case f.Passed == 0:
+		return errors.New("no seed has finished")
+	}
+	return nil
+}

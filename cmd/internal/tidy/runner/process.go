@@ -1,0 +1,58 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// stopTimeout is the time between interrupting a child and killing it.
+const stopTimeout = 5 * time.Second
+
+func goTool() string { return cmp.Or(os.Getenv("GO"), "go") }
+
+// process is a command with its directory and additional environment.
+type process struct {
+	args []string
+	env  []string
+	dir  string
+}
+
+func (p process) String() string {
+	return strings.TrimSpace(strings.Join(p.env, " ") + " " + strings.Join(p.args, " "))
+}
+
+// run runs the process in a group of its own, which ends with it. It returns the CPU time of the
+// process and of the descendants that were waited for.
+func (p process) run(ctx context.Context, output io.Writer) (time.Duration, error) {
+	cmd := exec.CommandContext(ctx, p.args[0], p.args[1:]...)
+	cmd.Dir = p.dir
+	cmd.Env = append(cmd.Environ(), p.env...)
+	cmd.Stdout = output
+	cmd.Stderr = output
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
+	cmd.WaitDelay = stopTimeout
+	err := cmd.Run()
+	if cmd.ProcessState == nil {
+		return 0, err
+	}
+	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group is usually empty
+	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
+}
+
+// outputOf returns the standard output of a short command.
+func outputOf(name string, args ...string) (string, error) {
+	out, err := exec.Command(name, args...).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		err = fmt.Errorf("%s %s: %w: %s", name, args[0], err, exit.Stderr)
+	}
+	return string(out), err
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+)
+
+// passRecord is the file that says with which source and commands a suite has passed.
+type passRecord struct {
+	path     string
+	source   string // the fingerprint at the start of the run
+	commands []string
+}
+
+func (p passRecord) text() string { return p.source + "\n" + strings.Join(p.commands, "\n") + "\n" }
+
+func (p passRecord) exists() bool {
+	text, err := os.ReadFile(p.path)
+	return err == nil && string(text) == p.text()
+}
+
+func (p passRecord) remove() error { return os.RemoveAll(p.path) }
+
+func (p passRecord) write() error {
+	now, err := fingerprint()
+	if err != nil {
+		return err
+	}
+	if now != p.source {
+		return errors.New("a file has changed during the run")
+	}
+	return os.WriteFile(p.path, []byte(p.text()), 0o644)
+}
+
+// fingerprint hashes every file that git does not ignore, Go's settings, the tests' environment
+// variables, and the binaries that those name.
+func fingerprint() (string, error) {
+	files, err := outputOf("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+	if err != nil {
+		return "", err
+	}
+	toolchain, err := outputOf(goTool(), "env", "GOVERSION", "GOOS", "GOARCH", "GOFLAGS", "GOEXPERIMENT", "GODEBUG", "CGO_ENABLED")
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.New()
+	fmt.Fprintln(sum, toolchain, os.TempDir())
+	paths := strings.Split(files, "\x00")
+	for _, variable := range slices.Sorted(slices.Values(os.Environ())) {
+		if !strings.HasPrefix(variable, "UNDERSTUDY_") && !strings.HasPrefix(variable, "INTEROP_") {
+			continue
+		}
+		fmt.Fprintln(sum, variable)
+		if _, binary, ok := strings.Cut(variable, "_BINARY="); ok {
+			paths = append(paths, binary)
+		}
+	}
+	slices.Sort(paths)
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) { // deleted, but still in git's index
+			continue
+		}
+		if err != nil {
+			return "", err
+		}
+		fmt.Fprintf(sum, "%q %x\n", path, sha256.Sum256(content))
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil)), nil
+}

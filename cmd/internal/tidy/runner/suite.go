@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A suite is the unit that is selected, logged and resumed.
+type suite struct {
+	name      string
+	group     string // another name that selects it
+	needs     string // the families that `make clients` installs first
+	shared    bool   // it may run while other shared suites do
+	onRequest bool   // it runs only if it is selected, because another suite includes it
+	tests     []goTest
+}
+
+// goTest is one call of `go test`.
+type goTest struct {
+	dir     string
+	flags   string   // of go test, separated by spaces
+	args    []string // of the test binary; one that ends in "=" is left out
+	env     []string
+	timeout string // 2h if empty, which leaves room for a large RUNS
+}
+
+func (g goTest) process() process {
+	args := []string{goTool(), "test", "./" + g.dir, "-json", "-vet=off", "-count=1", "-timeout=" + cmp.Or(g.timeout, "2h")}
+	args = append(args, strings.Fields(g.flags)...)
+	for _, arg := range g.args {
+		if !strings.HasSuffix(arg, "=") {
+			args = append(args, arg)
+		}
+	}
+	return process{args: args, env: g.env}
+}
+
+func (s suite) commands() []string {
+	var commands []string
+	for _, g := range s.tests {
+		commands = append(commands, g.process().String())
+	}
+	return commands
+}
+
+func (s suite) hasName(name string) bool { return name == s.name || name == s.group }
+
+// choose returns the suites with the given names, which commas or spaces separate. Without names
+// it returns the target's default suites.
+func choose(all []suite, only string) ([]suite, error) {
+	names := strings.Fields(strings.ReplaceAll(only, ",", " "))
+	for _, name := range names {
+		if !slices.ContainsFunc(all, func(s suite) bool { return s.hasName(name) }) {
+			return nil, fmt.Errorf("no suite is named %q; LIST=1 lists them", name)
+		}
+	}
+	var chosen []suite
+	for _, s := range all {
+		if len(names) == 0 && !s.onRequest || slices.ContainsFunc(names, s.hasName) {
+			chosen = append(chosen, s)
+		}
+	}
+	return chosen, nil
+}
