@@ -49,14 +49,16 @@ func (c *conn) Read(b []byte) (int, error) {
 			count := copy(b, c.in.arrived.Next(len(b)))
 			c.in.read += count
 			c.in.room() // acknowledges the bytes, unless there is a cut
-			c.in.changed.notify()
+			if c.in.sender.writing {
+				c.in.changed.notify()
+			}
 			return count, nil
 		case c.in.end == io.EOF:
 			return 0, io.EOF
 		case c.in.end != nil:
 			return 0, c.opError("read", c.in.end)
 		}
-		n.wait(&c.in.changed, earlier(next, c.readDeadline), nil)
+		c.in.awaitArrival(earlier(next, c.readDeadline))
 	}
 }
 
@@ -132,7 +134,9 @@ func (c *conn) SetDeadline(t time.Time) error {
 func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.change("set", func() {
 		c.readDeadline = t
-		c.in.changed.notify()
+		if c.in.readers > 0 {
+			c.in.changed.notify()
+		}
 	})
 }
 

@@ -156,13 +156,18 @@ func (s *signal) notify() {
 	}
 }
 
-// wait releases the network's mutex until a signal, a time, or the end of done. A zero time and a
-// nil channel never end the wait.
-func (n *Network) wait(s *signal, until time.Time, done <-chan struct{}) {
+// next returns a channel that the next notify closes.
+func (s *signal) next() <-chan struct{} {
 	if s.waiting == nil {
 		s.waiting = make(chan struct{})
 	}
-	changed := s.waiting
+	return s.waiting
+}
+
+// wait releases the network's mutex until a signal, a time, or the end of done. A zero time and a
+// nil channel never end the wait.
+func (n *Network) wait(s *signal, until time.Time, done <-chan struct{}) {
+	changed := s.next()
 	n.mu.Unlock()
 	defer n.mu.Lock()
 	var due <-chan time.Time

@@ -14,9 +14,13 @@ const errReset = syscall.ECONNRESET
 // stream is one direction of a connection.
 type stream struct {
 	path     *path
+	sender   *conn
 	receiver *conn
 	capacity int    // of the sender's buffer, in bytes
 	changed  signal // for the reader and for the writer
+
+	readers int         // that wait
+	alarm   *time.Timer // wakes one of them; a sender sets it, so that the reader wakes only once
 
 	underWay       []segment
 	arrived        bytes.Buffer
@@ -39,6 +43,8 @@ type segment struct {
 func join(sender, receiver *conn) {
 	n := sender.host.network
 	s := &stream{path: n.path(sender.host.machine, receiver.host.machine), receiver: receiver, capacity: sender.host.sendBuffer}
+	s.sender = sender
+	s.alarm = time.NewTimer(0)
 	sender.out = s
 	receiver.in = s
 	n.streams[s] = struct{}{}
@@ -51,7 +57,30 @@ func (s *stream) send(x segment) {
 	}
 	x.due = time.Now().Add(s.path.delay)
 	s.underWay = append(s.underWay, x)
-	if len(s.underWay) == 1 { // otherwise the reader waits for an earlier segment
+	if len(s.underWay) == 1 && s.readers > 0 { // otherwise a reader waits for an earlier segment
+		s.alarm.Reset(time.Until(earlier(x.due, s.receiver.readDeadline)))
+	}
+}
+
+// awaitArrival is Network.wait for a reader.
+func (s *stream) awaitArrival(until time.Time) {
+	if until.IsZero() {
+		s.alarm.Stop()
+	} else {
+		s.alarm.Reset(time.Until(until))
+	}
+	n, changed := s.receiver.host.network, s.changed.next()
+	s.readers++
+	n.mu.Unlock()
+	rang := false
+	select {
+	case <-changed:
+	case <-s.alarm.C:
+		rang = true
+	}
+	n.mu.Lock()
+	s.readers--
+	if rang && s.readers > 0 {
 		s.changed.notify()
 	}
 }

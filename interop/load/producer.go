@@ -69,7 +69,7 @@ func (p *producer) produce(ctx context.Context, node int, out outlet) (confirmed
 	p.conns++
 	first, sent, open := len(p.record.Attempts), 0, 0
 	begin, stopping, last := time.Now(), ctx.Done(), (<-chan time.Time)(nil)
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(p.interval())
 	defer tick.Stop()
 	for {
 		due := p.due(begin, sent)
@@ -100,6 +100,14 @@ func (p *producer) produce(ctx context.Context, node int, out outlet) (confirmed
 			return confirmed
 		}
 	}
+}
+
+// interval returns the time between two looks: pace, or at a low rate the time between publishes.
+func (p *producer) interval() time.Duration {
+	if p.load.Rate == 0 {
+		return pace
+	}
+	return max(pace, time.Second/time.Duration(p.load.Rate)+time.Microsecond) // due rounds down
 }
 
 // behindMax is how many messages of a plain load may wait for consumers that are slow: on a machine that has other work, a queue would

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"bufio"
 	"encoding/binary"
 	"errors"
@@ -237,6 +238,9 @@ func (s *scanner) vouched() (int64, error) {
 		b := s.buf[:min(int64(len(s.buf)), s.limit-at)]
 		if err := s.read(b, at); err != nil {
 			return 0, err
+		}
+		if bytes.IndexByte(b, byte(KindBarrier)) < 0 { // the unused part of a segment is mostly zeros
+			continue
 		}
 		for i := 0; i+barrierBytes <= len(b); i += recordAlign {
 			if s.vouches(b[i:i+barrierBytes], at+int64(i)) {
