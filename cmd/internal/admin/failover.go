@@ -17,6 +17,8 @@ type Failover interface {
 	Disable(ctx context.Context, force bool) error
 	Pause(ctx context.Context, length time.Duration) error
 	Resume(ctx context.Context) error
+	// Status returns nil while failover is off.
+	Status() *api.Failover
 	// AwaitStandby returns once a failover would keep everything that this node has applied.
 	AwaitStandby(ctx context.Context) error
 }
@@ -46,6 +48,18 @@ func (h *Handler) failoverRoutes() router {
 		change("pause", func(ctx context.Context, c api.FailoverChange) error { return h.o.Failover.Pause(ctx, c.For()) }),
 		change("resume", func(ctx context.Context, _ api.FailoverChange) error { return h.o.Failover.Resume(ctx) }),
 	}
+}
+
+// failoverForbidsStop returns the reason why no node of the pair should stop now, or "".
+func (h *Handler) failoverForbidsStop() string {
+	if h.o.Failover == nil {
+		return ""
+	}
+	if f := h.o.Failover.Status(); f == nil || !f.NeedsStandby {
+		return ""
+	}
+	return "the primary cannot use the witness, so it serves only while the standby answers: " +
+		"repair the witness, wait 30 seconds, or run `understudy link failover pause`"
 }
 
 // standbyTimeout is how long the answer to a change waits for the standby.

@@ -81,6 +81,10 @@ func (h *Handler) alarms(w http.ResponseWriter, r *http.Request, local bool) {
 // and a single node may always stop. So may the node of a group whose rule asks for one replica.
 // Callers need no password, so they wait for each other: the other nodes get one query at a time.
 func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
+	if reason := h.failoverForbidsStop(); reason != "" {
+		failed(w, api.Health{Reason: reason})
+		return
+	}
 	groups := h.o.Cluster.Groups()
 	if !slices.ContainsFunc(groups, func(g api.Group) bool { return len(g.Voters) > 1 }) {
 		passed(w, api.Health{Reason: "single node cluster"})

@@ -14,6 +14,8 @@ type Failover struct {
 	// Summary says that in one sentence, with the Reason if it is not so.
 	Summary string `json:"summary"`
 	Reason  string `json:"reason,omitempty"`
+	// NeedsStandby reports that the primary stops serving if it loses the standby now.
+	NeedsStandby bool `json:"needs_standby,omitempty"`
 	// Since is when Protected last changed on this node, in Unix ms.
 	Since        int64   `json:"since"`
 	AfterSeconds float64 `json:"after_seconds"`
@@ -35,6 +37,9 @@ type FailoverWitness struct {
 	State      string   `json:"state"`
 	Error      string   `json:"error,omitempty"`
 	ContactAge *float64 `json:"contact_age_seconds"`
+	// NodeError is the reason why this node cannot write on its own path. State is still ok if
+	// another node of the site can.
+	NodeError string `json:"node_error,omitempty"`
 }
 
 // The values of FailoverWitness.State.

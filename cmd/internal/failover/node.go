@@ -98,9 +98,9 @@ func (n *Node) unfit(s *Site, now Time) string {
 	case !within(n.PeerAt, set.lease(), now):
 		return "no standby is reachable"
 	case !n.Peer.Witness:
-		return "the standby cannot reach the witness"
+		return "the standby cannot use the witness"
 	case !n.Peer.Complete:
-		return "a node of the standby is down or not a voter yet"
+		return "too many nodes of the standby are down or not voters yet"
 	case n.Peer.Settings.Revision != set.Revision || s.Lag > set.fresh():
 		return "the standby is catching up"
 	}
@@ -139,6 +139,12 @@ func (n *Node) Read(s *Site, r, floor Record, asked, now Time) {
 	}
 }
 
+// ReadOnly is Read for a witness that does not accept this site's writes, and so counts as silent.
+func (n *Node) ReadOnly(s *Site, r, floor Record, now Time) {
+	n.Read(s, r, floor, 0, now)
+	n.Fault = cmp.Or(n.Fault, Unreachable)
+}
+
 // Wrote takes the witness's acknowledgement of a write that began at asked. The write extends the
 // primary's lease, because the standby waits for After from the time at which it sees a change.
 func (n *Node) Wrote(s *Site, r Record, asked, now Time) {
@@ -151,7 +157,7 @@ func (n *Node) Wrote(s *Site, r Record, asked, now Time) {
 // Extend begins the primary's lease anew at a time, unless it began later.
 func (n *Node) Extend(from Time) { n.Lease = max(n.Lease, from) }
 
-// reaches reports whether the witness answers.
+// reaches reports whether the witness answers, and accepts writes.
 func (n *Node) reaches(s *Site, now Time) bool {
 	return n.Fault == NoFault && within(n.Contact, s.State.Settings.Timeout(), now)
 }

@@ -161,7 +161,7 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 	case silent && n.reaches(s, now) && obstacle(s, r) == "":
 		return save(s, func(st *State) { st.Bid, st.Seen = r.Seq, r })
 	case top.Holds() && top.Standby == s.Cluster && st.Waiver < top.Number &&
-		(set.Paused || !set.Enabled || n.stranded(now) && n.Peer.Stranded && within(n.PeerAt, set.lease(), now)):
+		(set.Paused || !set.Enabled || n.Peer.Stranded && within(n.PeerAt, set.lease(), now)):
 		return save(s, func(st *State) { st.Waiver = top.Number }) // Waive
 	}
 	return Action{}

@@ -55,7 +55,7 @@ const (
 	DefaultAfter = 3 * time.Second
 	// quorumGrace, plus After, is how long a group may lack a quorum before its site counts as lost.
 	quorumGrace = 4 * time.Second
-	// waiveAfter is how long both sites must be without the witness before the standby waives.
+	// waiveAfter is how long the primary must be without the witness before the standby waives.
 	waiveAfter = 30 * time.Second
 
 	// The standby must keep up for settleFirst before it is protected. After an exposure it must do
@@ -110,7 +110,7 @@ type Site struct {
 	Stopped  bool // the system group is fenced, possibly for a switchover that is cancelled later
 	Fenced   bool // every group is fenced permanently
 	Diverged bool // the state of a standby's group differs from its primary's
-	Complete bool // every voter of every group is reachable, and no node is joining
+	Complete bool // every group has a reachable quorum, even if the joining nodes had votes
 
 	Term   uint64 // of the system group while this node leads it, else 0
 	Led    Time   // when a quorum last confirmed that this node leads in Term

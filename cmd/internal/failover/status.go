@@ -12,6 +12,8 @@ func Unprotected(s *Site, n *Node, now Time) string {
 		return obstacle(s, r)
 	case s.Standby && !n.reaches(s, now):
 		return "this standby cannot use the witness"
+	case s.Standby && within(n.PeerAt, set.Timeout(), now) && !n.Peer.Witness:
+		return "the primary cannot use the witness"
 	case s.Standby:
 		return ""
 	case s.Stopped, r.Generation > s.Generation:
@@ -19,7 +21,7 @@ func Unprotected(s *Site, n *Node, now Time) string {
 	case !n.Serves(s, now):
 		return "this site's lease has ended, so the standby may have taken over already"
 	case top.Holds() && s.State.Waived < top.Number && s.owns(r) && r.Guard == top.Number:
-		return n.threatened(set, now)
+		return n.threatened(s, now)
 	case n.unfit(s, now) != "":
 		return n.unfit(s, now)
 	case !n.reaches(s, now):
@@ -33,14 +35,29 @@ func Unprotected(s *Site, n *Node, now Time) string {
 }
 
 // threatened returns why a standby that the record protects could not take over, or "".
-func (n *Node) threatened(set Settings, now Time) string {
-	switch {
+func (n *Node) threatened(s *Site, now Time) string {
+	switch set := s.State.Settings; {
 	case !within(n.Heard, set.Timeout(), now):
 		return "the standby is unreachable"
+	case !within(n.PeerAt, 2*set.Timeout(), now): // longer than an election
+		return "the standby has no leader"
 	case !n.Peer.Witness:
-		return "the standby cannot reach the witness"
+		return "the standby cannot use the witness"
+	case !n.reaches(s, now):
+		return "the primary cannot use the witness"
 	}
 	return ""
+}
+
+// Dependent reports whether the primary would stop serving without its standby: it cannot use the
+// witness, and the standby has not waived yet.
+func Dependent(s *Site, n *Node, now Time) bool {
+	if !s.Standby {
+		return !s.Stopped && !s.Disarmed() && !n.reaches(s, now)
+	}
+	top, timeout := s.top(), s.State.Settings.Timeout()
+	hasWitness := within(n.PeerAt, timeout, now) && n.Peer.Witness
+	return top.Holds() && top.Standby == s.Cluster && s.State.Waiver < top.Number && within(n.Heard, timeout, now) && !hasWitness
 }
 
 // Disarmed reports whether a primary knows that no standby will take over.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -37,10 +38,14 @@ func automaticFailover(f *Facts) (found []api.Problem) {
 		found = append(found, p)
 	}
 	w := a.Witness
-	p := api.Problem{Node: f.name(), Why: sentence("The witness " + w.URL + " cannot be used: " + w.Error)}
+	p := api.Problem{Node: f.name(), Why: sentence("The witness " + w.URL + " cannot be used: " + cmp.Or(w.Error, w.NodeError))}
 	switch w.State {
 	case api.WitnessOK:
-		return found
+		if w.NodeError == "" {
+			return found
+		}
+		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness is unreachable from "+f.name()
+		p.Remedy = "Repair the network and the --witness settings there. Until then, the site uses another node's path."
 	case api.WitnessUnreachable:
 		p.ID, p.Severity, p.What = api.ProblemWitnessSilent, api.Warning, "The witness is unreachable from "+f.name()
 		p.Remedy = "Start the witness, or repair the network and the --witness settings. Until then, the loss of a site can stop the service."

@@ -669,6 +669,7 @@ declare namespace api {
     protected: boolean;
     summary: string;
     reason?: string;
+    needs_standby?: boolean;
     since: number;
     after_seconds: number;
     paused: boolean;
@@ -683,6 +684,7 @@ declare namespace api {
     state: string;
     error?: string;
     contact_age_seconds: number | null;
+    node_error?: string;
   }
   interface FailoverChange {
     after_seconds?: number;

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strconv"
 	"sync/atomic"
@@ -43,11 +44,22 @@ func (e *etcd) post(ctx context.Context, path, session string, request object) (
 		return result, err
 	case a.status != http.StatusOK:
 		e.session.Store(nil) // it may have expired
-		return result, a.refusal()
+		return result, etcdRefusal(a)
 	case json.Unmarshal(a.body, &result) != nil || result.Header == nil:
 		return result, errMalformed
 	}
 	return result, nil
+}
+
+// etcdRefusal adds the remedy to the refusals that etcd's defaults cause.
+func etcdRefusal(a answer) error {
+	switch {
+	case a.status == http.StatusNotFound:
+		return fmt.Errorf("%w: set enable-grpc-gateway to true in etcd's configuration file", a.refusal())
+	case bytes.Contains(a.body, []byte("database space exceeded")):
+		return fmt.Errorf("%w: etcd is full; compact and defragment it, run `etcdctl alarm disarm`, and set auto-compaction-retention", a.refusal())
+	}
+	return a.refusal()
 }
 
 // call logs in first if there are credentials and no session.

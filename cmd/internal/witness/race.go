@@ -47,10 +47,7 @@ func readTally(ctx context.Context, s Store, race string) (t tally, version Vers
 func Check(ctx context.Context, s Store, race string) error {
 	var first Version
 	for _, writer := range []string{"first", "second"} {
-		_, version, err := s.Get(ctx)
-		if err == nil {
-			err = s.Swap(ctx, version, tally{Race: race, Writer: writer}.encode())
-		}
+		version, err := overwrite(ctx, s, tally{Race: race, Writer: writer})
 		if err != nil {
 			return err
 		}
@@ -65,6 +62,20 @@ func Check(ctx context.Context, s Store, race string) error {
 		}
 	}
 	return nil
+}
+
+// overwrite stores a tally, and returns the version that it has replaced. It tries several times,
+// because a probe may write in between.
+func overwrite(ctx context.Context, s Store, t tally) (version Version, err error) {
+	for range raceRounds {
+		if _, version, err = s.Get(ctx); err == nil {
+			err = s.Swap(ctx, version, t.encode())
+		}
+		if !errors.Is(err, ErrConflict) {
+			break
+		}
+	}
+	return version, err
 }
 
 // Race has several writers increment the scratch key at once, and returns how many succeeded.

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"net/http"
 
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -47,6 +48,8 @@ func (s *s3) Get(ctx context.Context) ([]byte, Version, error) {
 	switch {
 	case err != nil || missing(a):
 		return nil, "", err
+	case a.status == http.StatusForbidden: // also AWS's answer for a missing key
+		return nil, "", fmt.Errorf("%w; S3 needs s3:GetObject and s3:PutObject there, and s3:ListBucket on the bucket", a.refusal())
 	case a.status != http.StatusOK:
 		return nil, "", a.refusal()
 	case a.header.Get("ETag") == "":

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
@@ -98,11 +97,8 @@ func (d *Driver) save(ctx context.Context, s *failover.Site, st failover.State) 
 }
 
 // get reads the record. A missing one is the zero Record.
-func (d *Driver) get(ctx context.Context) (r failover.Record, version witness.Version, err error) {
-	if d.witness == nil {
-		return r, "", errNoWitness
-	}
-	value, version, err := d.witness.Record.Get(ctx)
+func get(ctx context.Context, record witness.Store) (r failover.Record, version witness.Version, err error) {
+	value, version, err := record.Get(ctx)
 	if err != nil || version == "" {
 		return r, "", err
 	}
@@ -112,24 +108,32 @@ func (d *Driver) get(ctx context.Context) (r failover.Record, version witness.Ve
 	return r, version, nil
 }
 
-func (d *Driver) swap(ctx context.Context, version witness.Version, r failover.Record) error {
+func swap(ctx context.Context, record witness.Store, version witness.Version, r failover.Record) error {
 	value, _ := json.Marshal(r)
-	return d.witness.Record.Swap(ctx, version, value)
+	return record.Swap(ctx, version, value)
 }
 
 // read reads the record into the node's memory, and reports whether it may be replaced.
-func (d *Driver) read(ctx context.Context) (r failover.Record, version witness.Version, ok bool) {
+func (d *Driver) read(ctx context.Context, record witness.Store) (r failover.Record, version witness.Version, ok bool) {
 	_, n := d.snapshot()
 	asked := d.now()
-	r, version, err := d.get(ctx)
+	r, version, err := get(ctx, record)
+	_, writable := d.route()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.witnessErr = ""; err != nil {
-		d.node.Fault, d.witnessErr = failover.Unreachable, err.Error()
-	} else {
+	switch {
+	case err != nil:
+		d.node.Fault = failover.Unreachable
+		d.witnessErr = err.Error()
+		return r, version, false
+	case writable:
 		d.node.Read(&d.site, r, n.Known, asked, d.now())
+		d.witnessErr = ""
+	default:
+		d.node.ReadOnly(&d.site, r, n.Known, d.now())
+		d.witnessErr = d.path.fault
 	}
-	return r, version, d.node.Fault == failover.NoFault
+	return r, version, d.node.Fault != failover.Rewound && d.node.Fault != failover.Foreign
 }
 
 // poll reads the record on the leader.
@@ -137,7 +141,8 @@ func (d *Driver) poll(ctx context.Context, s *failover.Site) {
 	if _, n := d.snapshot(); s.Term != 0 && (s.On() || s.Retracts(n.Known)) {
 		ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout())
 		defer cancel()
-		d.read(ctx)
+		record, _ := d.route()
+		d.read(ctx, record)
 	}
 }
 
@@ -145,19 +150,17 @@ func (d *Driver) poll(ctx context.Context, s *failover.Site) {
 func (d *Driver) write(ctx context.Context, s *failover.Site, r failover.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout())
 	defer cancel()
-	found, version, ok := d.read(ctx)
+	record, _ := d.route()
+	found, version, ok := d.read(ctx, record)
 	if !ok || found.Seq+1 != r.Seq {
 		return errOvertaken
 	}
 	asked := d.now()
-	err := d.swap(ctx, version, r)
+	if err := swap(ctx, record, version, r); err != nil {
+		return err
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case err == nil:
-		d.node.Wrote(&d.site, r, asked, d.now())
-	case !errors.Is(err, witness.ErrConflict):
-		d.history.refused, d.history.refusedAt = fmt.Sprintf("a write failed: %v", err), d.now()
-	}
-	return err
+	d.node.Wrote(&d.site, r, asked, d.now())
+	return nil
 }

@@ -178,7 +178,7 @@ func (d *Driver) joinRace(ctx context.Context, s *failover.Site) {
 
 // restart writes an exposed record that names this cluster, unless the key is another cluster's.
 func (d *Driver) restart(ctx context.Context) (failover.Record, error) {
-	found, version, err := d.get(ctx)
+	found, version, err := get(ctx, direct{d})
 	if err != nil {
 		return found, err
 	}
@@ -193,7 +193,7 @@ func (d *Driver) restart(ctx context.Context) (failover.Record, error) {
 			"or delete the record if that cluster no longer exists", found.Active)
 	}
 	r := failover.Restart(&s, &n, found, cmp.Or(pair, found.Pair, uuid.NewString()))
-	return r, d.swap(ctx, version, r)
+	return r, swap(ctx, direct{d}, version, r)
 }
 
 // Disable turns failover off, and returns once no standby can take over. With force it needs

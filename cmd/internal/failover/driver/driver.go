@@ -55,13 +55,19 @@ type Driver struct {
 	began   time.Time
 	process uint64 // tells this process's stamps from those of an earlier one
 
+	lifetime context.Context // ends with Run
+	stop     context.CancelFunc
+
 	commands longlock.Mutex // held during an operator's command
 
 	mu         sync.Mutex
 	site       failover.Site
 	node       failover.Node
 	proof      proof
-	witnessErr string
+	witnessErr string // of the leader's last read
+	path       path
+	offered    map[uint64]failover.Time // when each follower last reported a working path to the witness
+	detour     detour
 	echoes     map[string]stamp         // the last acknowledged answer, by the primary node's address
 	members    map[uint64]failover.Time // when each follower that has a witness last called this node
 	lent       map[uint64]failover.Time // the leases that borrow has found, by node; the newest are asked first
@@ -94,7 +100,9 @@ type sample struct {
 // New returns a Driver. Call Open and then Run once the Raft groups have started.
 func New(o Options) *Driver {
 	progressQuery.Serve(o.Groups, progressOf)
+	lifetime, stop := context.WithCancel(context.Background())
 	return &Driver{
+		lifetime: lifetime, stop: stop, offered: map[uint64]failover.Time{},
 		o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{},
 		lent: map[uint64]failover.Time{}, groupPolicies: map[uint64]groupPolicies{},
 	}
@@ -120,6 +128,7 @@ func (d *Driver) snapshot() (failover.Site, failover.Node) {
 
 // Run works until ctx ends.
 func (d *Driver) Run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { d.stop() })
 	var tasks sync.WaitGroup
 	for _, t := range []struct {
 		step     func(context.Context, *failover.Site)
@@ -130,6 +139,7 @@ func (d *Driver) Run(ctx context.Context) {
 		{d.joinRace, shareInterval, true},
 		{d.act, stepInterval, true}, // a standby learns from a note that failover is enabled
 		{d.poll, readInterval, true},
+		{d.probe, readInterval, true},
 		{d.prove, shareInterval, false},
 		{d.share, shareInterval, false},
 		{d.borrow, shareInterval, false},

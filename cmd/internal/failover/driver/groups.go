@@ -161,16 +161,19 @@ func (d *Driver) applied() (indexes []uint64) {
 	return indexes
 }
 
-// complete reports whether every node with a vote in any group is present, and no node is joining.
-// A node that joins is a learner of every group; proxies and most nodes of a large cluster are
-// learners of the system group for ever.
+// complete reports whether the present voters are a quorum of every group, and would be one if the
+// joining nodes had votes. A node that joins is a learner of every group; proxies and most nodes of
+// a large cluster are learners of the system group for ever.
 func complete(statuses []replication.Status, present func(node uint64) bool) bool {
 	joining := slices.Clone(statuses[groups.System].Learners)
 	for _, g := range statuses {
 		joining = slices.DeleteFunc(joining, func(id uint64) bool { return !slices.Contains(g.Learners, id) })
-		if slices.ContainsFunc(g.Voters, func(id uint64) bool { return !present(id) }) {
+	}
+	for _, g := range statuses {
+		absent := len(slices.DeleteFunc(slices.Clone(g.Voters), present))
+		if len(g.Voters)-absent <= absent+len(joining) {
 			return false
 		}
 	}
-	return len(joining) == 0
+	return true
 }

@@ -52,6 +52,10 @@ func (d *Driver) Note(address string) []byte {
 	if !d.site.Standby {
 		return nil
 	}
+	if carried, ok := d.detour.beats[address]; ok {
+		delete(d.detour.beats, address)
+		return carried
+	}
 	return d.encode(d.echoes[address])
 }
 
@@ -59,9 +63,17 @@ func (d *Driver) Note(address string) []byte {
 func (d *Driver) Heard(address string, note []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.hear(address, note) {
+		d.detour.answered = d.now()
+		d.detour.keep(address, note)
+	}
+}
+
+// hear is Heard for an answer from any source, and reports whether it is valid. d.mu is held.
+func (d *Driver) hear(address string, note []byte) bool {
 	e, ok := d.decode(note)
 	if !ok || !d.site.Standby {
-		return
+		return false
 	}
 	if d.node.HearPrimary(&d.site, e.Note, d.now()) {
 		d.echoes[address] = e.Stamp
@@ -69,6 +81,7 @@ func (d *Driver) Heard(address string, note []byte) {
 	if e.Race.Name != "" && e.Race.Name != d.race.Name && d.site.Term != 0 {
 		d.race = race{Name: e.Race.Name}
 	}
+	return true
 }
 
 // Beat implements source.Failover.
@@ -107,6 +120,9 @@ type digest struct {
 	PeerAge    time.Duration   `json:"peer_age"`
 	HeardAge   time.Duration   `json:"heard_age"`
 
+	PathWorks bool  `json:"path_works,omitempty"` // the node can write to the witness, and relays requests
+	Carried   notes `json:"carried,omitempty"`    // see detour
+
 	LeaseAge time.Duration `json:"lease_age"` // counts only in an answer
 
 	// The remaining fields count only in the leader's answer.
@@ -114,10 +130,11 @@ type digest struct {
 	ContactAge time.Duration  `json:"contact_age"`
 	Fault      failover.Fault `json:"fault"`
 	Error      string         `json:"error,omitempty"`
+	Detour     bool           `json:"detour,omitempty"` // the leader wants one
 }
 
 // digest returns this node's digest. d.mu is held.
-func (d *Driver) digest() []byte {
+func (d *Driver) digest(carried notes) []byte {
 	n, now := &d.node, d.now()
 	age := func(t failover.Time) time.Duration {
 		if t == 0 {
@@ -127,7 +144,8 @@ func (d *Driver) digest() []byte {
 	}
 	b, _ := json.Marshal(digest{
 		HasWitness: d.witness != nil, Known: n.Known, Peer: n.Peer, PeerAge: age(n.PeerAt), HeardAge: age(n.Heard),
-		LeaseAge: age(n.Lease), ContactAge: age(n.Contact), Fault: n.Fault, Error: d.witnessError(now),
+		LeaseAge: age(n.Lease), ContactAge: age(n.Contact), Fault: n.Fault, Error: d.witnessErr,
+		PathWorks: d.path.works(), Carried: carried, Detour: d.site.Standby && now-d.detour.answered > detourAfter,
 	})
 	return b
 }
@@ -154,16 +172,22 @@ func (d *Driver) merge(g *digest, at failover.Time) {
 
 // share exchanges digests with the leader.
 func (d *Driver) share(ctx context.Context, s *failover.Site) {
+	answers := d.takeAnswers()
 	leader := d.o.Groups.Status(groups.System).Leader
 	if leader == 0 || leader == d.o.Groups.Self() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/2)
 	defer cancel()
-	if g, asked, ok := d.exchange(ctx, leader); ok {
+	if g, asked, ok := d.exchange(ctx, leader, answers); ok {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.node.Contact, d.node.Fault, d.witnessErr = max(d.node.Contact, before(asked, g.ContactAge)), g.Fault, g.Error
+		d.path.needed = !g.PathWorks
+		d.detour.wanted = g.Detour
+		if len(g.Carried) > 0 {
+			d.detour.beats = g.Carried
+		}
 	}
 }
 
@@ -189,7 +213,7 @@ func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 	for _, id := range others[:min(lenders, len(others))] {
 		asking.Go(func() {
 			defer panics.Recover(d.o.Logger, panics.Link, nil)
-			g, asked, ok := d.exchange(ctx, id)
+			g, asked, ok := d.exchange(ctx, id, nil)
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			if delete(d.lent, id); ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
@@ -202,9 +226,9 @@ func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 
 // exchange exchanges digests with a node, and takes over its lease. Ages count from the time of the
 // question, so a shared lease never ends later than the other node's.
-func (d *Driver) exchange(ctx context.Context, node uint64) (g digest, asked failover.Time, ok bool) {
+func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g digest, asked failover.Time, ok bool) {
 	d.mu.Lock()
-	question, asked := append([]byte(digestPrefix), d.digest()...), d.now()
+	question, asked := append([]byte(digestPrefix), d.digest(carried)...), d.now()
 	d.mu.Unlock()
 	if answer, err := d.o.Groups.Node().Ask(ctx, node, question); err != nil || json.Unmarshal(answer, &g) != nil {
 		return g, asked, false
@@ -216,8 +240,12 @@ func (d *Driver) exchange(ctx context.Context, node uint64) (g digest, asked fai
 	return g, asked, true
 }
 
-// AnswerPeer answers the digest of another node, and reports whether the question was one.
+// AnswerPeer answers the digest or the relayed request of another node, and reports whether the
+// question was one.
 func (d *Driver) AnswerPeer(from uint64, question []byte) (answer []byte, ours bool) {
+	if request, ok := bytes.CutPrefix(question, []byte(relayPrefix)); ok {
+		return d.relay(request), true
+	}
 	question, ours = bytes.CutPrefix(question, []byte(digestPrefix))
 	var g digest
 	if !ours || json.Unmarshal(question, &g) != nil {
@@ -231,5 +259,9 @@ func (d *Driver) AnswerPeer(from uint64, question []byte) (answer []byte, ours b
 	if d.merge(&g, d.now()); g.HasWitness {
 		d.members[from] = d.now()
 	}
-	return d.digest(), true
+	delete(d.offered, from)
+	if g.PathWorks {
+		d.offered[from] = d.now()
+	}
+	return d.digest(d.hearCarried(g.Carried)), true
 }

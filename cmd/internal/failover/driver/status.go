@@ -12,12 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 )
 
-const (
-	// closeInterval is the time between two closings of all clients while the lease has ended.
-	closeInterval = time.Second
-	// refusalLasts is how long a failed write is reported although reads succeed.
-	refusalLasts = 10 * time.Second
-)
+// closeInterval is the time between two closings of all clients while the lease has ended.
+const closeInterval = time.Second
 
 var errLease = errors.New("this site reaches neither its standby nor the witness, so the standby may take over: connect to the other site")
 
@@ -29,8 +25,6 @@ type history struct {
 	closed             failover.Time
 	leased             bool   // this process has had a lease
 	witness            string // its state
-	refused            string // why the last failed write did
-	refusedAt          failover.Time
 	counts             Counts
 }
 
@@ -92,17 +86,10 @@ func (d *Driver) refusal() error {
 	return errLease
 }
 
-// witnessError returns the newest error of the witness, or "". d.mu is held.
-func (d *Driver) witnessError(now failover.Time) string {
-	if d.witnessErr == "" && now-d.history.refusedAt < refusalLasts {
-		return d.history.refused
-	}
-	return d.witnessErr
-}
-
 // witnessStatus describes the witness. d.mu is held.
 func (d *Driver) witnessStatus(now failover.Time) api.FailoverWitness {
-	n, w := &d.node, api.FailoverWitness{URL: d.o.Witness.URL, State: api.WitnessOK, Error: d.witnessError(now)}
+	n, w := &d.node, api.FailoverWitness{URL: d.o.Witness.URL, State: api.WitnessOK, Error: d.witnessErr}
+	w.NodeError = d.path.fault
 	if n.Contact != 0 {
 		w.ContactAge = new((now - n.Contact).Seconds())
 	}
@@ -138,6 +125,7 @@ func (d *Driver) Status() *api.Failover {
 	if f.Protected = f.Reason == ""; f.Protected != d.history.protected || d.history.since.IsZero() {
 		f.Since = time.Now().UnixMilli()
 	}
+	f.NeedsStandby = failover.Dependent(s, &d.node, now)
 	slices.Sort(f.LossyVhosts)
 	f.Summary = summary(f, s.Standby)
 	return f
@@ -149,6 +137,8 @@ func summary(f *api.Failover, standby bool) string {
 		lost, other = "the primary", "this site"
 	}
 	switch {
+	case !f.Protected && f.NeedsStandby:
+		return fmt.Sprintf("If either site is lost now, the service may stop: %s.", f.Reason)
 	case !f.Protected:
 		return fmt.Sprintf("If %s is lost now, %s does not take over: %s.", lost, other, f.Reason)
 	case len(f.LossyVhosts) > 0:
