@@ -76,6 +76,9 @@ type Conductor struct {
 	logger  *slog.Logger
 	now     func() time.Time
 
+	lifetime context.Context // ends with the context of Run
+	stop     context.CancelFunc
+
 	mu     sync.Mutex
 	asked  map[string]time.Time // when a command was proposed last, by what and where
 	fenced map[string]Delivery  // by address
@@ -92,13 +95,16 @@ type Delivery struct {
 
 // NewConductor makes one.
 func NewConductor(c Cluster, l *Link, logger *slog.Logger) *Conductor {
+	lifetime, stop := context.WithCancel(context.Background())
 	return &Conductor{
+		lifetime: lifetime, stop: stop,
 		cluster: c, link: l, logger: logger, now: time.Now, asked: map[string]time.Time{}, fenced: map[string]Delivery{},
 	}
 }
 
 // Run does what is due until ctx ends.
 func (c *Conductor) Run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { c.stop() })
 	var wait sync.WaitGroup
 	delivering := map[string]bool{}
 	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.takeBack) })
@@ -334,7 +340,7 @@ func (c *Conductor) drain(ctx context.Context, d wire.Drain) error {
 // One switch is on record. That an earlier one is cancelled has to stay there until the source has carried that out: its fence would
 // stay, and if all of its fences came after all, this standby would take it for one to accept.
 func (c *Conductor) cancel(id string, reason error) error {
-	ctx, stop := context.WithTimeout(context.Background(), 2*exchangeLimit)
+	ctx, stop := context.WithTimeout(c.lifetime, 2*exchangeLimit)
 	defer stop()
 	system, last := c.cluster.Groups()[0], errNoMajority
 	for ; ctx.Err() == nil; sleep(ctx, maintenanceInterval) {

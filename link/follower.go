@@ -39,6 +39,9 @@ const (
 	// silentBefore is how long a group may be behind the primary before a node other than its
 	// leader reads too.
 	silentBefore = 500 * time.Millisecond
+	// helpLasts is how long such a node continues after catching up, if it has had to help twice
+	// within that time. Otherwise each synchronous confirm would wait for silentBefore.
+	helpLasts = 10 * time.Second
 	// nearerPause separates two attempts to read from a replica instead of through a relay. The
 	// replica may be slow, so that the relay is the better choice again.
 	nearerPause = 10 * time.Second
@@ -68,9 +71,11 @@ type follower struct {
 	led    time.Time // when this node was last seen leading the group
 	neared time.Time // when a relay was last left for a node with a replica
 
-	position uint64    // as last seen
-	moved    time.Time // when it was last seen to advance
-	helping  bool      // this node reads for a leader that does not
+	position  uint64    // as last seen
+	moved     time.Time // when it was last seen to advance
+	helping   bool      // this node reads for a leader that does not
+	helped    time.Time // when it last did
+	helpUntil time.Time // see helpLasts
 
 	mu       sync.Mutex // guards the fields below
 	state    State
@@ -106,7 +111,16 @@ func (f *follower) toRead(now Standing) bool {
 		f.position, f.moved = at, time.Now()
 	}
 	behind := f.shared.view.behindFor(f.group, f.position) >= silentBefore
-	f.helping = behind && (f.helping || time.Since(f.moved) >= silentBefore)
+	if behind && !f.helping && time.Since(f.moved) >= silentBefore {
+		f.helping = true
+		if time.Since(f.helped) < helpLasts {
+			f.helpUntil = time.Now().Add(helpLasts)
+		}
+	}
+	f.helping = f.helping && (behind || time.Now().Before(f.helpUntil))
+	if f.helping {
+		f.helped = time.Now()
+	}
 	return f.leads(now) || f.helping
 }
 
