@@ -25,6 +25,9 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a := reply{Node: s.groups.Self(), Cluster: s.o.Dir.Identity().ClusterID}
+	if s.joined != nil {
+		a.Former = s.joined.Former
+	}
 	if o.Former != "" {
 		s.describe(&a)
 	}
@@ -55,11 +58,23 @@ func (s *Service) describe(a *reply) {
 	}
 	if s.joined != nil {
 		a.FormerGroups, a.Examined = s.joined.FormerGroups, s.joined.examined(s.o.Dir)
+		s.describeAbsent(a)
 	}
 	if s.o.Ready() != nil {
 		a.Voters = 0
 	}
 	a.Complete = a.Voters > 0 && s.joined != nil && len(s.missingMembers()) == 0
+}
+
+// describeAbsent adds the members of this node's plan that have not arrived, so that the next plan
+// keeps them.
+func (s *Service) describeAbsent(a *reply) {
+	for _, id := range s.missingMembers() {
+		a.Members[id] = cmp.Or(a.Members[id], s.joined.Plan.Members[id])
+		if slices.Contains(s.joined.Plan.Proxies, id) && !slices.Contains(a.Proxies, id) {
+			a.Proxies = append(a.Proxies, id)
+		}
+	}
 }
 
 // superseded reports whether the cluster is fenced permanently, because another one was promoted.
@@ -77,13 +92,17 @@ func (s *Service) mayLeave(o *offer) bool {
 	}
 	// The standby of a plan may be replaced until it has two voters.
 	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&
-		len(system.Voters) < 2 && o.Plan != nil && o.Plan.Attempt > s.joined.Plan.Attempt
+		len(system.Voters) < 2 && o.Plan != nil && (o.Plan.Attempt > s.joined.Plan.Attempt || o.Generation.Over(s.joined.Generation))
 }
 
 // consider checks that this node can replicate from the promoted cluster, and then accepts the
 // offer's plan if it has one.
 func (s *Service) consider(ctx context.Context, o offer) (err error) {
-	if o.Sources, err = s.reach(ctx, &o); err != nil || o.Plan == nil {
+	if o.LateGroups == 0 { // otherwise the other site may have changed its cluster since
+		o.Sources, err = s.reach(ctx, &o)
+		o.Earlier = s.joined.predecessors()
+	}
+	if err != nil || o.Plan == nil {
 		return err
 	}
 	s.leaving.Lock()
@@ -98,6 +117,7 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	if len(o.Cuts) > 1 { // either site may have added groups that the other lacks
 		r.Groups = len(o.Cuts) - 1
 	}
+	r.Groups = cmp.Or(o.LateGroups, r.Groups)
 	for _, g := range s.groups.Statuses() {
 		if slices.Contains(g.Voters, id.NodeID) {
 			r.Quorums[g.Group] = len(g.Voters)/2 + 1

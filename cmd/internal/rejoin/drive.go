@@ -182,6 +182,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 		s.log.Info("the former primary's rejoin", "state", p.State, "reason", p.Reason)
 	}
 	o.Plan = p.Plan
+	o.Links = union(s.otherSite(), p.Links)
 	for _, a := range s.send(ctx, p.due(answers), o) {
 		if a.Blocked != "" {
 			s.log.Warn("a node of the former primary cannot rejoin", "address", a.address, "reason", a.Blocked)

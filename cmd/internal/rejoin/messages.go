@@ -38,12 +38,19 @@ type offer struct {
 	Sources    []string          `json:"sources,omitempty"` // the promoted cluster's link addresses
 	Cuts       map[uint64]uint64 `json:"cuts,omitempty"`    // the last replicated entry, by group
 	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
+	Links      []string          `json:"links,omitempty"`   // the former primary's link addresses
+
+	// LateGroups is set if the plan's own cluster sends the offer. It is its number of data groups.
+	LateGroups int `json:"late_groups,omitempty"`
+	// Earlier has the site's former clusters, in such an offer and in a record.
+	Earlier []predecessor `json:"earlier,omitempty"`
 }
 
 // reply is a node's answer to an offer.
 type reply struct {
 	Node    uint64 `json:"node"`
 	Cluster string `json:"cluster"`
+	Former  string `json:"former,omitempty"` // the cluster from which the node has rejoined
 	// Willing means that the node would accept a plan. Otherwise Blocked may name an obstacle that
 	// needs an operator.
 	Willing bool   `json:"willing,omitempty"`

@@ -57,6 +57,7 @@ type Service struct {
 	added    map[uint64]time.Time // when addMembers added each node
 	caller   *link.Caller
 	pinned   *link.Caller // for the paired site
+	local    *link.Caller // for this site, unless it is paired
 	accepted chan struct{}
 	leaving  longlock.Mutex // held while a plan is accepted
 }
@@ -77,6 +78,7 @@ func New(o Options) (*Service, error) {
 		return nil, err
 	}
 	s.caller = link.NewCallerOn(o.Host, tokenFile(&o.Config), secure)
+	s.local = link.NewCallerOn(o.Host, o.Config.LinkFenceTokenFile, secure)
 	s.pinned = link.NewCallerOn(o.Host, "", o.Keys.ClientTLS())
 	return s, nil
 }
@@ -97,8 +99,9 @@ func (s *Service) Accepted() <-chan struct{} { return s.accepted }
 func (s *Service) Run(ctx context.Context) {
 	defer s.caller.Close()
 	defer s.pinned.Close()
+	defer s.local.Close()
 	var d driver
-	var cleaned time.Time
+	var cleaned, fetched time.Time
 	for {
 		if time.Since(cleaned) > time.Hour {
 			cleaned = time.Now()
@@ -106,6 +109,10 @@ func (s *Service) Run(ctx context.Context) {
 		}
 		s.addMembers(ctx)
 		s.drive(ctx, &d)
+		if time.Since(fetched) > lateInterval {
+			s.fetchLateNodes(ctx)
+			fetched = time.Now()
+		}
 		select {
 		case <-time.After(offerInterval):
 		case <-ctx.Done():
