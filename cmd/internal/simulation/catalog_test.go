@@ -33,6 +33,17 @@ func (p Part[T]) String() string {
 	return name
 }
 
+// sites returns the sites that the part fits as the world's target.
+func (p Part[T]) sites(w *World) (sites []*Site) {
+	defer func() { w.target = nil }()
+	for _, w.target = range w.Sites {
+		if p.Fits(w) {
+			sites = append(sites, w.target)
+		}
+	}
+	return sites
+}
+
 // Catalog is a scenario in which the seed chooses among parts. Unlike those of a Plan, its faults
 // overlap and may cost a quorum.
 type Catalog struct {
@@ -60,7 +71,7 @@ func (c Catalog) Run(w *World) {
 	c.Faults = someOf(w, "faults", fitting(w, c.Faults), 6)
 	c.Operations = someOf(w, "operations", fitting(w, c.Operations), 3)
 	c.Predictions = fitting(w, c.Predictions)
-	for round := range rounds {
+	for round := range rounds + 1 - len(w.Sites) { // a pair takes longer to recover from each
 		c.runRound(w, round*stepsPerRound+1)
 	}
 
@@ -95,7 +106,7 @@ func (c Catalog) runRound(w *World, first int) {
 	time.Sleep(noticeTime)
 	w.awaitProgressWithQuorum()
 	random := w.Random(fmt.Sprint("step ", first+harmsPerRound))
-	if random.IntN(2) == 0 {
+	if random.IntN(2) == 0 || twoSites(w) {
 		faults = append(faults, beginStep(w, first+harmsPerRound, random, c.Predictions))
 	}
 
@@ -107,6 +118,9 @@ func (c Catalog) runRound(w *World, first int) {
 	for _, end := range operations {
 		end()
 	}
+	if twoSites(w) {
+		w.AwaitPair()
+	}
 	w.AwaitReady()
 	w.awaitProgress()
 }
@@ -117,6 +131,12 @@ func beginStep(w *World, number int, random *rand.Rand, parts []Part[Fault]) (en
 		return nothing
 	}
 	p := Pick(random, parts)
+	sites := p.sites(w)
+	if len(sites) == 0 {
+		return nothing
+	}
+	w.target = Pick(w.Random(fmt.Sprint("site of step ", number)), sites)
+	defer func() { w.target = nil }()
 	w.Eventf(stepFormat, number, p)
 	return p.Run(w, random)
 }
@@ -125,7 +145,7 @@ func beginStep(w *World, number int, random *rand.Rand, parts []Part[Fault]) (en
 func nothing() {}
 
 func fitting[T Workload | Fault | Check](w *World, parts []Part[T]) []Part[T] {
-	return slices.DeleteFunc(slices.Clone(parts), func(p Part[T]) bool { return !p.Fits(w) })
+	return slices.DeleteFunc(slices.Clone(parts), func(p Part[T]) bool { return len(p.sites(w)) == 0 })
 }
 
 // someOf returns between one and limit of the parts, if there are any.

@@ -47,18 +47,19 @@ func Healthy(w *World) error {
 	return nil
 }
 
-// Settled is the check that requires a site to have no move left to make, and no warning but those
-// that its settings or its past explain.
+// Settled is the check that requires each site to have no move left to make, and no warning but
+// those that its settings or its past explain.
 func Settled(w *World) error {
-	s := w.Sites[0]
 	explained := []string{"port-without-tls", "exposed", api.ProblemNotEncrypted, api.ProblemRuleUnmet}
-	if len(s.reboots) > 0 {
-		explained = append(explained, api.ProblemWritesLost)
+	for _, s := range w.Sites {
+		if len(s.reboots) > 0 {
+			explained = append(explained, api.ProblemWritesLost)
+		}
+		if s.hadWrongClock {
+			explained = append(explained, "cluster-time")
+		}
 	}
-	if s.hadWrongClock {
-		explained = append(explained, "cluster-time")
-	}
-	for _, n := range s.Nodes {
+	for _, n := range w.Nodes() {
 		var status api.Status
 		var placement api.Placement
 		if err := errors.Join(w.Operator.Get(n, "/api/status", &status), w.Operator.Get(n, "/api/cluster/placement", &placement)); err != nil {

@@ -9,34 +9,46 @@ import (
 // that it fits.
 var everything = Catalog{
 	Shapes: []Shape{
-		AnyCluster,
+		AnySites,
 	},
 	Workloads: []Part[Workload]{
-		{PlainQueues, oneSite},
-		{MemoryQueues, oneSite},
-		{SingleQueues, oneSite},
-		{FragmentedQueues, oneSite},
-		{DeadLettersAndTransactions, oneSite},
-		{Stream, oneSite},
-		{Shovel, oneSite},
+		{PlainQueues, anyWorld},
+		{MemoryQueues, anyWorld},
+		{SingleQueues, anyWorld},
+		{FragmentedQueues, anyWorld},
+		{DeadLettersAndTransactions, anyWorld},
+		{Stream, anyWorld},
+		{Shovel, anyWorld},
 		{FollowingBackup, oneSiteWithLink},
 	},
 	Faults: []Part[Fault]{
-		{StopNode, oneSite},
-		{KillNode, oneSite},
-		{CrashNode, oneSite},
-		{PowerOffNode, oneSite},
-		{PowerOffZone, oneSite},
-		{FillDisk, oneSite},
-		{FailSyncs, oneSite},
-		{SetClockWrong, oneSite},
+		{StopNode, anyWorld},
+		{KillNode, anyWorld},
+		{CrashNode, anyWorld},
+		{PowerOffNode, anyWorld},
+		{PowerOffZone, anyWorld},
+		{FillDisk, anyWorld},
+		{FailSyncs, anyWorld},
+		{SetClockWrong, anyWorld},
 		{IsolateNode, severalNodes},
 		{SplitSite, severalNodes},
 		{CutPair, noTrafficBetweenLeaders},
 		{CutOneWay, noTrafficBetweenLeaders},
 		{CutOneDirectionOfNode, severalNodes},
 		{DelayNode, severalNodes},
-		{ResetConnections, oneSite},
+		{ResetConnections, anyWorld},
+		{LoseSite, twoSites},
+		{IsolateSite, twoSites},
+		{CutSites, twoSites},
+		{CutSitesOneWay, twoSites},
+		{CutNodeFromOtherSite, twoSites},
+		{DelaySites, twoSites},
+		{StopWitness, withWitness},
+		{SlowWitness, withWitness},
+		{MakeWitnessReadOnly, withWitness},
+		{LoseWitnessAnswers, withWitness},
+		{CutWitnessFromNode, withWitness},
+		{CutWitnessFromSite, withWitness},
 	},
 	Operations: []Part[Fault]{
 		{DrainNode, severalNodes},
@@ -44,26 +56,39 @@ var everything = Catalog{
 		{MoveReplica, severalNodes},
 		{TransferLeader, severalNodes},
 		{ChangeReplicas, oneSite},
-		{AddGroup, oneSite},
-		{ChangePolicy, oneSite},
+		{AddGroup, anyWorld},
+		{ChangePolicy, anyWorld},
 		{RotateKey, encrypted},
+		{SwitchOver, twoSites},
+		{SwitchOverAndBack, twoSites},
+		{CancelSwitchover, twoSites},
+		{PauseFailover, withWitness},
+		{DisableFailover, withWitness},
 	},
 	Predictions: []Part[Fault]{
-		{StopNodeThatMayStop, severalNodes},
-		{LoseNodeThatIsTolerated, severalNodes},
+		{StopNodeThatMayStop, severalNodesAtOneSite},
+		{LoseNodeThatIsTolerated, severalNodesAtOneSite},
+		{StopNodeOfPairThatMayStop, twoSites},
+		{LosePrimaryThatIsProtected, withWitness},
+		{IsolatePrimaryThatIsProtected, withWitness},
+		{LosePrimaryAndPromote, lossCanBeChecked},
 	},
 	Checks: []Part[Check]{
 		{EqualReplicas, anyWorld},
 		{Healthy, anyWorld},
-		{Settled, oneSite},
+		{Settled, anyWorld},
 	},
 }
 
 func anyWorld(*World) bool          { return true }
 func oneSite(w *World) bool         { return len(w.Sites) == 1 }
-func severalNodes(w *World) bool    { return oneSite(w) && len(w.Nodes()) > 1 }
-func encrypted(w *World) bool       { return oneSite(w) && w.Sites[0].keyFile != "" }
+func twoSites(w *World) bool        { return len(w.Sites) == 2 }
+func withWitness(w *World) bool     { return w.Witness != nil }
+func severalNodes(w *World) bool    { return len(w.Target().Nodes) > 1 }
+func encrypted(w *World) bool       { return w.Target().keyFile != "" }
 func oneSiteWithLink(w *World) bool { return oneSite(w) && w.Nodes()[0].Config.Link != "" }
+
+func severalNodesAtOneSite(w *World) bool { return oneSite(w) && severalNodes(w) }
 
 // noTrafficBetweenLeaders excludes a known fault. Shovels and pulls stall while the leaders of two
 // groups cannot reach each other, although both groups have a quorum.

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// CutOneWay is the fault in which one node of the first site no longer reaches another, which still
-// reaches it.
+// CutOneWay is the fault in which one node of the target site no longer reaches another, which
+// still reaches it.
 func CutOneWay(w *World, random *rand.Rand) (end func()) {
-	names := Names(w.Sites[0].Nodes)
+	names := Names(w.Target().Nodes)
 	from := Pick(random, names)
 	to := Pick(random, slices.DeleteFunc(names, func(name string) bool { return name == from }))
 	w.Eventf("the path from %s to %s is cut", from, to)
@@ -40,9 +40,9 @@ func IsolateNode(w *World, random *rand.Rand) (end func()) {
 	return harmNode(w, random, func(n *Node) func() { return partition(w, []string{n.Name}, peersOf(n)) })
 }
 
-// SplitSite is the fault in which the first site falls into two parts.
+// SplitSite is the fault in which the target site falls into two parts.
 func SplitSite(w *World, random *rand.Rand) (end func()) {
-	names := Names(w.Sites[0].Nodes)
+	names := Names(w.Target().Nodes)
 	random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	return partition(w, names[:len(names)/2], names[len(names)/2:])
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// soundNodes returns the nodes of the first site that no fault has stopped or given a bad disk.
+// soundNodes returns the nodes of the target site that no fault has stopped or given a bad disk.
 func soundNodes(w *World) []*Node {
-	return slices.DeleteFunc(slices.Clone(w.Sites[0].Nodes), func(n *Node) bool { return !n.sound() })
+	return slices.DeleteFunc(slices.Clone(w.Target().Nodes), func(n *Node) bool { return !n.sound() })
 }
 
 // harmNode harms a sound node, if there is one. Half of the time that is the leader of some group.
@@ -58,7 +58,7 @@ func PowerOffNode(w *World, random *rand.Rand) (end func()) {
 
 // PowerOffZone is the fault in which a zone loses power. A site without zones is one zone.
 func PowerOffZone(w *World, random *rand.Rand) (end func()) {
-	zone := Pick(random, w.Sites[0].Nodes).Config.Zone
+	zone := Pick(random, w.Target().Nodes).Config.Zone
 	nodes := slices.DeleteFunc(soundNodes(w), func(n *Node) bool { return n.Config.Zone != zone })
 	for _, n := range nodes {
 		n.PowerOff()

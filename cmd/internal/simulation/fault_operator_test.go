@@ -56,12 +56,12 @@ func operate(w *World, random *rand.Rand, name string, nodes []*Node, commands .
 	return func() { w.Await("the operator has managed to "+name, func() error { return *state.Load() }) }
 }
 
-// anyNode returns a copy of the first site's nodes, for an operation.
-func anyNode(w *World) []*Node { return slices.Clone(w.Sites[0].Nodes) }
+// anyNode returns a copy of the target site's nodes, for an operation.
+func anyNode(w *World) []*Node { return slices.Clone(w.Target().Nodes) }
 
 // alone runs an operation unless another of its kind is under way.
 func alone(w *World, kind string, begin func(*Site) (end func())) (end func()) {
-	s := w.Sites[0]
+	s := w.Target()
 	if s.busy[kind] {
 		return nothing
 	}
@@ -97,7 +97,7 @@ func DrainNode(w *World, random *rand.Rand) (end func()) {
 		drain := operate(w, random, "drain "+n.Name, anyNode(w), once(request(http.MethodPost, path, nil)), drained(n))
 		return func() {
 			drain()
-			operate(w, random, "end the drain of "+n.Name, anyNode(w), request(http.MethodDelete, path, nil))()
+			operate(w, random, "end the drain of "+n.Name, slices.Clone(s.Nodes), request(http.MethodDelete, path, nil))()
 		}
 	})
 }
@@ -204,7 +204,7 @@ func ChangeReplicas(w *World, random *rand.Rand) (end func()) {
 // AddGroup is the operation that adds groups to the default rule, unless it has enough already.
 func AddGroup(w *World, random *rand.Rand) (end func()) {
 	groups := api.NewGroups{Total: 3 + random.IntN(2)}
-	return operate(w, random, "add groups", anyNode(w), once(request(http.MethodPost, "/api/groups", groups)))
+	return operate(w, random, "add groups", primaryNodes(w), once(request(http.MethodPost, "/api/groups", groups)))
 }
 
 // ChangePolicy is the operation that sets a policy in every vhost, with a limit that no workload
@@ -216,7 +216,7 @@ func ChangePolicy(w *World, random *rand.Rand) (end func()) {
 	for _, vhost := range append(w.Sites[0].vhosts, "%2F") {
 		commands = append(commands, request(http.MethodPut, "/api/policies/"+vhost+"/limit", policy))
 	}
-	return operate(w, random, "change a policy", anyNode(w), commands...)
+	return operate(w, random, "change a policy", w.Nodes(), commands...)
 }
 
 // RotateKey is the operation that puts a new key first, rewrites the files, and removes the old key

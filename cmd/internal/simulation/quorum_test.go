@@ -45,10 +45,12 @@ func (w *World) awaitProgress() {
 	}
 }
 
-// awaitProgressWithQuorum waits for the progress of each workload whose groups have a quorum. With
-// two sites a quorum does not decide who serves, so their faults must check progress themselves.
+// awaitProgressWithQuorum waits for the progress of each workload whose groups have a quorum.
 func (w *World) awaitProgressWithQuorum() {
-	if !oneSite(w) {
+	if twoSites(w) {
+		if w.pairMustServe() {
+			w.awaitProgress()
+		}
 		return
 	}
 	views := w.Sites[0].views()
@@ -64,6 +66,11 @@ func (w *World) awaitProgressWithQuorum() {
 // hasQuorum reports whether some of the nodes all reach each other, and are a majority in every
 // group that the clients need.
 func (w *World) hasQuorum(clients Clients, views []view) bool {
+	return len(w.quorums(clients, views)) > 0
+}
+
+// quorums returns every such set of nodes. Nil clients need all groups.
+func (w *World) quorums(clients Clients, views []view) (all [][]view) {
 	for subset := 1; subset < 1<<len(views); subset++ {
 		var members []view
 		for i, v := range views {
@@ -72,10 +79,10 @@ func (w *World) hasQuorum(clients Clients, views []view) bool {
 			}
 		}
 		if w.connected(members) && majorityFor(clients, members) {
-			return true
+			all = append(all, members)
 		}
 	}
-	return false
+	return all
 }
 
 func (w *World) connected(members []view) bool {

@@ -52,6 +52,9 @@ func replayCommand(t *testing.T, seed uint64, faults string) string {
 	if faults != "" {
 		command += " -faults " + faults
 	}
+	if *sitesFlag != 0 {
+		command += fmt.Sprint(" -sites ", *sitesFlag)
+	}
 	return command
 }
 

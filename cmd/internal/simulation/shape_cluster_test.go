@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -25,15 +26,26 @@ func Cluster(nodes int) Shape {
 func AnyCluster(w *World) {
 	random := w.Random("cluster")
 	size := Pick(random, []int{1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7})
-	proxies := Pick(random, []int{0, 0, 0, 1, 1, 2})
+	s := addAnySite(w, random, "a", size, Pick(random, []int{0, 0, 0, 1, 1, 2}))
+	if random.IntN(2) == 0 {
+		w.Eventf("shape: the nodes have a link port")
+		for _, n := range s.Nodes {
+			n.ServeLink()
+		}
+	}
+	s.Start()
+	w.AwaitReady()
+}
+
+// addAnySite adds a site of a given size with random settings.
+func addAnySite(w *World, random *rand.Rand, name string, size, proxies int) *Site {
 	zones := Pick(random, []int{0, 0, 2, 3})
 	replaceAfter := Pick(random, []float64{8, 300})
 	encrypt := random.IntN(3) == 0
-	serveLink := random.IntN(2) == 0
-	w.Eventf("shape: %d nodes, %d proxies, %d zones, replacement after %v s, encryption %v, link port %v",
-		size, proxies, zones, replaceAfter, encrypt, serveLink)
+	w.Eventf("shape: site %s has %d nodes, %d proxies, %d zones, replacement after %v s, encryption %v",
+		name, size, proxies, zones, replaceAfter, encrypt)
 
-	s := w.AddSite("a", min(size, 3))
+	s := w.AddSite(name, min(size, 3))
 	for len(s.Nodes) < size {
 		s.AddJoiner()
 	}
@@ -50,12 +62,8 @@ func AnyCluster(w *World) {
 		if zones > 0 {
 			n.Config.Zone = fmt.Sprint("zone-", i%zones+1)
 		}
-		if serveLink {
-			n.ServeLink()
-		}
 	}
-	s.Start()
-	w.AwaitReady()
+	return s
 }
 
 // writeKeys replaces the site's key file, which is a real one. The first key is the current one.

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/witness"
 )
 
 const (
@@ -26,19 +25,18 @@ type Link func(w *World, primary, standby *Site)
 // automatic failover.
 func ProtectedPair(nodes int, link Link) Shape {
 	return func(w *World) {
-		w.Serve(WitnessName, witnessPort, witness.NewMemory())
 		primary, standby := w.AddSite("a", nodes), w.AddSite("b", nodes)
-		for _, n := range w.Nodes() {
-			n.Config.Witness = "consul+http://" + WitnessName + witnessPort + "/simulation"
-			n.Config.WitnessTokenFile = n.WriteFile("witness-token", "a simulated token")
-		}
+		w.AddWitness()
 		link(w, primary, standby)
 		w.AwaitReady()
-		w.Await("automatic failover is enabled", func() error {
-			return w.Operator.Call(primary.Nodes[0], http.MethodPost, "/api/link/failover/enable", api.FailoverChange{}, nil)
-		})
-		w.AwaitProtected(primary)
+		w.EnableFailover(primary)
 	}
+}
+
+// EnableFailover turns automatic failover on, and waits until the pair is protected.
+func (w *World) EnableFailover(primary *Site) {
+	w.Await("automatic failover is enabled", func() error { return failoverCommand("enable", api.FailoverChange{})(primary.Nodes[0]) })
+	w.AwaitProtected(primary)
 }
 
 // ByInvitation is the link of sites that pin each other's keys.
@@ -47,7 +45,7 @@ func ByInvitation(w *World, primary, standby *Site) {
 	w.Await("the primary is ready", func() error { return w.Operator.Ready(primary.Nodes...) })
 	var invitation api.Invitation
 	w.Must("invite", w.Operator.Call(primary.Nodes[0], http.MethodPost, "/api/link/invitations", api.NewInvitation{}, &invitation))
-	for _, n := range standby.Nodes {
+	for _, n := range standby.Nodes[:standby.founders] {
 		n.Config.PairFile = n.WriteFile("invitation", invitation.Invitation)
 	}
 	standby.Start()
@@ -59,7 +57,7 @@ func ByToken(w *World, primary, standby *Site) {
 		n.ServeLink()
 	}
 	for _, n := range standby.Nodes {
-		n.Config.Standby = true
+		n.Config.Standby = n.Config.Join == ""
 		n.Config.LinkSource = strings.Join(primary.LinkAddresses(), ",")
 		n.Config.LinkTokenFile = n.Config.LinkFenceTokenFile
 	}

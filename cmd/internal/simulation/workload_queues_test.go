@@ -20,6 +20,8 @@ type Traffic struct {
 	*load.Load
 	vhost api.Vhost
 	world *World
+	// forwarded is set if the messages were published in another vhost.
+	forwarded bool
 }
 
 // Queues is the workload of amqp091-go clients on two queues. One queue has a consumer. The other
@@ -97,6 +99,9 @@ func (t *Traffic) Finish() {
 }
 
 func (t *Traffic) checkHistory() {
+	if twoSites(t.world) {
+		t.checkTenures()
+	}
 	if t.Rules != nil {
 		report := t.Mixed()
 		t.record(report, report.OK(), report.Examples)

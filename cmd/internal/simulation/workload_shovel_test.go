@@ -39,5 +39,6 @@ func (s shovelled) AwaitProgress() { s.source.awaitProgress(s.destination.Histor
 func (s shovelled) Finish() {
 	s.source.StopProducers()
 	s.destination.History.Producers = s.source.History.Producers
+	s.destination.forwarded = true
 	s.destination.Finish()
 }

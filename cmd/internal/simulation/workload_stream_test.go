@@ -19,6 +19,8 @@ import (
 
 const (
 	streamName = "events"
+	// promotionGap is the number of offsets that a promotion leaves out.
+	promotionGap = 1 << 40
 	// streamIdle is the time without a message after which a reader tries another node.
 	streamIdle = 3 * time.Second
 )
@@ -61,7 +63,7 @@ func (s *streamed) Finish() {
 	s.StopProducers()
 	w.Await("the reader is at the end of the stream", func() error {
 		var q api.Queue
-		if err := w.Operator.Get(w.Nodes()[0], "/api/queues/"+s.vhost.Name+"/"+streamName, &q); err != nil {
+		if err := w.Operator.Get(primaryNodes(w)[0], "/api/queues/"+s.vhost.Name+"/"+streamName, &q); err != nil {
 			return err
 		}
 		if read := s.tail.count.Load(); read != int64(q.Messages) || read < s.History.Confirmed() {
@@ -70,7 +72,7 @@ func (s *streamed) Finish() {
 		return nil
 	})
 	s.stopTail()
-	for _, n := range w.Nodes() {
+	for _, n := range primaryNodes(w) {
 		var again streamReader
 		w.Await(n.Name+" has served the whole stream", func() error {
 			return again.read(context.Background(), w, n.AMQPURL()+s.vhost.Name, s.tail.count.Load())
@@ -92,6 +94,7 @@ func (s *streamed) Finish() {
 type streamReader struct {
 	seen  []checker.Delivery // by offset
 	count atomic.Int64       // of seen
+	next  int64              // offset
 }
 
 // read continues at a node until the reader has total messages. Otherwise it returns the reason.
@@ -134,13 +137,15 @@ func (r *streamReader) consume(conn *amqp.Connection) (<-chan amqp.Delivery, err
 	if err := ch.Qos(100, 0, false); err != nil {
 		return nil, err
 	}
-	return ch.Consume(streamName, "", false, false, false, false, amqp.Table{"x-stream-offset": r.count.Load()})
+	return ch.Consume(streamName, "", false, false, false, false, amqp.Table{"x-stream-offset": r.next})
 }
 
 func (r *streamReader) take(w *World, d amqp.Delivery) error {
-	if offset := d.Headers["x-stream-offset"]; offset != r.count.Load() {
-		w.Errorf("the stream's reader expects the offset %d, and gets %v", r.count.Load(), offset)
+	offset, _ := d.Headers["x-stream-offset"].(int64)
+	if gap := offset - r.next; gap < 0 || gap%promotionGap != 0 || gap > 0 && oneSite(w) {
+		w.Errorf("the stream's reader expects the offset %d, and gets %d", r.next, offset)
 	}
+	r.next = offset + 1
 	id, ok := checker.BodyID(d.Body)
 	r.seen = append(r.seen, checker.Delivery{ID: id, Malformed: !ok, Queue: streamName, Sum: checker.Sum(d.Body)})
 	r.count.Add(1)

@@ -90,19 +90,28 @@ func DeadLettersAndTransactions(w *World) Clients {
 }
 
 // applyLimitsOfVhost takes out of the history the promises that docs/growth.md does not make for
-// the vhost's class, or for fragments.
+// the vhost's class or for fragments, and the losses that a promotion has declared.
 func (t *Traffic) applyLimitsOfVhost() {
 	if t.vhost.Fragments > 0 && len(t.History.Consumers) > 1 { // a consumer may have changed its fragment
 		t.History.WaiveOrder("consumed")
 	}
+	for _, loss := range t.world.losses {
+		t.loseWrites(loss.from, loss.until)
+	}
 	if t.vhost.Class != string(placement.Memory) {
 		return
 	}
-	s := t.world.Sites[0]
-	for i, at := range s.reboots {
-		if s.founders == 1 || i > 0 && at.Sub(s.reboots[i-1]) <= memoryLoss {
-			lost := t.History.Now() - checker.Time(time.Since(at))
-			t.History.LoseWrites(lost-checker.Time(memoryLoss), lost+checker.Time(memoryLoss)) // replies may be under way
+	for _, s := range t.world.Sites {
+		for i, at := range s.reboots {
+			if s.founders == 1 || i > 0 && at.Sub(s.reboots[i-1]) <= memoryLoss {
+				t.loseWrites(at.Add(-memoryLoss), at.Add(memoryLoss)) // replies may be under way
+			}
 		}
 	}
+}
+
+// loseWrites excuses the loss of everything that the broker did between two times.
+func (t *Traffic) loseWrites(from, until time.Time) {
+	now := t.History.Now()
+	t.History.LoseWrites(now-checker.Time(time.Since(from)), now-checker.Time(time.Since(until)))
 }

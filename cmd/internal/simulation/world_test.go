@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/fnv"
@@ -10,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +35,7 @@ type World struct {
 	Operator *Operator
 	Clients  *simnet.Host // the machine "clients"
 	Sites    []*Site
+	Witness  *Witness // nil without automatic failover
 
 	t          *testing.T
 	seed       uint64
@@ -41,6 +44,9 @@ type World struct {
 	authority  *certstest.Authority // nil until a certificate is needed
 	workloads  []Clients            // of Everything
 	successors sync.Map             // from the AMQP address of a replaced node to that of the new one
+	target     *Site                // see Target
+	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
+	losses     []loss
 	cleanups   []func()
 	running    sync.WaitGroup // servers and processes, including those that have crashed
 }
@@ -68,6 +74,9 @@ func (w *World) Nodes() (all []*Node) {
 	}
 	return all
 }
+
+// Target returns the site that the next fault strikes: the first, unless a Catalog chooses.
+func (w *World) Target() *Site { return cmp.Or(w.target, w.Sites[0]) }
 
 // Eventf adds a line to the schedule that a failure prints.
 func (w *World) Eventf(format string, args ...any) {

@@ -1,0 +1,137 @@
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+const (
+	// statusDelay is the time within which the status of failover must reflect a fault.
+	statusDelay = 10 * time.Second
+	// takeoverTime is the time within which a protected pair's standby serves, with a fast witness.
+	takeoverTime = 6 * time.Second
+)
+
+// LosePrimaryThatIsProtected is the fault in which the primary is lost if any node says that the
+// pair is protected. The standby must then take over in time.
+func LosePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
+	return ifProtected(w, random, func(primary *Site) func() { return primary.lose(random) })
+}
+
+// IsolatePrimaryThatIsProtected is the same with a primary that keeps its clients.
+func IsolatePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
+	return ifProtected(w, random, (*Site).isolate)
+}
+
+func ifProtected(w *World, random *rand.Rand, harm func(primary *Site) (end func())) (end func()) {
+	time.Sleep(statusDelay - noticeTime + Between(random, 0, time.Second))
+	primary, _, err := w.FindPrimary()
+	if err != nil || w.switching.Load() || !slices.ContainsFunc(w.Nodes(), (*Node).saysProtected) {
+		w.Eventf("no node says that the pair is protected, or a switchover may be under way")
+		return nothing
+	}
+	end = harm(primary.Site)
+	w.AwaitTakeover(primary.Site.Other())
+	w.awaitProgress()
+	return end
+}
+
+func (n *Node) saysProtected() bool {
+	var l api.Link
+	if !n.sound() || n.world.Operator.Get(n, "/api/link", &l) != nil || l.Failover == nil || !l.Failover.Protected {
+		return false
+	}
+	n.world.Eventf("%s says: %s", n.Name, l.Failover.Summary)
+	return true
+}
+
+// AwaitTakeover fails the run unless a node of a standby accepts clients within takeoverTime, and
+// the time of the four requests that a failover may have to wait for.
+func (w *World) AwaitTakeover(standby *Site) {
+	began := time.Now()
+	w.Await("site "+standby.Name+" has taken over", func() (all error) {
+		for _, n := range standby.Running() {
+			err := w.Operator.Get(n, "/health/active", nil)
+			if err == nil {
+				return nil
+			}
+			all = errors.Join(all, err)
+		}
+		return fmt.Errorf("no node is active: %v", all)
+	})
+	if took := time.Since(began); took > takeoverTime+4*w.Witness.roundTrip() {
+		w.Errorf("the takeover took %v", took)
+	}
+}
+
+// StopNodeOfPairThatMayStop is the fault in which a node of either site is stopped if may-stop
+// allows that. Clients that were served before must still be served.
+func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
+	time.Sleep(statusDelay - noticeTime)
+	if !w.pairMustServe() {
+		return nothing
+	}
+	return harmNode(w, random, func(n *Node) func() {
+		var health api.Health
+		err := w.Operator.Get(n, "/health/may-stop", &health)
+		if err != nil || health.Reason == "single node cluster" && slices.Contains(primaryNodes(w), n) {
+			w.Eventf("%s is not stopped: %s (error: %v)", n.Name, health.Reason, err)
+			return nothing
+		}
+		w.Eventf("%s says that it may stop", n.Name)
+		return loseHarmlessly(n, func(n *Node) {
+			n.Stop()
+			time.Sleep(noticeTime) // the lease outlasts the stop
+		})
+	})
+}
+
+// loss is a time whose confirms a promotion has declared as possibly missing.
+type loss struct{ from, until time.Time }
+
+// lossCanBeChecked reports whether the pair replicates asynchronously, and each workload has plain
+// queues in one log. The manual bounds no loss by time for the others.
+func lossCanBeChecked(w *World) bool {
+	return twoSites(w) && !withWitness(w) && !slices.ContainsFunc(w.workloads, func(clients Clients) bool {
+		t, ok := clients.(*Traffic)
+		return !ok || t.Rules != nil || t.vhost.Fragments > 0
+	})
+}
+
+// LosePrimaryAndPromote is the fault in which the primary is lost and the operator promotes the
+// standby. Everything that was confirmed before the reported recovery point must survive.
+func LosePrimaryAndPromote(w *World, random *rand.Rand) (end func()) {
+	primary, _, err := w.FindPrimary()
+	if err != nil || w.Sites[0].busy["roles"] {
+		return nothing
+	}
+	standby := primary.Site.Other()
+	if standby.hadWrongClock || !w.hasQuorum(nil, standby.views()) {
+		return nothing
+	}
+	end = primary.Site.lose(random)
+	lost := loss{from: time.Now(), until: time.Now().Add(time.Second)}
+	var report api.Promotion
+	operate(w, random, "promote site "+standby.Name, standby.Running(), func(at *Node) error {
+		return w.Operator.Call(at, http.MethodPost, "/api/link/promote", nil, &report)
+	})()
+	for _, g := range report.Groups {
+		since := w.began
+		if g.MissingSince != nil {
+			since = time.UnixMilli(*g.MissingSince)
+		}
+		if since.Before(lost.from) {
+			lost.from = since
+		}
+	}
+	w.Eventf("the promotion reports a recovery point %v ago", time.Since(lost.from))
+	w.losses = append(w.losses, lost)
+	w.awaitProgress()
+	return end
+}

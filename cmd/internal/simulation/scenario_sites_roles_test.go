@@ -1,0 +1,83 @@
+package simulation
+
+import (
+	"net/http"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// awaitSwitchover repeats a switchover at a node until it succeeds.
+func (n *Node) awaitSwitchover() {
+	n.world.Await("site "+n.Site.Name+" is the primary", func() error { return switchoverCommand(n) })
+}
+
+func TestANodeThatMissesSeveralGenerationsRejoinsItsSite(t *testing.T) {
+	Run(t, 3, func(w *World) {
+		a, b, clients := busyPair(w, 3, 1)
+		late := a.Nodes[2]
+		late.Kill()
+		for generation := range 2 + w.seed%3 {
+			[]*Site{b, a}[generation%2].Nodes[0].awaitSwitchover()
+			clients.AwaitProgress()
+		}
+		w.AwaitProtected(&Site{Name: "of the primary", Nodes: primaryNodes(w)[:1]}) // two nodes of three are enough
+		late.Start()
+		w.AwaitPair()
+		clients.Finish()
+		w.Check(EqualReplicas, Healthy)
+	})
+}
+
+func TestASwitchoverWhoseNodeDiesLeavesOnePrimary(t *testing.T) {
+	Run(t, 2, func(w *World) {
+		a, b := w.AddSite("a", 3), w.AddSite("b", 1)
+		ByToken(w, a, b)
+		w.AwaitPair()
+		for _, peer := range peersOf(a.Nodes[0]) { // so that the groups are fenced at different times
+			w.Network.SetDelay(peer, a.Nodes[0].Name, 50*time.Millisecond)
+		}
+		w.Must("switch over", request(http.MethodPost, switchoverPath+"?wait=false", api.Switchover{})(b.Nodes[0]))
+		for l, end := (api.Link{}), time.Now().Add(Timeout); !l.Fenced && time.Now().Before(end); {
+			w.Must("read the state", w.Operator.Get(a.coordinator(), "/api/link", &l))
+		}
+		b.Nodes[0].Kill()
+		a.Nodes[0].Kill()
+		a.Start()
+		b.Start()
+		w.AwaitPair()
+		queuesIn(w, api.Vhost{}).AwaitProgress()
+	})
+}
+
+func TestALeaderWithoutAPathToThePrimaryKeepsThePairProtected(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		primary, standby, clients := busyPair(w, 1, 3)
+		partition(w, []string{standby.coordinator().Name}, Names(primary.Nodes))
+		time.Sleep(statusDelay)
+		w.AwaitProtected(primary)
+		StopWitness(w, nil)
+		time.Sleep(statusDelay)
+		if slices.ContainsFunc(w.Nodes(), (*Node).saysProtected) {
+			w.Errorf("the pair is called protected without a witness")
+		}
+		clients.AwaitProgress()
+		clients.checkNoneWasClosed()
+		clients.Finish()
+		if median := clients.medianConfirmTime(); median > 10*remoteDelay {
+			w.Errorf("half of the confirms took more than %v", median)
+		}
+	})
+}
+
+// medianConfirmTime returns the median wait of the first producer, which must have stopped.
+func (t *Traffic) medianConfirmTime() time.Duration {
+	var waits []time.Duration
+	for _, a := range t.History.Producers[0].Attempts {
+		waits = append(waits, time.Duration(a.FateAt-a.At))
+	}
+	slices.Sort(waits)
+	return waits[len(waits)/2]
+}
