@@ -1,6 +1,7 @@
 package v10
 
 import (
+	"bytes"
 	"log/slog"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
@@ -76,6 +77,16 @@ func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 		return len(Header), frameMax
 	}
 	return wire.FrameBytes(b), frameMax
+}
+
+// addressBytes is the start of a frame in which a management request is expected to have its path.
+const addressBytes = 512
+
+var _ endpoint.SecretReceiver = (*receiver)(nil)
+
+// MayHoldSecret implements endpoint.SecretReceiver. A refresh is a message to /auth/tokens.
+func (r *receiver) MayHoldSecret(b []byte) bool {
+	return r.phase == awaitInit || bytes.Contains(b[:min(len(b), addressBytes)], []byte("/auth/tokens"))
 }
 
 // Input implements endpoint.Receiver.
