@@ -197,7 +197,7 @@ func (m *Machine) recordSetting(v *vhost, cmd entry.Command) {
 
 func (m *Machine) applyTopologyRequest(x *entry.TopologyRequest) {
 	v := m.fragmentByID(x.VhostID)
-	cmd, _, err := entry.Next(x.Command)
+	cmd, rest, err := entry.Next(x.Command)
 	var e Effect
 	switch {
 	case v == nil:
@@ -208,15 +208,16 @@ func (m *Machine) applyTopologyRequest(x *entry.TopologyRequest) {
 		e.Code, e.Text = CodeConnectionForced, "the topology of vhost '"+v.Name+"' is being repaired: try again"
 	default:
 		m.actor = x.User
-		e = m.decide(v, cmd)
+		e = m.decide(v, cmd, m.barredBy(rest))
 	}
 	m.answerTopology(e, x.Request)
 }
 
 // decide carries out a client's command in fragment 0.
-func (m *Machine) decide(v *vhost, cmd entry.Command) Effect {
+func (m *Machine) decide(v *vhost, cmd entry.Command, barred ReportSet) Effect {
 	defer m.leaveStandIn()
 	h := m.enterStandIn(v, false)
+	h.session.Barred = barred
 	if x, ok := cmd.(*entry.QueueDeclare); ok {
 		v.giveType(x)
 	}
@@ -227,6 +228,9 @@ func (m *Machine) decide(v *vhost, cmd entry.Command) Effect {
 		return Effect{Tag: v.Topology.Version}
 	}
 	change := m.nextChange(v, cmd)
+	if barred != 0 {
+		change.Command = entry.Append(change.Command, &entry.Bar{Reports: uint8(barred)})
+	}
 	result := m.change(v, cmd, change)
 	if result.Code == CodeOK {
 		m.advance(v, change)
@@ -275,10 +279,11 @@ func (m *Machine) applyTopologyCopy(x *entry.TopologyCopy) {
 
 // copyChange applies the command of a copy, and reports whether it has succeeded.
 func (m *Machine) copyChange(v *vhost, x *entry.TopologyCopy) bool {
-	cmd, _, err := entry.Next(x.Command)
+	cmd, rest, err := entry.Next(x.Command)
 	if err != nil {
 		return false
 	}
+	m.standIn.channel.session.Barred = m.barredBy(rest)
 	switch y := cmd.(type) {
 	case *entry.VhostLimit:
 		y.Vhost = v.Name

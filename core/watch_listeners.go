@@ -151,7 +151,23 @@ func (m *Machine) checkListener(s *session, b *binding) (Code, string) {
 		return CodeAccessRefused, fmt.Sprintf("%s has a consumer that may not read the reports of '%s': bind another queue",
 			s.vhost.named("queue", b.queue.Name), b.Source)
 	}
+	if m.standIn.copying { // fragment 0 has admitted the user
+		s.Barred &^= b.queue.Holds
+	}
 	return m.admitUser(s, b.queue)
+}
+
+// barredBy returns the reports that the author of a change of topology may not read. An entry.Bar
+// may follow the change's command; earlier levels ignore those bytes.
+func (m *Machine) barredBy(rest []byte) ReportSet {
+	if len(rest) == 0 || !m.header.protectsReports() {
+		return 0
+	}
+	cmd, _, err := entry.Next(rest)
+	if bar, ok := cmd.(*entry.Bar); ok && err == nil {
+		return ReportSet(bar.Reports)
+	}
+	return 0
 }
 
 // beginListening makes a queue that is bound to an exchange of reports their listener, whoever has

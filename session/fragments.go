@@ -169,7 +169,7 @@ func (s *Session) changeFragments(cmd entry.Addressed) error {
 		return nil
 	default:
 		var e Event
-		e, err = s.fragments.Change(ctx, v, s.user, cmd)
+		e, err = s.fragments.Change(s.withBar(ctx), v, s.user, cmd)
 		reply.Created = e.Count == 1
 	}
 	if err == nil && !noWait {
@@ -237,7 +237,7 @@ func (b *Broker) RequestTopology(ctx context.Context, v Fragmented, user string,
 	}
 	return g.request(ctx, len(commands), func(first uint64) error {
 		for i, cmd := range commands {
-			x := entry.TopologyRequest{Request: first + uint64(i), VhostID: v.ID, User: user, Command: entry.Append(nil, cmd)}
+			x := entry.TopologyRequest{Request: first + uint64(i), VhostID: v.ID, User: user, Command: appendBar(ctx, entry.Append(nil, cmd))}
 			if err := g.submitter.Submit(entry.Append(nil, &x), 1); err != nil {
 				return err
 			}

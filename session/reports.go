@@ -1,6 +1,8 @@
 package session
 
 import (
+	"context"
+
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
@@ -96,6 +98,25 @@ func (s *Session) barBefore(cmd entry.Addressed) {
 		s.buf = entry.Append(s.buf, &entry.Bar{Ref: s.ref(0), Reports: uint8(set)})
 		s.encoded()
 	}
+}
+
+type barKey struct{}
+
+// withBar returns the context for a change of a fragmented vhost. Such a change runs outside the
+// session, so its request must name the reports that the user may not read.
+func (s *Session) withBar(ctx context.Context) context.Context {
+	if _, guards := s.reports.(ReportsGuard); !guards || s.access == nil {
+		return ctx
+	}
+	return context.WithValue(ctx, barKey{}, Barred(s.access, s.vhost))
+}
+
+// appendBar appends the entry.Bar of a context from withBar to an encoded change.
+func appendBar(ctx context.Context, change []byte) []byte {
+	if set, _ := ctx.Value(barKey{}).(core.ReportSet); set != 0 {
+		return entry.Append(change, &entry.Bar{Reports: uint8(set)})
+	}
+	return change
 }
 
 // EvictListeners closes those of a group's channels whose users may no longer read the reports that

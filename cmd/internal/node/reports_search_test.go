@@ -21,7 +21,7 @@ import (
 
 var (
 	flowSeed  = flag.Uint64("flow-seed", 1, "first seed of TestReportsAndUsersNeverMeet")
-	flowSeeds = flag.Uint64("flow-seeds", 2, "number of its seeds")
+	flowSeeds = flag.Uint64("flow-seeds", 3, "number of its seeds")
 	flowSteps = flag.Int("flow-steps", 300, "steps for each seed")
 )
 
@@ -49,7 +49,8 @@ func TestTheSearchKnowsEveryExchangeOfTheBroker(t *testing.T) {
 
 // flowSearch has users without the monitoring tag connect objects at random, beside the listeners
 // of a monitoring user. With an odd seed the users may read no exchange of reports. With an even
-// one their pattern is .*, which entitles them to the log and the firehose.
+// one their pattern is .*, which entitles them to the log and the firehose. With every second odd
+// seed the vhost is fragmented, and only the firehose is searched.
 type flowSearch struct {
 	*testing.T
 	r       *rand.Rand
@@ -58,10 +59,11 @@ type flowSearch struct {
 	monitor *amqp.Channel
 	live    map[string]<-chan amqp.Delivery // the monitor's consumers, by exchange
 
-	secret    []string // exchanges whose reports the users may not read
-	own       []string // the exchanges of the broker
-	listeners []string // the monitor's queues for the secret ones
-	counts    map[string]int
+	fragmented bool
+	secret     []string // exchanges whose reports the users may not read
+	own        []string // the exchanges of the broker
+	listeners  []string // the monitor's queues for the secret ones
+	counts     map[string]int
 }
 
 var (
@@ -116,11 +118,18 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	s := &flowSearch{T: t, r: rand.New(rand.NewPCG(seed, 49)), n: start(t, c)}
 	s.live, s.counts = map[string]<-chan amqp.Delivery{}, map[string]int{}
 	ready(t, s.n)
+	if s.fragmented = seed%4 == 3; s.fragmented {
+		adminCall(t, s.n, "DELETE", "/api/vhosts/%2F", "", 204)
+		adminCall(t, s.n, "PUT", "/api/vhosts/%2F", `{"fragments":2}`, 201)
+	}
 	read, scopes := ".*", []string{"read:*/*/*"}
 	if seed%2 == 1 {
 		read, scopes = `^([^a]|amq\.[^r])`, []string{"read:*/q*", "read:*/x*/*", "read:*/relay/*", "read:*/amq.f*/*", "read:*/heard*"}
 	}
 	for _, x := range core.BuiltinExchanges() {
+		if s.fragmented && x.Name != core.ExchangeTrace {
+			continue
+		}
 		if x.Writer == core.WrittenByBroker {
 			s.own = append(s.own, x.Name)
 		}
@@ -153,7 +162,7 @@ func (s *flowSearch) listen() {
 	succeeds(s.T, ch.ExchangeDeclare("relay", "topic", true, false, false, false, nil))
 	for i, exchange := range s.own {
 		live, kept, stream := fmt.Sprint("heard.live", i), fmt.Sprint("heard.kept", i), fmt.Sprint("heard.stream", i)
-		_, err := ch.QueueDeclare(live, false, false, true, false, nil)
+		_, err := ch.QueueDeclare(live, false, false, !s.fragmented, false, nil)
 		succeeds(s.T, err, ch.QueueBind(live, "#", exchange, false, nil))
 		s.live[exchange], err = ch.Consume(live, "", true, false, false, false, nil)
 		succeeds(s.T, err)
@@ -161,14 +170,18 @@ func (s *flowSearch) listen() {
 			continue
 		}
 		declareDurable(s.T, ch, kept, amqp.Table{"x-max-length": 20})
-		declareDurable(s.T, ch, stream, amqp.Table{"x-queue-type": "stream"})
+		if s.fragmented { // which has no streams
+			stream = kept
+		} else {
+			declareDurable(s.T, ch, stream, amqp.Table{"x-queue-type": "stream"})
+		}
 		succeeds(s.T, ch.QueueBind(kept, "#", exchange, false, nil), ch.QueueBind(stream, "#", exchange, false, nil),
 			ch.ExchangeBind("relay", "#", exchange, false, nil), ch.ExchangeBind("amq.fanout", "#", exchange, false, nil))
 		s.listeners = append(s.listeners, live, kept, kept, stream)
 	}
 	declareDurable(s.T, ch, "heard.behind", amqp.Table{"x-max-length": 20})
 	succeeds(s.T, ch.QueueBind("heard.behind", "#", "relay", false, nil))
-	eventually(s.T, "the node knows the bindings", s.n.reports.WantsEvents)
+	eventually(s.T, "the node knows the bindings", func() bool { return s.fragmented || s.n.reports.WantsEvents() })
 	s.provoke()
 }
 
@@ -185,7 +198,7 @@ func (s *flowSearch) exchange() string {
 // provoke has the broker report something to each exchange of reports, and waits for that.
 func (s *flowSearch) provoke() {
 	s.n.log.Warn("probe")
-	_, err := s.monitor.QueueDeclare("probe", false, false, true, false, nil)
+	_, err := s.monitor.QueueDeclare("probe", false, false, !s.fragmented, false, nil)
 	succeeds(s.T, err, s.monitor.Publish("", "probe", false, false, amqp.Publishing{}))
 	succeeds(s.T, errorOf(s.monitor.QueueDelete("probe", false, false, false)))
 	ctx, cancel := context.WithTimeout(s.Context(), timeout)
