@@ -6,20 +6,33 @@ const pageBytes = 4096
 // log's segments are large and mostly empty.
 type content struct {
 	size  int
-	pages map[int]*[pageBytes]byte
+	pages map[int]pageRef
+}
+
+type pageRef struct {
+	bytes  *[pageBytes]byte
+	shared bool // another content may have the same bytes, so a write copies them first
+}
+
+func (c *content) put(number int, p pageRef) {
+	if c.pages == nil {
+		c.pages = map[int]pageRef{}
+	}
+	c.pages[number] = p
 }
 
 // page returns a page for writing.
 func (c *content) page(number int) *[pageBytes]byte {
 	p := c.pages[number]
-	if p == nil {
-		if c.pages == nil {
-			c.pages = map[int]*[pageBytes]byte{}
-		}
-		p = new([pageBytes]byte)
-		c.pages[number] = p
+	if p.bytes != nil && !p.shared {
+		return p.bytes
 	}
-	return p
+	own := new([pageBytes]byte)
+	if p.shared {
+		*own = *p.bytes
+	}
+	c.put(number, pageRef{bytes: own})
+	return own
 }
 
 func (c *content) write(b []byte, at int) {
@@ -36,7 +49,7 @@ func (c *content) read(b []byte, at int) int {
 	total := max(0, min(len(b), c.size-at))
 	for b = b[:total]; len(b) > 0; {
 		n := min(len(b), pageBytes-at%pageBytes)
-		if p := c.pages[at/pageBytes]; p != nil {
+		if p := c.pages[at/pageBytes].bytes; p != nil {
 			copy(b, p[at%pageBytes:])
 		} else {
 			clear(b[:n])
@@ -49,10 +62,15 @@ func (c *content) read(b []byte, at int) int {
 
 // copyPage makes a page equal to that of another file. The size stays.
 func (c *content) copyPage(from *content, number int) {
-	if p := from.pages[number]; p != nil {
-		*c.page(number) = *p
-	} else {
+	switch p := from.pages[number]; {
+	case p.bytes == nil:
 		delete(c.pages, number)
+	case c.pages[number].bytes == nil:
+		p.shared = true
+		from.put(number, p)
+		c.put(number, p)
+	default: // a page that changes again and again, such as the end of a log
+		*c.page(number) = *p.bytes
 	}
 }
 
