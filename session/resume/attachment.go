@@ -13,6 +13,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/longlock"
 )
 
 // attachment is one connection that the session is, or was, attached to.
@@ -26,8 +28,8 @@ type attachment struct {
 
 	status status
 
-	busy    sync.Mutex    // of general
-	general *amqp.Channel // for whatever is no role's
+	busy    longlock.Mutex // of general
+	general *amqp.Channel  // for whatever is no role's
 }
 
 // status is what the broker says of the session.

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/longlock"
 )
 
 const (
@@ -44,7 +45,7 @@ type Consumer struct {
 	out   chan amqp.Delivery
 	wake  chan struct{} // one slot: waiting has something
 
-	mu      sync.Mutex
+	mu      longlock.Mutex
 	ch      settling // nil while there is none
 	sync    func() error
 	ledger  ledger

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/longlock"
 )
 
 // Session is a named session of the broker's, and the connection that it has at the moment.
@@ -17,7 +18,7 @@ type Session struct {
 	stop        context.CancelFunc
 	over        chan struct{} // closed when run has returned
 
-	mu         sync.Mutex
+	mu         longlock.Mutex
 	link       *attachment   // nil while detached
 	up         chan struct{} // closed while attached
 	roles      []role        // by channel number
