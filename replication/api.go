@@ -75,6 +75,9 @@ type Options struct {
 	PeerTLS *tls.Config // mutual TLS between peers; nil is plain
 	// PeerConnectionsMax bounds the connections that peers have open to this node; 1024.
 	PeerConnectionsMax int
+	// Detours reports whether all members can forward connections between two peers that do not reach
+	// each other. Nil means never. Safe from any goroutine.
+	Detours func() bool
 
 	// PeerAddr overrides the address of a peer where it answers one (tests put a proxy between); may be nil. Safe from
 	// any goroutine.

@@ -18,24 +18,35 @@ const (
 type beacon struct {
 	wall, vote int64 // its clock in Unix µs: see reading
 	fault      FaultKind
+	voters     []uint64 // of the system group; earlier releases neither send nor read them
 }
 
 func (b beacon) encode() []byte {
 	out := binary.AppendUvarint(nil, uint64(b.wall))
 	out = binary.AppendUvarint(out, uint64(b.vote))
-	return append(out, byte(b.fault))
+	out = append(out, byte(b.fault))
+	out = binary.AppendUvarint(out, uint64(len(b.voters)))
+	for _, id := range b.voters {
+		out = binary.AppendUvarint(out, id)
+	}
+	return out
 }
 
 // decodeBeacon ignores trailing bytes, so that a later release can add fields.
 func decodeBeacon(payload []byte) (beacon, error) {
 	r := reader{b: payload}
 	b := beacon{wall: int64(r.uvarint()), vote: int64(r.uvarint()), fault: FaultKind(r.octet())}
+	if len(r.b) > 0 {
+		for range r.count(uint64(len(r.b))) {
+			b.voters = append(b.voters, r.uvarint())
+		}
+	}
 	r.b = nil
 	return b, r.end()
 }
 
 func (n *Node) sendBeacon(to uint64, urgent bool) {
-	b := beacon{fault: n.faults.own().Kind}
+	b := beacon{fault: n.faults.own().Kind, voters: n.cluster.Load().members.raft.GetVoters()}
 	b.wall, b.vote = n.clocks.own()
 	n.net.Send(to, transport.Frame{Kind: transport.Retained, Group: beaconGroup, Urgent: urgent, Payload: b.encode()})
 }
@@ -57,5 +68,6 @@ func (n *Node) takeBeacon(from uint64, payload []byte) error {
 	}
 	n.clocks.record(from, b.wall, b.vote, false)
 	n.faults.notePeer(from, b.fault)
+	n.takeIntroductions(from, b.voters)
 	return nil
 }

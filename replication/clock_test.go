@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"reflect"
 	"testing"
 	"time"
 )
@@ -136,9 +137,12 @@ func TestStampsAreRoundedUpWithoutRunningAhead(t *testing.T) {
 }
 
 func TestABeaconMayGrow(t *testing.T) {
-	want := beacon{wall: -5, vote: epoch.UnixMicro(), fault: FaultDiverged}
-	if got, err := decodeBeacon(append(want.encode(), 1, 2, 3)); err != nil || got != want {
+	want := beacon{wall: -5, vote: epoch.UnixMicro(), fault: FaultDiverged, voters: []uint64{1, 300}}
+	if got, err := decodeBeacon(append(want.encode(), 1, 2, 3)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
+	}
+	if got, err := decodeBeacon([]byte{1, 2, 0}); err != nil || got.vote != 2 {
+		t.Errorf("a beacon without voters: %+v, %v", got, err)
 	}
 	if _, err := decodeBeacon(want.encode()[:4]); err == nil {
 		t.Error("a truncated beacon is accepted")

@@ -160,7 +160,7 @@ func (n *Node) membersChanged(group uint64, m membership) {
 	n.mu.Lock()
 	old := n.conf[group]
 	n.conf[group] = m
-	gone := []uint64{}
+	gone := n.endIntroductionsLocked()
 	for _, id := range old.ids() {
 		if !n.memberLocked(id) {
 			gone = append(gone, id)
@@ -229,9 +229,9 @@ func (n *Node) admit(h transport.Hello) error {
 		known = known || len(m.ids()) > 0
 		voter = voter || m.voter(h.From)
 	}
-	member := n.memberLocked(h.From)
+	member, introduced := n.memberLocked(h.From), n.introduced[h.From]
 	n.mu.Unlock()
-	if !known { // a joiner: it answers who invites it
+	if !known || introduced { // a joiner answers whoever invites it
 		n.net.SetPeer(h.From, h.Address)
 		return nil
 	}

@@ -16,11 +16,17 @@ type diskWatchdog struct {
 	asked, answered atomic.Uint64 // appends started and completed, of all groups
 	awaited         uint64        // the append that is being timed
 	ticks           atomic.Uint64 // how long it has been waiting
+	fullTicks       atomic.Uint64 // how long the disk has been full
 }
 
 // beat counts a tick and returns the ticks waited. A full disk does not count as stalled.
-func (p *diskWatchdog) beat(pardon bool) (ticks uint64) {
-	if pardon || p.answered.Load() >= p.awaited {
+func (p *diskWatchdog) beat(full bool) (ticks uint64) {
+	if full {
+		p.fullTicks.Add(1)
+	} else {
+		p.fullTicks.Store(0)
+	}
+	if full || p.answered.Load() >= p.awaited {
 		p.awaited = p.asked.Load()
 		p.ticks.Store(0)
 		return 0
@@ -44,19 +50,24 @@ func (n *Node) beat() {
 	}
 }
 
-// tickDisk takes the node out of service if a majority commits entries while its own disk hangs. A
-// leader steps down after T. After 2T the node disconnects its clients, so that they resume
-// elsewhere. It then requests a new registration, which ends the old one on the other nodes and
-// completes when the disk responds.
+// tickDisk takes the node out of service if a majority commits entries while its own disk hangs or
+// is full. A leader steps down after T. After 2T the node disconnects its clients, so that they
+// resume elsewhere. It then requests a new registration, which ends the old one on the other nodes
+// and completes when the disk takes writes again.
 func (g *Group) tickDisk() {
-	silent, t := g.env.diskWatchdog.ticks.Load(), uint64(g.env.opts.ElectionTicks)
-	if silent < t || g.commit <= g.last.index {
+	waited, cause := g.env.diskWatchdog.ticks.Load(), "has not responded"
+	if full := g.env.diskWatchdog.fullTicks.Load(); full > 0 {
+		waited = full
+		cause = "has taken no writes"
+	}
+	t := uint64(g.env.opts.ElectionTicks)
+	if waited < t || g.commit <= g.last.index {
 		return
 	}
 	if g.lead != nil {
 		g.giveWay()
-	} else if silent >= 2*t && g.me.incarnation != 0 {
-		g.unregister(fmt.Sprintf("the node's disk has not responded for %v", 2*g.env.electionTime()), ErrUnregistered)
+	} else if waited >= 2*t && g.me.incarnation != 0 {
+		g.unregister(fmt.Sprintf("the node's disk %s for %v", cause, 2*g.env.electionTime()), ErrUnregistered)
 		g.askRegistration()
 	}
 }

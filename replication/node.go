@@ -49,14 +49,15 @@ type Node struct {
 	opened      chan struct{} // closed once the groups, and with them the members, are known
 	letGoAtOnce bool          // removed members are disconnected without delay
 
-	mu        sync.Mutex
-	conf      map[uint64]membership    // by group
-	heardAt   map[uint64]*atomic.Int64 // by peer, on mono's scale
-	emptiedAt map[uint64]time.Duration // by voter: its first handshake without data; see admitData
-	pins      map[*pinned]struct{}
-	calls     map[uint64]chan response
-	asked     map[uint64]asking
-	number    uint64
+	mu         sync.Mutex
+	conf       map[uint64]membership    // by group
+	heardAt    map[uint64]*atomic.Int64 // by peer, on mono's scale
+	emptiedAt  map[uint64]time.Duration // by voter: its first handshake without data; see admitData
+	introduced map[uint64]bool          // nodes that are known only from beacons
+	pins       map[*pinned]struct{}
+	calls      map[uint64]chan response
+	asked      map[uint64]asking
+	number     uint64
 
 	answering   chan struct{} // holds what is answered at once
 	waitingAsks atomic.Int64
@@ -105,7 +106,7 @@ func newNode(o Options) *Node {
 		opts: o, logger: o.Logger, holds: newHolds(&o), images: newImages(&o), start: time.Now(),
 		conf: map[uint64]membership{}, heardAt: map[uint64]*atomic.Int64{}, emptiedAt: map[uint64]time.Duration{},
 		pins: map[*pinned]struct{}{}, calls: map[uint64]chan response{},
-		asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
+		introduced: map[uint64]bool{}, asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
 	n.opened = make(chan struct{})
 	n.marks.opts, n.marks.groups = &n.opts, map[uint64]syncMark{}
@@ -127,7 +128,7 @@ func (n *Node) open() error {
 		Self: n.opts.NodeID, Listen: n.opts.Listen, Advertise: n.opts.Peers[n.opts.NodeID], TLS: n.opts.PeerTLS, Network: n.opts.Network,
 		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
-		PeerAddr: n.opts.PeerAddr, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
+		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
 	})
 	if err != nil {
 		return err

@@ -12,3 +12,14 @@ func (n *Node) Reachable(peer uint64) bool {
 	at := n.heard(peer)
 	return at != 0 && n.mono()-at < 3*time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval
 }
+
+// Silence returns the time since a peer last sent this node anything but its clock.
+func (n *Node) Silence(peer uint64) time.Duration { return n.mono() - n.heard(peer) }
+
+// Detour returns the node through which this one reaches a peer, or 0 if it uses no detour.
+func (n *Node) Detour(peer uint64) (via uint64) {
+	if n.wires == nil {
+		return 0
+	}
+	return n.wires.Detour(peer)
+}

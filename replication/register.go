@@ -55,6 +55,9 @@ func (g *Group) askRegistration() {
 	if g.standby || g.leader == 0 || g.me.incarnation != 0 || !able {
 		return
 	}
+	if g.system() && g.env.readOnly() != nil { // a new registration would clear the node's disk alarm
+		return
+	}
 	if g.me.asked && g.me.down != g.me.askedDown { // the nonce may have been used up before this node saw it
 		g.me.nonce = nonce()
 	}

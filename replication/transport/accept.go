@@ -53,9 +53,12 @@ func (t *Transport) incoming(conn net.Conn) {
 	defer stop()
 	h, fr, err := t.receive(conn)
 	if err == nil {
-		if h.role == roleStream {
+		switch h.role {
+		case roleStream:
 			err = t.takeStream(conn, h.From, fr)
-		} else {
+		case roleDetour:
+			err = t.forward(conn, fr)
+		default:
 			err = t.takeFrames(conn, h.From, fr)
 		}
 	}

@@ -21,8 +21,9 @@ const (
 	kindStream // begins a snapshot: its header
 	kindChunk
 	kindEnd
+	kindDetour // requests a detour to the node in Group, or grants it
 
-	Raft     Kind = iota + 16 - 8 // a raft message
+	Raft     Kind = iota + 16 - 9 // a raft message
 	Append                        // a raft message with entries, their data behind
 	Batch                         // a node's commands for a group's leader
 	Expect                        // a leader's word which batch it takes next

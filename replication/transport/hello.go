@@ -27,6 +27,7 @@ const (
 	roleBulk role = iota
 	roleUrgent
 	roleStream
+	roleDetour // from feature level 4 on: see Options.Detours
 )
 
 // Hello is how a node introduces itself on a connection.
@@ -75,7 +76,7 @@ func decodeHello(b []byte) (Hello, error) {
 	}
 	h := Hello{role: role(b[1]), Fresh: b[2] != 0, From: binary.BigEndian.Uint64(b[3:]), To: binary.BigEndian.Uint64(b[11:])}
 	n, w := binary.Uvarint(b[19:])
-	if w <= 0 || n > uint64(len(b)-19-w) || h.role > roleStream {
+	if w <= 0 || n > uint64(len(b)-19-w) || h.role > roleDetour {
 		return Hello{}, fmt.Errorf("%w: malformed handshake", ErrRefused)
 	}
 	rest := b[19+w:]

@@ -65,7 +65,9 @@ type pipe struct {
 
 	mu     sync.Mutex
 	up     bool
-	dialed error // the result of the last dial
+	since  time.Time // when up last changed
+	via    uint64    // the node that forwards the connection; 0 for none
+	dialed error     // the result of the last direct dial
 	queue  []Frame
 	bytes  int
 	wake   chan struct{}
@@ -100,34 +102,59 @@ func (p *pipe) take(spare []Frame) []Frame {
 	return frames
 }
 
-func (p *pipe) set(up bool) {
+func (p *pipe) set(up bool, via uint64) {
 	p.mu.Lock()
 	p.up, p.queue, p.bytes = up, nil, 0
+	p.since = time.Now()
+	p.via = via
 	p.mu.Unlock()
 }
 
 // run connects, and connects again, until ctx ends.
 func (p *pipe) run(ctx context.Context) {
-	wait := backoffMin
-	for ctx.Err() == nil {
-		conn, fr, err := p.t.dial(ctx, p.to, p.role)
-		p.mu.Lock()
-		p.dialed = err
-		p.mu.Unlock()
-		if err == nil {
-			wait = backoffMin
-			err = p.stand(ctx, conn, fr)
+	for {
+		conn, fr := p.awaitDirect(ctx)
+		if conn == nil {
+			return
 		}
+		err := p.stand(ctx, conn, fr)
 		if ctx.Err() != nil {
 			return
 		}
 		p.log(err)
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !sleep(ctx, backoffMin) {
 			return
 		}
-		wait = min(2*wait, backoffMax)
+	}
+}
+
+// awaitDirect dials until it has a direct connection, and uses detours meanwhile. It returns nil
+// when ctx ends.
+func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
+	endDetours := p.beginDetours(ctx)
+	defer endDetours()
+	for wait := backoffMin; ; wait = min(2*wait, backoffMax) {
+		conn, fr, err := p.t.dial(ctx, p.to, 0, p.role)
+		p.mu.Lock()
+		p.dialed = err
+		p.mu.Unlock()
+		if err == nil || ctx.Err() != nil {
+			return conn, fr
+		}
+		p.log(err)
+		if !sleep(ctx, wait) {
+			return nil, nil
+		}
+	}
+}
+
+// sleep waits, and reports whether ctx is still live.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -144,7 +171,7 @@ func (p *pipe) log(err error) {
 // stand is serve. One connection that stood for a while makes the next failure news.
 func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error {
 	begun := time.Now()
-	err := p.serve(ctx, conn, fr)
+	err := p.serve(ctx, conn, fr, 0)
 	if time.Since(begun) > soundAfter {
 		p.errorLog.over(time.Now())
 	}
@@ -153,14 +180,17 @@ func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error 
 
 // serve sends what is queued until the connection fails. The peer's pongs are awaited: one that no longer reads, or a
 // line that swallows everything, ends the connection.
-func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader) error {
+func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via uint64) error {
 	failed := make(chan error, 1)
 	go func() {
 		failed <- panics.Try(p.t.opts.Logger, panics.Peer, func() error { return readPongs(conn, fr) })
 	}()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	p.set(true)
-	if p.errorLog.connected() {
+	p.set(true, via)
+	switch {
+	case via != 0 && p.role == roleBulk:
+		p.t.opts.Logger.Warn("a peer is reached only through another node: check the network", "peer", p.to, "via", via)
+	case via == 0 && p.errorLog.connected():
 		p.t.opts.Logger.Info("reconnected to a peer", "peer", p.to)
 	}
 	err := panics.Try(p.t.opts.Logger, panics.Peer, func() error {
@@ -169,7 +199,7 @@ func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader) error 
 		}
 		return p.send(conn, failed)
 	})
-	p.set(false)
+	p.set(false, 0)
 	stop()
 	_ = conn.Close()
 	if err == nil {

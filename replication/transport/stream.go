@@ -20,7 +20,7 @@ const (
 // Stream sends a snapshot over a connection of its own: header, then what body writes. It answers nil once the receiver
 // says that it has it on disk.
 func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error {
-	conn, fr, err := t.dial(ctx, to, roleStream)
+	conn, fr, err := t.dial(ctx, to, t.Detour(to), roleStream)
 	if err != nil {
 		return fmt.Errorf("connect for a snapshot: %w", err)
 	}

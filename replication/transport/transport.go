@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -37,6 +38,9 @@ type Options struct {
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error
 	// PeerAddr overrides a peer's address where it answers one; may be nil.
 	PeerAddr func(peer uint64) string
+	// Detours reports whether all peers can forward connections. A peer that cannot be dialled is then
+	// reached through another. Nil means never.
+	Detours func() bool
 	// ConnectionsMax bounds those that are served at once: beyond it they are closed; 1024.
 	ConnectionsMax int
 
@@ -106,9 +110,7 @@ func (t *Transport) Addr() net.Addr {
 
 // Send queues a frame. It never blocks; false means that it was dropped.
 func (t *Transport) Send(to uint64, f Frame) bool {
-	t.mu.Lock()
-	p := t.peers[to]
-	t.mu.Unlock()
+	p := t.peer(to)
 	if p == nil {
 		return false
 	}
@@ -135,9 +137,7 @@ func (t *Transport) SetPeer(id uint64, address string) {
 // Refusal returns why the last attempt to connect to a peer was refused at the hello, or "" if it
 // was not. byPeer reports whether the peer refused this node, rather than the reverse.
 func (t *Transport) Refusal(id uint64) (reason string, byPeer bool) {
-	t.mu.Lock()
-	p := t.peers[id]
-	t.mu.Unlock()
+	p := t.peer(id)
 	if p == nil {
 		return "", false
 	}
@@ -180,37 +180,50 @@ func (t *Transport) address(id uint64) string {
 			return a
 		}
 	}
-	t.mu.Lock()
-	p := t.peers[id]
-	t.mu.Unlock()
+	p := t.peer(id)
 	if p == nil {
 		return ""
 	}
 	return p.currentAddress()
 }
 
-// dial opens a connection of a role to a peer.
-func (t *Transport) dial(ctx context.Context, to uint64, r role) (net.Conn, *frameReader, error) {
+// peer returns a known peer, or nil.
+func (t *Transport) peer(id uint64) *peer {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.peers[id]
+}
+
+// connect opens a connection to a peer's address, without a greeting.
+func (t *Transport) connect(ctx context.Context, to uint64) (net.Conn, error) {
 	a := t.address(to)
 	if a == "" {
-		return nil, nil, fmt.Errorf("node %d has no known address", to)
+		return nil, fmt.Errorf("node %d has no known address", to)
 	}
+	if t.opts.TLS != nil {
+		return t.host.DialTLS(ctx, a, t.opts.TLS)
+	}
+	return t.host.DialContext(ctx, "tcp", a)
+}
+
+// dial opens a connection of a role to a peer: through the node via, or directly if that is 0.
+func (t *Transport) dial(ctx context.Context, to, via uint64, r role) (net.Conn, *frameReader, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTime)
 	defer cancel()
-	var conn net.Conn
-	var err error
-	if t.opts.TLS != nil {
-		conn, err = t.host.DialTLS(ctx, a, t.opts.TLS)
-	} else {
-		conn, err = t.host.DialContext(ctx, "tcp", a)
-	}
+	conn, err := t.connect(ctx, cmp.Or(via, to))
 	if err != nil {
 		return nil, nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
-	fr, err := t.greet(conn, to, r)
-	if !stop() && err == nil {
-		err = ctx.Err()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	if via != 0 {
+		err = t.requestDetour(conn, via, to)
+	}
+	var fr *frameReader
+	if err == nil {
+		fr, err = t.greet(conn, to, r)
+	}
+	if !stop() {
+		err = fmt.Errorf("no reply to the handshake: %w", ctx.Err())
 	}
 	if err != nil {
 		_ = conn.Close()

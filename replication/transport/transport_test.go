@@ -185,7 +185,7 @@ func TestFullQueueDropsAndSaysSo(t *testing.T) {
 	if p.put(Frame{Payload: make([]byte, 10)}) {
 		t.Error("a frame was taken without a connection")
 	}
-	p.set(true)
+	p.set(true, 0)
 	if !p.put(Frame{Payload: make([]byte, 600)}) || p.put(Frame{Payload: make([]byte, 600)}) {
 		t.Error("the bound on the queue does not hold")
 	}

@@ -1,0 +1,155 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// A detour is a connection to a peer through a third node, which only copies bytes. The two ends
+// greet each other as on a direct connection, so every check and guarantee applies.
+
+const (
+	// The pause before an attempt at a detour doubles from the first to the last, because most
+	// unreachable peers are simply down.
+	firstDetourPause = 500 * time.Millisecond
+	lastDetourPause  = 8 * time.Second
+	// forwardAfter is how long a node must have reached a peer before it forwards to it. After the
+	// peer's restart, the direct connections of all nodes thus come first.
+	forwardAfter = 2 * backoffMax
+)
+
+// Detour returns the node through which this one reaches a peer, or 0 if it uses no detour.
+func (t *Transport) Detour(id uint64) (via uint64) {
+	p := t.peer(id)
+	if p == nil {
+		return 0
+	}
+	p.bulk.mu.Lock()
+	defer p.bulk.mu.Unlock()
+	return p.bulk.via
+}
+
+// reachesDirectly reports whether a direct connection to a peer has lasted for forwardAfter.
+func (t *Transport) reachesDirectly(id uint64) bool {
+	p := t.peer(id)
+	if p == nil {
+		return false
+	}
+	p.bulk.mu.Lock()
+	defer p.bulk.mu.Unlock()
+	return p.bulk.up && p.bulk.via == 0 && time.Since(p.bulk.since) >= forwardAfter
+}
+
+// forwarders returns the nodes that may offer a detour to a peer.
+func (t *Transport) forwarders(to uint64) []uint64 {
+	if refusal, _ := t.Refusal(to); refusal != "" || t.opts.Detours == nil || !t.opts.Detours() {
+		return nil
+	}
+	t.mu.Lock()
+	ids := slices.Sorted(maps.Keys(t.peers))
+	t.mu.Unlock()
+	return slices.DeleteFunc(ids, func(id uint64) bool { return id == to || !t.reachesDirectly(id) })
+}
+
+// beginDetours serves the pipe through other nodes until end is called, which waits for that.
+func (p *pipe) beginDetours(ctx context.Context) (end func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { panics.Restart(ctx, p.t.opts.Logger, panics.Peer, p.runDetours) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func (p *pipe) runDetours(ctx context.Context) {
+	pause := firstDetourPause
+	for turn := p.t.opts.Self + p.to; sleep(ctx, pause); turn++ {
+		ids := p.t.forwarders(p.to)
+		if len(ids) == 0 {
+			continue
+		}
+		via := ids[turn%uint64(len(ids))]
+		conn, fr, err := p.t.dial(ctx, p.to, via, p.role)
+		if err == nil {
+			pause = firstDetourPause
+			err = p.serve(ctx, conn, fr, via)
+		} else {
+			pause = min(2*pause, lastDetourPause)
+		}
+		p.t.opts.Logger.Debug("no detour to a peer", "peer", p.to, "via", via, "error", err)
+	}
+}
+
+// requestDetour asks the node at the other end of conn to forward the connection to a peer.
+func (t *Transport) requestDetour(conn net.Conn, via, to uint64) error {
+	fr, err := t.greet(conn, via, roleDetour)
+	if err != nil {
+		return err
+	}
+	if err := writeFrame(conn, Frame{Kind: kindDetour, Group: to}); err != nil {
+		return err
+	}
+	f, err := fr.next()
+	if err == nil && f.Kind != kindDetour {
+		err = fmt.Errorf("node %d reports: %s", via, f.Payload)
+	}
+	return err
+}
+
+// forward serves a request for a detour. The request names a peer, never an address.
+func (t *Transport) forward(conn net.Conn, fr *frameReader) error {
+	f, err := fr.next()
+	if err != nil {
+		return err
+	}
+	if f.Kind != kindDetour {
+		return errUnexpected
+	}
+	onward, err := t.connectOnward(f.Group)
+	if err != nil {
+		return writeFrame(conn, Frame{Kind: kindRefusal, Payload: []byte(err.Error())})
+	}
+	defer onward.Close()
+	stop := context.AfterFunc(t.ctx, func() { _ = onward.Close() })
+	defer stop()
+	if err := errors.Join(writeFrame(conn, Frame{Kind: kindDetour}), conn.SetDeadline(time.Time{})); err != nil {
+		return err
+	}
+	t.wait.Go(func() {
+		defer panics.Recover(t.opts.Logger, panics.Peer, nil)
+		defer conn.Close()
+		_, _ = io.Copy(conn, onward) // the two ends report their connection's failure
+	})
+	_, _ = io.Copy(expiringWriter{onward}, conn)
+	return nil
+}
+
+func (t *Transport) connectOnward(to uint64) (net.Conn, error) {
+	if !t.reachesDirectly(to) {
+		return nil, fmt.Errorf("it does not reach node %d either", to)
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, handshakeTime)
+	defer cancel()
+	return t.connect(ctx, to)
+}
+
+// expiringWriter lets a connection fail once nothing has been written for stageMax, the longest
+// silence of any role. That ends a detour of which both ends have vanished.
+type expiringWriter struct{ conn net.Conn }
+
+func (w expiringWriter) Write(b []byte) (int, error) {
+	if err := w.conn.SetDeadline(time.Now().Add(stageMax)); err != nil {
+		return 0, err
+	}
+	return w.conn.Write(b)
+}
