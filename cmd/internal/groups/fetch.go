@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
 )
 
 // A Request is for message bodies, which a Query would copy and encode, and load on the leader. It
@@ -40,7 +42,11 @@ const (
 
 const (
 	// fetchesAtOnce bounds a node's concurrent requests, and so the memory of their responses.
-	fetchesAtOnce = 8
+	// One group gets only a part, so that its silent replicas do not stall the other groups.
+	fetchesAtOnce      = 3 * groupFetchesAtOnce
+	groupFetchesAtOnce = 8
+	// silentAfter is the time without a response after which the next replica may be asked too.
+	silentAfter = 250 * time.Millisecond
 	// attemptTimeout is the time for one replica's response.
 	attemptTimeout = 2 * time.Second
 	// FetchTimeout is how long a client's request may wait for a replica to respond.
@@ -82,23 +88,66 @@ func (r *Replica) Fetch(ctx context.Context, q Request) ([]byte, error) {
 
 // TryFetch asks the group's voters in turn, and returns the first response. The error is that of a
 // handler if a majority has failed, and otherwise ErrLater.
-func (r *Replica) TryFetch(ctx context.Context, q Request) (response []byte, err error) {
-	select {
-	case r.set.fetching <- struct{}{}:
-		defer func() { <-r.set.fetching }()
-	case <-ctx.Done():
-		return nil, fmt.Errorf("group %d: %w", r.ID, ErrLater)
-	}
-	voters, failures := r.voters(), 0
-	for _, id := range voters {
-		if response, err = r.FetchFrom(ctx, id, q); err == nil {
-			r.fetchedFrom.Store(id)
-			return response, nil
+func (r *Replica) TryFetch(ctx context.Context, q Request) ([]byte, error) {
+	for _, slots := range []chan struct{}{r.fetching, r.set.fetching} {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+		case <-ctx.Done():
+			return nil, fmt.Errorf("group %d: %w", r.ID, ErrLater)
 		}
-		if !errors.Is(err, ErrLater) {
-			if failures++; failures > len(voters)/2 {
-				return nil, err
+	}
+	return r.askInTurn(ctx, r.voters(), q)
+}
+
+// fetched is the result of FetchFrom.
+type fetched struct {
+	node uint64
+	body []byte
+	err  error
+}
+
+// askInTurn goes on to the next voter when one has failed or is silent. It still takes a late
+// response, so a slow network delays a request but cannot starve it.
+func (r *Replica) askInTurn(ctx context.Context, voters []uint64, q Request) ([]byte, error) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan fetched, len(voters))
+	var asked, ended, failures int
+	askNext := func() {
+		if asked == len(voters) {
+			return
+		}
+		x := fetched{node: voters[asked], err: ErrLater}
+		asked++
+		running.Go(func() {
+			defer func() { results <- x }()
+			defer panics.Recover(r.set.log, panics.Request, nil)
+			x.body, x.err = r.FetchFrom(ctx, x.node, q)
+		})
+	}
+	askNext()
+	for ended < asked {
+		select {
+		case <-time.After(silentAfter):
+			if r.set.node.Silence(voters[asked-1]) >= silentAfter/2 { // else earlier responses are arriving
+				askNext()
 			}
+		case x := <-results:
+			if x.err == nil {
+				r.fetchedFrom.Store(x.node)
+				return x.body, nil
+			}
+			if !errors.Is(x.err, ErrLater) {
+				failures++
+			}
+			if failures > len(voters)/2 {
+				return nil, x.err
+			}
+			ended++
+			askNext()
 		}
 	}
 	return nil, fmt.Errorf("group %d: %w", r.ID, ErrLater)

@@ -25,7 +25,12 @@ type Replica struct {
 	sent, received atomic.Pointer[codedSummary] // the last ones
 
 	fetchedFrom atomic.Uint64 // the node that answered the last Request
+	fetching    chan struct{} // has an element for each TryFetch
 	pins        pins
+}
+
+func (s *Set) newReplica(id uint64) *Replica {
+	return &Replica{ID: id, set: s, fetching: make(chan struct{}, groupFetchesAtOnce)}
 }
 
 var (

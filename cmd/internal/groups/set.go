@@ -51,7 +51,7 @@ func New(self uint64, dataGroups int, log *slog.Logger) *Set {
 	s.Serve(kindContents, serveContents)
 	s.Serve(kindPin, servePin)
 	for id := range uint64(dataGroups + 1) {
-		t.ids, t.replicas = append(t.ids, id), append(t.replicas, &Replica{ID: id, set: s})
+		t.ids, t.replicas = append(t.ids, id), append(t.replicas, s.newReplica(id))
 	}
 	s.table.Store(t)
 	return s
@@ -90,7 +90,7 @@ func (s *Set) Grow(dataGroups int) error {
 	s.adding.Lock()
 	defer s.adding.Unlock()
 	for t := s.table.Load(); len(t.ids) <= dataGroups; t = s.table.Load() {
-		r := &Replica{ID: uint64(len(t.ids)), set: s}
+		r := s.newReplica(uint64(len(t.ids)))
 		if err := s.open(r); err != nil {
 			return err
 		}
