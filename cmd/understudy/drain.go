@@ -96,7 +96,7 @@ func replace(c *client, args []string) error {
 	}
 	var p api.Placement
 	if there && c.fetch(placementPath, &p) == nil && p.Held == "" { // otherwise both nodes have every group
-		if _, err := c.do(http.MethodPost, memberPath(old)+"/drain", nil); err != nil {
+		if _, err := c.do(http.MethodPost, fmt.Sprint(memberPath(old), "/drain?replaced_by=", next.ID), nil); err != nil {
 			return err
 		}
 		if _, err := awaitDrain(c, old); err != nil {

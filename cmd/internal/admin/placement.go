@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -19,6 +20,7 @@ type Placement interface {
 	// Drain fails for a node that is no member.
 	Drain(ctx context.Context, id uint64) (api.Drain, error)
 	SetDraining(ctx context.Context, by string, id uint64, draining bool) error
+	DrainReplaced(ctx context.Context, by string, id, successor uint64) error
 }
 
 func (h *Handler) placementRoutes() router {
@@ -78,9 +80,21 @@ func (h *Handler) drain(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) setDraining(w http.ResponseWriter, r *http.Request) {
-	if id, ok := memberID(w, r); ok {
-		done(w, h.o.Placement.SetDraining(r.Context(), caller(r).Name, id, r.Method == http.MethodPost))
+	id, ok := memberID(w, r)
+	if !ok {
+		return
 	}
+	replacedBy := r.URL.Query().Get("replaced_by")
+	if replacedBy == "" || r.Method != http.MethodPost {
+		done(w, h.o.Placement.SetDraining(r.Context(), caller(r).Name, id, r.Method == http.MethodPost))
+		return
+	}
+	successor, err := strconv.ParseUint(replacedBy, 10, 64)
+	if err != nil || successor == id {
+		fail(w, http.StatusBadRequest, "bad_request", "replaced_by must be the id of another node")
+		return
+	}
+	done(w, h.o.Placement.DrainReplaced(r.Context(), caller(r).Name, id, successor))
 }
 
 func (h *Handler) addGroups(w http.ResponseWriter, r *http.Request) {

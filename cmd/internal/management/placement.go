@@ -65,6 +65,11 @@ func (c *Cluster) SetDraining(ctx context.Context, by string, id uint64, drainin
 	return c.place(ctx, by, event, api.NodeName(id), func(ctx context.Context) error { return c.o.Mover.SetDraining(ctx, id, draining) })
 }
 
+// DrainReplaced begins the drain of a node that another one replaces.
+func (c *Cluster) DrainReplaced(ctx context.Context, by string, id, successor uint64) error {
+	return c.place(ctx, by, "drain_started", api.NodeName(id), func(ctx context.Context) error { return c.o.Mover.DrainReplaced(ctx, id, successor) })
+}
+
 // StartMove begins to move a replica.
 func (c *Cluster) StartMove(ctx context.Context, by string, m api.NewMove) error {
 	text := fmt.Sprintf("group: %d, from: %d, to: %d", m.Group, m.From, m.To)

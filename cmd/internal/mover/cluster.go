@@ -124,6 +124,7 @@ func (s *Service) nodes(v *view, all []replication.Status) (nodes []placement.No
 	for _, id := range slices.Concat(all[0].Voters, all[0].Learners) {
 		m, r := v.Nodes[id], reports[id]
 		n := placement.Node{ID: id, Zone: m.Zone, Draining: m.Draining, Down: s.o.Down(id), DiskUsed: r.DiskUsed, DiskSize: r.DiskSize}
+		n.ReplacedBy = m.ReplacedBy
 		votes := func(g replication.Status) bool { return slices.Contains(g.Voters, id) }
 		if !m.Proxy && (m.Active || slices.ContainsFunc(all, votes)) {
 			n.Weight = max(m.Weight, 1)

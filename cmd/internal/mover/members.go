@@ -173,22 +173,38 @@ func (s *Service) unavailable(g replication.Status) bool {
 
 // SetDraining begins to empty a node, or lets it take replicas and clients again.
 func (s *Service) SetDraining(ctx context.Context, id uint64, draining bool) error {
+	return s.change(ctx, func(v *view) error { return s.recordDrain(v, id, draining, 0) })
+}
+
+// DrainReplaced begins to empty a node whose successor has been promoted. Groups that are on all
+// nodes then return to their former size. Below feature level 4 it is a plain drain.
+func (s *Service) DrainReplaced(ctx context.Context, id, successor uint64) error {
 	return s.change(ctx, func(v *view) error {
-		m := v.Nodes[id]
 		switch {
-		case !slices.Contains(s.set.Members(), id):
-			return notMember(id)
-		case m.Draining == draining:
-			return nil
-		case draining:
-			if err := errors.Join(v.rulesErr, placement.CheckDrain(s.cluster(v), id)); err != nil {
-				return err
-			}
+		case !slices.Contains(s.set.Members(), successor):
+			return notMember(successor)
+		case v.level < entry.LevelReports:
+			return s.recordDrain(v, id, true, 0)
 		}
-		m.Draining = draining
-		v.Nodes[id] = m
-		return nil
+		return s.recordDrain(v, id, true, successor)
 	})
+}
+
+func (s *Service) recordDrain(v *view, id uint64, draining bool, successor uint64) error {
+	m := v.Nodes[id]
+	switch {
+	case !slices.Contains(s.set.Members(), id):
+		return notMember(id)
+	case m.Draining == draining && (successor == 0 || successor == m.ReplacedBy):
+		return nil
+	}
+	m.Draining = draining
+	m.ReplacedBy = successor
+	v.Nodes[id] = m
+	if !draining {
+		return nil
+	}
+	return errors.Join(v.rulesErr, placement.CheckDrain(s.cluster(v), id))
 }
 
 // SetBalance turns the planner's own moves on or off. Moves in progress continue.

@@ -159,6 +159,9 @@ func (s *Service) Class(group uint64) placement.Class {
 	return s.view.Load().rule(group).Class()
 }
 
+// Level returns the system group's feature level, as of the last look. It does not wait.
+func (s *Service) Level() uint64 { return s.view.Load().level }
+
 // Placed reports whether the planner decides where the leaders are.
 func (s *Service) Placed() bool { return s.placed.Load() }
 

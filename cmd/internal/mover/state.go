@@ -37,6 +37,8 @@ type member struct {
 	Weight   int    `json:"weight,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
+	// ReplacedBy is placement.Node.ReplacedBy, from feature level 4 on.
+	ReplacedBy uint64 `json:"replaced_by,omitempty"`
 	// Active is false for a learner that waits for "members promote" in a cluster of fewer than
 	// three.
 	Active bool `json:"active,omitempty"`

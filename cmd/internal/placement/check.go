@@ -80,7 +80,8 @@ func CheckRemove(c Cluster, id uint64) error {
 }
 
 // CheckDrain returns an error if the other nodes cannot take all of a node's replicas now. A drain
-// never leaves a group with fewer replicas than it has and its rule asks for.
+// never leaves a group with fewer replicas than it has and its rule asks for, except that a
+// replacement takes back the replica that the new node has added.
 func CheckDrain(c Cluster, id uint64) error {
 	c.Nodes = slices.Clone(c.Nodes)
 	for i := range c.Nodes {
@@ -88,15 +89,20 @@ func CheckDrain(c Cluster, id uint64) error {
 	}
 	s := newState(c)
 	usable, remedy := count(s.nodes, (*node).usable), "add a node first"
-	if staying := slices.DeleteFunc(slices.Clone(s.nodes), (*node).emptying); len(staying) > usable {
+	staying := s.staying()
+	if len(staying) > usable {
 		remedy = startFirst(staying) + ", or add a node"
 	}
 	replicas := 0
 	for _, g := range s.dataGroups() {
 		replicas += min(len(g.voters), g.rule.Replicas)
 	}
-	return s.checkGroups(id, func(g *group, _ *node) error {
-		switch needed := min(len(g.voters), g.rule.Replicas); {
+	return s.checkGroups(id, func(g *group, n *node) error {
+		needed := min(len(g.voters), g.rule.Replicas)
+		if s.replaced(n) {
+			needed = min(needed, len(staying))
+		}
+		switch {
 		case usable == 0 && !g.system():
 			return fmt.Errorf("node %d has the last copy of %v, and no other node can take it: %s", id, g, remedy)
 		case usable < needed:

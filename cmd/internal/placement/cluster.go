@@ -42,11 +42,12 @@ type Cluster struct {
 
 // Node is a member of the cluster.
 type Node struct {
-	ID       uint64
-	Zone     string // a node without one shares a zone with no other node
-	Weight   int    // its relative capacity; 0 makes it a proxy
-	Draining bool
-	Down     time.Duration // how long it has been unreachable; 0 while it is reachable
+	ID         uint64
+	Zone       string // a node without one shares a zone with no other node
+	Weight     int    // its relative capacity; 0 makes it a proxy
+	Draining   bool
+	ReplacedBy uint64        // the node that was added to take the place of this draining one, or 0
+	Down       time.Duration // how long it has been unreachable; 0 while it is reachable
 
 	DiskUsed, DiskSize uint64 // bytes; both 0 if unknown
 }

@@ -56,9 +56,10 @@ func (g *group) size() string {
 	return fmt.Sprintf("the group has %s and rule %s asks for %d", plural(len(g.voters), "replica"), g.rule.Name, g.rule.Replicas)
 }
 
-// evict takes a voter out of its group: by replacing it, unless the group has too many.
+// evict takes a voter out of its group: by replacing it, unless the group has too many, or
+// has already got the voter's replacement and can get no other.
 func (s *state) evict(g *group, n *node, reason string) {
-	if len(g.voters) > g.rule.Replicas {
+	if len(g.voters) > g.rule.Replicas || s.replaced(n) && s.onAllStaying(g) {
 		if quorate(g.without(n)) {
 			s.start(g, Remove, n, nil, reason)
 		}
@@ -67,6 +68,11 @@ func (s *state) evict(g *group, n *node, reason string) {
 	} else if best := s.target(g, n, anyCost); best.to != nil {
 		s.start(g, Swap, n, best.to, reason)
 	}
+}
+
+// onAllStaying reports whether every node that stays is a voter of the group.
+func (s *state) onAllStaying(g *group) bool {
+	return !slices.ContainsFunc(s.staying(), func(n *node) bool { return !slices.Contains(g.voters, n) })
 }
 
 func (n *node) whyEmptying() string {

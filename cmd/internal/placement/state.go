@@ -159,6 +159,12 @@ func (s *state) systemVoters() int {
 	return 3
 }
 
+// staying returns the nodes that are meant to hold replicas, whether or not they are up.
+func (s *state) staying() []*node { return slices.DeleteFunc(slices.Clone(s.nodes), (*node).emptying) }
+
+// replaced reports whether the node that replaces n can hold replicas.
+func (s *state) replaced(n *node) bool { return s.node(n.ReplacedBy).usable() }
+
 func (s *state) dataGroups() []*group {
 	if len(s.groups) > 0 && s.groups[0].system() {
 		return s.groups[1:]
