@@ -29,7 +29,7 @@ func healthCommand() *cobra.Command {
 		ask("ready", "Check that the node has a quorum and has caught up; a standby passes too"),
 		ask("active", "Check that the node serves clients now; a standby or a fenced cluster fails"),
 		ask("cluster", "Check that the cluster has no problem and nothing is unknown"),
-		ask("may-stop", "Check that every Raft group keeps its quorum without this node"))
+		ask("may-stop", "Check that this node's Raft groups keep their quorum without it"))
 	cmd.Example = `  until understudy health may-stop; do sleep 1; done  # before each node of an upgrade
   until understudy health ready; do sleep 1; done     # and after it`
 	return cmd

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/health"
 	"github.com/understudy-mq/understudy/cmd/internal/placement"
 )
 
@@ -104,15 +105,23 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	for _, n := range h.o.Cluster.Nodes(r.Context()) {
 		serves[n.Name] = n.Running && n.NotReady == "" && !n.BeingDrained && n.Name != h.o.Cluster.Name()
 	}
+	cuts := health.CutsOf(h.o.Health.Service().Nodes)
 	for _, g := range groups {
+		var serving []uint64
 		var missing []string
 		for _, id := range g.Voters {
-			if name := api.NodeName(id); !serves[name] {
+			if name := api.NodeName(id); serves[name] {
+				serving = append(serving, id)
+			} else {
 				missing = append(missing, name)
 			}
 		}
-		if len(g.Voters)-len(missing) <= len(g.Voters)/2 {
+		if len(serving) <= len(g.Voters)/2 {
 			failed(w, api.Health{Reason: fmt.Sprintf("Raft group %d would have no quorum of its %d voters without %s", g.Group, len(g.Voters), strings.Join(missing, ", "))})
+			return
+		}
+		if cuts.Connected(serving) <= len(g.Voters)/2 {
+			failed(w, api.Health{Reason: fmt.Sprintf("the other voters of Raft group %d do not all reach each other", g.Group)})
 			return
 		}
 	}

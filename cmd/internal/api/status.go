@@ -63,6 +63,8 @@ type NodeStatus struct {
 	// ContactAge is the time since its last answer: 0 for the answering node, null if there was none.
 	ContactAge *float64 `json:"contact_age_seconds"`
 	Reason     string   `json:"reason,omitempty"` // why it is not ready or excluded
+	// CutOffFrom are the running nodes that it reaches only through another node, or not at all.
+	CutOffFrom []uint64 `json:"cut_off_from,omitempty"`
 
 	Zone     string `json:"zone,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`

@@ -208,6 +208,9 @@ func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duratio
 		if m.ID != c.Self {
 			r.Silence[m.ID] = m.Silence.Seconds()
 		}
+		if m.Detour {
+			r.Detours = append(r.Detours, m.ID)
+		}
 	}
 	return r
 }

@@ -73,6 +73,7 @@ type Member struct {
 	// Silence is the time since its last answer, or since it was first asked.
 	Silence time.Duration
 	Failed  bool       // the latest question got no answer
+	Detour  bool       // this node reaches it only through another
 	Report  *Report    // its last answer; nil if there was none
 	Fault   *Exclusion // nil unless it runs but cannot take part
 }
@@ -185,6 +186,7 @@ type Report struct {
 	Version  string             `json:"version"`
 	NotReady string             `json:"not_ready,omitempty"`
 	Silence  map[uint64]float64 `json:"silence_seconds,omitempty"` // Member.Silence, by node
+	Detours  []uint64           `json:"detours,omitempty"`         // the nodes with Member.Detour
 	Findings []api.Problem      `json:"findings,omitempty"`
 	// Encrypted is true if the sender encrypts new files.
 	Encrypted bool `json:"encrypted,omitempty"`

@@ -20,24 +20,26 @@ const (
 // Assess starts from it, and routes that load balancers poll use it alone.
 func (c *Cluster) Service() api.Status {
 	s := api.Status{Node: c.name(), Role: c.role(), Ready: c.NotReady == "", Reason: c.NotReady, Nodes: []api.NodeStatus{}}
-	running := 0
+	var running []uint64
 	for i := range c.Members {
 		m := &c.Members[i]
 		n := c.status(m)
+		n.CutOffFrom = c.cutOffFrom(m)
 		s.Nodes = append(s.Nodes, n)
 		if !m.Voter {
 			continue
 		}
 		s.Quorum.Voters++
 		if n.State == api.NodeRunning {
-			running++
+			running = append(running, m.ID)
 		}
 		if n.Answers() {
 			s.Quorum.Reachable++
 		}
 	}
-	s.Quorum.Tolerates = running - majority(s.Quorum.Voters)
-	c.weaken(&s)
+	cuts := CutsOf(s.Nodes)
+	s.Quorum.Tolerates = cuts.Connected(running) - majority(s.Quorum.Voters)
+	c.weaken(&s, cuts)
 	switch {
 	case !s.Ready && !c.excluded() && c.quorumLost():
 		s.Reason = fmt.Sprintf("no quorum: %d of %d nodes reachable", s.Quorum.Reachable, s.Quorum.Voters)
@@ -98,10 +100,15 @@ func (c *Cluster) in(states ...string) (members []*Member) {
 	return members
 }
 
+// answers reports whether m is another member whose report is current.
+func (c *Cluster) answers(m *Member) bool {
+	return m.ID != c.Self && m.Report != nil && m.Silence <= unreachableAfter
+}
+
 // answering returns the other members whose reports are current.
 func (c *Cluster) answering() (members []*Member) {
 	for i := range c.Members {
-		if m := &c.Members[i]; m.ID != c.Self && m.Report != nil && m.Silence <= unreachableAfter {
+		if m := &c.Members[i]; c.answers(m) {
 			members = append(members, m)
 		}
 	}
@@ -172,22 +179,10 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 // partitions reports pairs of running nodes that cannot reach each other.
 func partitions(f *Facts) []api.Problem {
 	var pairs, nodes []string
-	cut := func(a, b uint64) {
-		a, b = min(a, b), max(a, b)
-		pairs = append(pairs, api.NodeName(a)+" and "+api.NodeName(b)+" cannot reach each other.")
-		nodes = append(nodes, api.NodeName(a), api.NodeName(b))
-	}
-	for _, m := range f.in(api.NodeUnreachable) {
-		if f.heardByOthers(m.ID) {
-			cut(f.Self, m.ID)
-		}
-	}
-	for _, a := range f.answering() {
-		for _, b := range f.answering() {
-			if duration(a.Report.Silence[b.ID]) > unreachableAfter {
-				cut(a.ID, b.ID)
-			}
-		}
+	for cut := range CutsOf(f.Service().Nodes) {
+		a, b := api.NodeName(cut[0]), api.NodeName(cut[1])
+		pairs = append(pairs, a+" and "+b+" cannot reach each other.")
+		nodes = append(nodes, a, b)
 	}
 	if len(pairs) == 0 || f.excluded() {
 		return nil
@@ -197,7 +192,7 @@ func partitions(f *Facts) []api.Problem {
 	nodes = slices.Compact(nodes)
 	p := api.Problem{
 		ID: api.ProblemPartition, Severity: api.Warning, Nodes: nodes, What: "Network partition between " + list(nodes),
-		Why:    strings.Join(slices.Compact(pairs), " ") + " Other nodes reach them.",
+		Why:    strings.Join(pairs, " ") + " Other nodes reach them.",
 		Remedy: "Check the firewalls and routes between the peer ports of these nodes.",
 	}
 	if slices.ContainsFunc(f.in(api.NodeNotReady), func(m *Member) bool { return slices.Contains(nodes, api.NodeName(m.ID)) }) {

@@ -98,6 +98,7 @@ func (c *Cluster) memberFacts() health.Cluster {
 	for i, id := range slices.Concat(system.Voters, system.Learners) {
 		m := health.Member{ID: id, Address: system.Addresses[id], Voter: i < len(system.Voters), Fault: faults[id]}
 		m.Zone, m.Proxy, m.Draining = c.o.Mover.Member(id)
+		m.Detour = c.raft.Detour(id) != 0
 		c.reports.fill(&m)
 		f.Members = append(f.Members, m)
 	}

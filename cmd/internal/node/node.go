@@ -400,6 +400,7 @@ func (n *Node) startRaft(listen string) error {
 		ClusterID: n.ClusterID,
 		PeerTLS:   peerTLS,
 		Placed:    n.mover.Placed,
+		Detours:   func() bool { return n.mover.Level() >= entry.LevelReports },
 		Memory:    func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
 
 		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,

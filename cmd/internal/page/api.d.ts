@@ -1093,6 +1093,7 @@ declare namespace api {
     state: string;
     contact_age_seconds: number | null;
     reason?: string;
+    cut_off_from?: number[];
     zone?: string;
     proxy?: boolean;
     draining?: boolean;
