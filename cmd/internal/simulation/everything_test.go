@@ -1,9 +1,6 @@
 package simulation
 
-import (
-	"slices"
-	"testing"
-)
+import "testing"
 
 // everything lists the parts from which TestEverything chooses. Each has a condition on the worlds
 // that it fits.
@@ -19,6 +16,9 @@ var everything = Catalog{
 		{DeadLettersAndTransactions, anyWorld},
 		{Stream, anyWorld},
 		{Shovel, anyWorld},
+		{NamedSessions, oneSite},
+		{NamedSessionsInFragments, oneSite},
+		{ChangingTopology, oneSite},
 		{FollowingBackup, oneSiteWithLink},
 	},
 	Faults: []Part[Fault]{
@@ -32,8 +32,8 @@ var everything = Catalog{
 		{SetClockWrong, anyWorld},
 		{IsolateNode, severalNodes},
 		{SplitSite, severalNodes},
-		{CutPair, noTrafficBetweenLeaders},
-		{CutOneWay, noTrafficBetweenLeaders},
+		{CutPair, severalNodes},
+		{CutOneWay, severalNodes},
 		{CutOneDirectionOfNode, severalNodes},
 		{DelayNode, severalNodes},
 		{ResetConnections, anyWorld},
@@ -53,6 +53,7 @@ var everything = Catalog{
 	Operations: []Part[Fault]{
 		{DrainNode, severalNodes},
 		{ReplaceNode, oneSite},
+		{LoseNodeForGood, severalNodesAtOneSite},
 		{MoveReplica, severalNodes},
 		{TransferLeader, severalNodes},
 		{ChangeReplicas, oneSite},
@@ -89,14 +90,5 @@ func encrypted(w *World) bool       { return w.Target().keyFile != "" }
 func oneSiteWithLink(w *World) bool { return oneSite(w) && w.Nodes()[0].Config.Link != "" }
 
 func severalNodesAtOneSite(w *World) bool { return oneSite(w) && severalNodes(w) }
-
-// noTrafficBetweenLeaders excludes a known fault. Shovels and pulls stall while the leaders of two
-// groups cannot reach each other, although both groups have a quorum.
-func noTrafficBetweenLeaders(w *World) bool {
-	return severalNodes(w) && !slices.ContainsFunc(w.workloads, func(clients Clients) bool {
-		c, ok := clients.(confined)
-		return ok && len(c.Groups()) > 1
-	})
-}
 
 func TestEverything(t *testing.T) { Search(t, 10, everything.Run) }

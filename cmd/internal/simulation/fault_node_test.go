@@ -72,27 +72,23 @@ func PowerOffZone(w *World, random *rand.Rand) (end func()) {
 
 // FillDisk is the fault in which a node's disk has no room. It must recover without a restart.
 func FillDisk(w *World, random *rand.Rand) (end func()) {
-	if fullDiskStrandsConsumers(w) {
-		return nothing
-	}
+	return harmNode(w, random, (*Node).fillDisk)
+}
+
+func (n *Node) fillDisk() (end func()) {
+	w := n.world
 	needRoom := []errorfs.OpKind{
 		errorfs.OpCreate, errorfs.OpFilePreallocate, errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpMkdirAll, errorfs.OpLink,
 	}
-	return harmNode(w, random, func(n *Node) func() {
-		w.Eventf("the disk of %s is full", n.Name)
-		n.diskFull.Store(true)
-		n.failCalls(syscall.ENOSPC, needRoom...)
-		return func() {
-			w.Eventf("the disk of %s has room again", n.Name)
-			n.disk.FailWith(nil)
-			n.diskFull.Store(false)
-		}
-	})
+	w.Eventf("the disk of %s is full", n.Name)
+	n.diskFull.Store(true)
+	n.failCalls(syscall.ENOSPC, needRoom...)
+	return func() {
+		w.Eventf("the disk of %s has room again", n.Name)
+		n.disk.FailWith(nil)
+		n.diskFull.Store(false)
+	}
 }
-
-// fullDiskStrandsConsumers excludes a known fault. While one of three nodes has a full disk, the
-// consumer of a vhost in the memory class can get nothing, although publishes are confirmed.
-func fullDiskStrandsConsumers(w *World) bool { return w.Sites[0].rules["memory"].Sync == "memory" }
 
 // FailSyncs is the fault in which a node's disk fails to sync, so that its process exits. The next
 // process may find the lost pages in the cache, and a later fault may then take them away.

@@ -105,9 +105,6 @@ func DrainNode(w *World, random *rand.Rand) (end func()) {
 // ReplaceNode is the operation of "understudy members replace". Other faults may strike both nodes.
 func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 	return alone(w, "placement", func(s *Site) func() {
-		if replacementIsRefused(s) {
-			return nothing
-		}
 		old := Pick(random, s.Nodes)
 		next := s.AddJoiner()
 		next.Config.Role = old.Config.Role
@@ -131,7 +128,8 @@ func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 			w.successors.Store(old.Name+amqpPort, next.Name+amqpPort)
 			return nil
 		}
-		commands = append(commands, redirect, request(http.MethodPost, memberPath(old)+"/drain", nil), drained(old),
+		drain := fmt.Sprint(memberPath(old), "/drain?replaced_by=", next.Config.NodeID)
+		commands = append(commands, redirect, request(http.MethodPost, drain, nil), drained(old),
 			leave, request(http.MethodDelete, memberPath(old), nil))
 		isOld := func(n *Node) bool { return n == old }
 		replace := operate(w, random, "replace "+old.Name+" by "+next.Name, slices.DeleteFunc(anyNode(w), isOld), commands...)
@@ -141,13 +139,6 @@ func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 			s.Nodes = slices.DeleteFunc(s.Nodes, isOld)
 		}
 	})
-}
-
-// replacementIsRefused excludes a known fault. In a site with fewer nodes than a rule has replicas,
-// the new node becomes one more voter, and the drain of the old node is then refused.
-func replacementIsRefused(s *Site) bool {
-	holders := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return n.Config.Role == config.RoleProxy })
-	return len(holders) < max(3, s.rules["default"].Replicas)
 }
 
 // onSomeGroup returns a command that is tried once, with a group as the node reports it.

@@ -11,9 +11,6 @@ import (
 // StopNodeThatMayStop is the fault in which a node is stopped if may-stop allows that. The clients
 // must then be served.
 func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
-	if mayStopOverlooksLostQuorum(w) {
-		return nothing
-	}
 	return harmNode(w, random, func(n *Node) func() {
 		var health api.Health
 		if err := w.Operator.Get(n, "/health/may-stop", &health); err != nil || health.Reason == "single node cluster" {
@@ -21,15 +18,19 @@ func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
 			return nothing
 		}
 		w.Eventf("%s says that it may stop", n.Name)
-		return loseHarmlessly(n, (*Node).Stop)
+		return loseHarmlessly(n, (*Node).Stop, coveredByMayStop(n))
 	})
 }
 
-// mayStopOverlooksLostQuorum excludes a known fault. The check examines only the groups in which
-// its node votes, and so passes although another group has no quorum.
-func mayStopOverlooksLostQuorum(w *World) bool {
-	views := w.Sites[0].views()
-	return slices.ContainsFunc(w.workloads, func(clients Clients) bool { return !w.hasQuorum(clients, views) })
+// coveredByMayStop returns the workloads, without those that already lack a quorum in groups where
+// the node has no vote. Its stop cannot harm these groups, so may-stop says nothing about them.
+func coveredByMayStop(n *Node) []Clients {
+	w := n.world
+	views := n.Site.views()
+	for i := range views {
+		views[i].groups = slices.DeleteFunc(views[i].groups, func(g api.Group) bool { return slices.Contains(g.Voters, n.Config.NodeID) })
+	}
+	return slices.DeleteFunc(slices.Clone(w.workloads), func(clients Clients) bool { return !w.hasQuorum(clients, views) })
 }
 
 // LoseNodeThatIsTolerated is the fault in which any node loses power if the status of some node
@@ -43,18 +44,18 @@ func LoseNodeThatIsTolerated(w *World, random *rand.Rand) (end func()) {
 			return nothing
 		}
 		w.Eventf("%s reports %d tolerated failures", reporter.Name, status.Quorum.Tolerates)
-		return loseHarmlessly(n, (*Node).PowerOff)
+		return loseHarmlessly(n, (*Node).PowerOff, w.workloads)
 	})
 }
 
 // loseHarmlessly ends a node's process, and waits for the progress of the workloads. Both
 // predictions leave out groups of the single class, so their clients need a quorum as usual.
-func loseHarmlessly(n *Node, how func(*Node)) (end func()) {
+func loseHarmlessly(n *Node, how func(*Node), workloads []Clients) (end func()) {
 	w := n.world
 	var groups []api.Group
 	w.Must("list the groups", w.Operator.Get(n, "/api/groups", &groups))
 	how(n)
-	for _, clients := range w.workloads {
+	for _, clients := range workloads {
 		single := func(g api.Group) bool { return g.Class == string(placement.Single) && needs(clients, g.Group) }
 		if !slices.ContainsFunc(groups, single) {
 			clients.AwaitProgress()

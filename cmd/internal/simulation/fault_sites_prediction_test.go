@@ -88,7 +88,7 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 		return loseHarmlessly(n, func(n *Node) {
 			n.Stop()
 			time.Sleep(noticeTime) // the lease outlasts the stop
-		})
+		}, w.workloads)
 	})
 }
 

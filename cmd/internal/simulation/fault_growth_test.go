@@ -1,0 +1,78 @@
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
+)
+
+// replicaHolders returns the nodes of a site that are no proxies.
+func replicaHolders(s *Site) []*Node {
+	return slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return n.Config.Role == config.RoleProxy })
+}
+
+// awaitGroup returns a group as the first node reports it, once it has a leader and no move.
+func awaitGroup(w *World, id uint64) (g api.Group) {
+	w.Await(fmt.Sprintf("group %d has a leader and no move", id), func() error {
+		var groups []api.Group
+		if err := w.Operator.Get(w.Nodes()[0], "/api/groups", &groups); err != nil {
+			return err
+		}
+		if id >= uint64(len(groups)) {
+			return errors.New("the group is unknown")
+		}
+		if g = groups[id]; g.Leader == 0 || g.Move != nil {
+			return fmt.Errorf("its leader is %d, and its move %+v", g.Leader, g.Move)
+		}
+		return nil
+	})
+	return g
+}
+
+// reshuffleGroup gives a group another leader, and moves a replica if some node has none.
+func reshuffleGroup(w *World, random *rand.Rand, id uint64) {
+	g := awaitGroup(w, id)
+	commands := []command{once(request(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: id, ID: Pick(random, g.Voters)}))}
+	votes := func(n *Node) bool { return slices.Contains(g.Voters, n.Config.NodeID) }
+	if targets := slices.DeleteFunc(replicaHolders(w.Sites[0]), votes); len(targets) > 0 {
+		move := api.NewMove{Group: id, From: Pick(random, g.Voters), To: Pick(random, targets).Config.NodeID}
+		commands = append(commands, once(request(http.MethodPost, "/api/cluster/moves", move)))
+	}
+	operate(w, random, fmt.Sprint("reshuffle group ", id), w.Nodes()[:1], commands...)()
+	awaitGroup(w, id)
+}
+
+// LoseNodeForGood is the operation that removes a node which has lost its power and never returns.
+// Half of the time it is drained first. The planner must restore its replicas.
+func LoseNodeForGood(w *World, random *rand.Rand) (end func()) {
+	return alone(w, "placement", func(s *Site) func() {
+		return harmNode(w, random, func(lost *Node) func() {
+			if !survivesLossOfANode(s) {
+				return nothing
+			}
+			lost.PowerOff()
+			s.Nodes = slices.DeleteFunc(s.Nodes, func(n *Node) bool { return n == lost })
+			var commands []command
+			if random.IntN(2) == 0 {
+				commands = append(commands, once(request(http.MethodPost, memberPath(lost)+"/drain", nil)), drained(lost))
+			}
+			commands = append(commands, request(http.MethodDelete, memberPath(lost), nil))
+			return operate(w, random, "remove "+lost.Name+", which is lost", anyNode(w), commands...)
+		})
+	})
+}
+
+// survivesLossOfANode reports whether three nodes would remain, and no group may need all of its
+// replicas, as those of the single and the memory class do.
+func survivesLossOfANode(s *Site) bool {
+	fragile := func(g api.Group) bool { return len(g.Voters) < 3 || g.Class == string(placement.Memory) }
+	views := s.views()
+	return len(replicaHolders(s)) > 3 && len(views) > 0 &&
+		!slices.ContainsFunc(views, func(v view) bool { return slices.ContainsFunc(v.groups, fragile) })
+}
