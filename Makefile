@@ -22,7 +22,7 @@ test check lint lint-go macos race simulate: export GOGC ?= 400
 # A profile guides the compiler (make profile), which then compiles every package a second time.
 # make test saves that time, and the time for debug information. make interop and make failover
 # test the binary as it is released.
-test unit check lint lint-go race simulate: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
+test unit check lint lint-go race simulate cost: export GOFLAGS := $(shell $(GO) env GOFLAGS) -pgo=off -gcflags=all=-dwarf=false -ldflags=-w
 
 # make test keeps temporary files in memory if 8 GB are free and programs may run from there. Tests share one disk, so one
 # test's writes would delay another's syncs beyond the 200 ms that client libraries' own tests allow. It also saves a fifth
@@ -197,6 +197,12 @@ failover: runner ## real processes under load and faults, as root; ONLY=suites R
 long: runner ## backlog, reclamation, catching up and member replacement at full size; ONLY=suites LIST=1 RESUME=1
 	@$(SUITES)
 
+# Like the release that it is compared with, this binary is built without the compiler's profile.
+.PHONY: cost
+cost: ## count the work per message, against the last release or BEFORE=binary; ONLY=load
+	@$(MAKE) --no-print-directory clients FOR=cost
+	$(GO) test -tags interop ./interop/internal/cost -vet=off -count=1 -timeout 40m -v -run '/$(ONLY)' -before='$(abspath $(BEFORE))'
+
 .PHONY: bench
 bench: ## what the broker spends per message; ONLY=loads with commas between them, RUNS=n rounds
 	@$(MAKE) --no-print-directory clients FOR=bench
@@ -207,6 +213,7 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 FOR ?= amqp091go goamqp pika amqplib rhea page ldap
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
 NEEDS_bench := ip:iproute2 nft:nftables
+NEEDS_cost := valgrind:valgrind
 NEEDS_all := etcd:etcd-server strace:strace promtool:prometheus openssl:openssl
 NEEDS_pika := python3:python3 ensurepip:python3-venv
 NEEDS_amqplib := node:nodejs npm:npm
