@@ -3,7 +3,6 @@ package harness
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -299,25 +298,5 @@ func (c *Cluster) stop() {
 			c.t.Logf("node %d, end of %s:\n%s", n.ID, n.Log, n.LogTail(4000))
 		}
 		_ = os.RemoveAll(n.Data)
-	}
-}
-
-// Patience bounds a wait for what has to come. Nothing is expected to take nearly as long, but a machine may be busy with something else.
-const Patience = 2 * time.Minute
-
-// Await polls until the condition holds, or answers its last error when atMost is over.
-func Await(timeout time.Duration, condition func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	for {
-		err := condition(ctx)
-		if err == nil {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("not within %v", timeout), err)
-		case <-time.After(20 * time.Millisecond):
-		}
 	}
 }

@@ -48,10 +48,10 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 	prints := encrypted.Succeed(t, append([]string{"fingerprint", "--data", source.Data, "--at", r.logEnds()}, keys[source].Args()...)...)
 	refuses(now, 2, "upgrade finish", keys[source].Args()...)
 	must(t, errors.Join(p.StartSource(), p.StartStandby(t.Context())))
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		_, err := source.Do(ctx, "POST", "/api/upgrade/finish", nil)
 		return err
-	}))
+	})
 	must(t, p.WaitCaughtUp(harness.Patience))
 
 	l, err := load.Start(t.Context(), load.Options{URLs: p.Source.URLs(), Queues: []load.Queue{{Name: "work", Producers: 1, Consumers: 1}}, Rate: *loadRate})
@@ -60,12 +60,12 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 	rewrite := func(n *harness.Node) encrypted.Status {
 		t.Helper()
 		for want, rewritten := l.History.Confirmed()+20, false; ; want, rewritten = l.History.Confirmed()+20, true {
-			must(t, harness.Await(harness.Patience, func(context.Context) error {
+			harness.Eventually(t, func(context.Context) error {
 				if l.History.Confirmed() < want {
 					return errors.New("the load stands still")
 				}
 				return nil
-			}))
+			})
 			if rewritten {
 				return encrypted.StatusOf(t, n)
 			}
@@ -98,14 +98,14 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 	if report := checker.Check(l.History, l.Single); !report.OK() {
 		t.Error(report.JSON())
 	}
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		ours, err1 := source.Groups(ctx)
 		theirs, err2 := standby.Groups(ctx)
 		if !maps.EqualFunc(ours, theirs, func(a, b harness.Group) bool { return string(a.Fingerprint) == string(b.Fingerprint) }) {
 			return fmt.Errorf("the fingerprints differ: %v, %v", ours, theirs)
 		}
 		return errors.Join(err1, err2)
-	}))
+	})
 	if found, err := r.inventory(t.Context(), source); err != nil || prints+found != string(recorded) {
 		t.Errorf("clients find (%v)\n%s%s\nand with the release they found\n%s", err, prints, found, recorded)
 	}

@@ -79,7 +79,7 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 	for _, n := range older {
 		want = append(want, fmt.Sprint("node ", n.ID))
 	}
-	if err := harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		var u struct {
 			HeldBy []string `json:"held_by"`
 		}
@@ -90,9 +90,7 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 			return fmt.Errorf("%q hold the upgrade back, want %q", u.HeldBy, want)
 		}
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 }
 
 // Three nodes of each release come to a version that reads more, and all of them can go back, until somebody finishes the upgrade.
@@ -113,14 +111,12 @@ func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 			}
 			says := func(want string) {
 				t.Helper()
-				if err := harness.Await(harness.Patience, func(ctx context.Context) error {
+				harness.Eventually(t, func(ctx context.Context) error {
 					if said := ask("status"); !strings.Contains(said, want) {
 						return fmt.Errorf("want %q, but it says %s", want, said)
 					}
 					return nil
-				}); err != nil {
-					t.Fatal(err)
-				}
+				})
 			}
 			for i, n := range c.Members() {
 				roll(t, next, n)

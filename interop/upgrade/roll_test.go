@@ -54,12 +54,12 @@ func take(ch *amqp.Channel, queue string, seen *sync.Map) (bool, error) {
 func (l *traffic) awaitProgress(t *testing.T) {
 	t.Helper()
 	want := l.confirms.Load() + 30
-	must(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if got := l.confirms.Load(); got < want {
 			return fmt.Errorf("%d confirms, want %d", got, want)
 		}
 		return nil
-	}))
+	})
 }
 
 // checkAllArrive empties a queue and fails the test if a confirmed message never arrives.
@@ -99,13 +99,13 @@ func must(t *testing.T, err error) {
 
 // awaitAllRunning waits until a node's verdict counts all three nodes, whatever their releases.
 func awaitAllRunning(t *testing.T, n *harness.Node) {
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		var s struct{ Quorum struct{ Tolerates int } }
 		if err := n.Get(ctx, "/api/status", &s); err != nil || s.Quorum.Tolerates == 1 {
 			return err
 		}
 		return fmt.Errorf("node %d does not see all nodes running", n.ID)
-	}))
+	})
 }
 
 func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing.T) {
@@ -140,10 +140,10 @@ func TestThreeNodesOfTheLastReleaseRollForwardBackAndForwardUnderLoad(t *testing
 			}
 		}
 	}
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		_, err := c.Node(1).Do(ctx, "POST", "/api/upgrade/finish", nil)
 		return err
-	}))
+	})
 	l.awaitProgress(t)
 	stop()
 	clients.Wait()

@@ -24,7 +24,7 @@ const token = "a token of the encryption tests"
 
 // keepSeed makes the primary write an initial snapshot that nobody fetches.
 func (s *site) keepSeed() {
-	s.await(func(ctx context.Context) error {
+	harness.Eventually(s.t, func(ctx context.Context) error {
 		q, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.first().Link+"/link/v1/seed", strings.NewReader(`{"reader":"backup-idle"}`))
 		q.Header.Set("Authorization", "Bearer "+token)
 		r, err := http.DefaultClient.Do(q)
@@ -73,7 +73,7 @@ func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
 	primary.publish(20, 40)
 	standby.follows(primary)
 	standby.run("link", "drill", "--keep", "1h")
-	primary.await(func(context.Context) error {
+	harness.Eventually(primary.t, func(context.Context) error {
 		images, _ := filepath.Glob(primary.first().Data + "/images/*.json")
 		return until(len(images) > 0, "there is no image")
 	})
@@ -106,7 +106,7 @@ func TestEncryptionCase11PowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t
 	defer l.Stop()
 	progress := func() {
 		want := l.History.Confirmed() + 20 + rng.Int64N(40)
-		s.await(func(context.Context) error { return until(l.History.Confirmed() >= want, "the load stands still") })
+		harness.Eventually(s.t, func(context.Context) error { return until(l.History.Confirmed() >= want, "the load stands still") })
 	}
 	sums := map[string]string{} // the sums of dead processes' files, by header
 	var lost harness.PowerLoss
@@ -117,7 +117,7 @@ func TestEncryptionCase11PowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t
 		switch round % 3 {
 		case 0: // while files are copied
 			s.run("encryption", "rewrite", "--detach")
-			s.await(func(context.Context) error {
+			harness.Eventually(s.t, func(context.Context) error {
 				return until(encrypted.StatusOf(t, s.first()).Rewritten > 0, "nothing is copied")
 			})
 		case 1: // at once after the new key is reported, and without the old ones

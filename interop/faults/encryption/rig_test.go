@@ -71,7 +71,7 @@ func (s *site) start(args ...string) *site {
 		must(s.t, n.Start(args...))
 	}
 	for _, n := range s.Members() {
-		s.await(n.WaitReady)
+		harness.Eventually(s.t, n.WaitReady)
 	}
 	return s
 }
@@ -94,11 +94,6 @@ func (s *site) run(args ...string) string {
 	return encrypted.At(s.t, s.first(), args...)
 }
 
-func (s *site) await(condition func(context.Context) error) {
-	s.t.Helper()
-	must(s.t, harness.Await(harness.Patience, condition))
-}
-
 // invite returns the arguments of a standby.
 func (s *site) invite() []string {
 	invitation := ""
@@ -113,7 +108,7 @@ func (s *site) invite() []string {
 // follows waits until all members vote and have the primary's log.
 func (s *site) follows(primary *site) {
 	s.t.Helper()
-	s.await(func(ctx context.Context) error {
+	harness.Eventually(s.t, func(ctx context.Context) error {
 		var groups []struct{ Voters []int }
 		err := s.first().Get(ctx, "/api/groups", &groups)
 		if slices.ContainsFunc(groups, func(g struct{ Voters []int }) bool { return len(g.Voters) < len(s.Members()) }) {
@@ -126,7 +121,7 @@ func (s *site) follows(primary *site) {
 // shows waits until a problem's text contains words, or with "" until no problem has the id.
 func (s *site) shows(id, words string) {
 	s.t.Helper()
-	s.await(func(ctx context.Context) error {
+	harness.Eventually(s.t, func(ctx context.Context) error {
 		var problems []struct{ ID, What, Why string }
 		err, text := s.first().Get(ctx, "/api/problems", &problems), ""
 		for _, p := range problems {
@@ -145,7 +140,7 @@ func (s *site) shows(id, words string) {
 func (s *site) channel(use func(*amqp.Channel)) {
 	s.t.Helper()
 	var conn *amqp.Connection
-	s.await(func(context.Context) (err error) { conn, err = amqp.Dial(s.first().URL()); return err })
+	harness.Eventually(s.t, func(context.Context) (err error) { conn, err = amqp.Dial(s.first().URL()); return err })
 	defer conn.Close()
 	ch, err := conn.Channel()
 	must(s.t, err)

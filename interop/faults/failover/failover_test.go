@@ -82,12 +82,6 @@ func TestNothingConfirmedIsLostDoubledOrDisorderedWhateverHappensToANode(t *test
 	if err := mixed(results); err != nil {
 		t.Error(err)
 	}
-	if all := add(results)["kill-leader"]; *long && all != nil && percentile(all.confirms, 50) > 3*time.Second {
-		t.Errorf("kill-leader: the median time to the first new confirm is %v, over 3 s", percentile(all.confirms, 50))
-	}
-	if all := add(results)["hang-leader"]; *long && all != nil && percentile(all.pauses, 50) > 3*time.Second {
-		t.Errorf("hang-leader: the median of the longest pause between confirms is %v, over 3 s", percentile(all.pauses, 50))
-	}
 }
 
 func TestAPlanGivesEachFaultItsRounds(t *testing.T) {

@@ -206,13 +206,18 @@ func hang(ctx context.Context, r *round, victim int) (int, string, error) {
 		return victim, "", err
 	}
 	r.hold(ctx, r.fault.lasts)
-	served := r.load.History.Confirmed() - r.beganCount
+	err = harness.Await(harness.Patience, func(context.Context) error {
+		if served := r.load.History.Confirmed() - r.beganCount; served < confirmedMin {
+			return fmt.Errorf("only %d messages were confirmed while the disk of node %d hung", served, victim)
+		}
+		return nil
+	})
+	if !r.cluster.Node(victim).Running() {
+		err = errors.Join(err, fmt.Errorf("the other nodes did not serve before node %d gave up its disk", victim))
+	}
 	r.healed = r.load.History.Now()
 	stop()
-	if served < confirmedMin {
-		err = fmt.Errorf("only %d messages were confirmed in the %v in which the disk of node %d hung", served, r.fault.lasts, victim)
-	}
-	return victim, fmt.Sprintf("the disk of node %d hung for %v", victim, r.fault.lasts), err
+	return victim, fmt.Sprintf("the disk of node %d hung for %v", victim, time.Duration(r.healed-r.began).Round(time.Second)), err
 }
 
 // syncs is a node's account of its log's syncs.

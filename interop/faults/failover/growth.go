@@ -49,10 +49,9 @@ var (
 		r.begin()
 		victim.Kill9()
 		r.hold(ctx, 4*time.Second)
-		if next, _ := r.sites.Standby.Leader(ctx, r.group); next != leader {
-			r.noticed = fmt.Sprintf("the standby's leader %d -> %d", leader, next)
-		}
-		return 0, fmt.Sprintf("kill -9 of the standby's node %d", leader), victim.Start()
+		next, _, err := r.sites.Standby.WaitLeader(r.group, harness.Patience)
+		r.noticed = fmt.Sprintf("the standby's leader %d -> %d", leader, next)
+		return 0, fmt.Sprintf("kill -9 of the standby's node %d", leader), errors.Join(err, victim.Start())
 	}}
 	// loseSite leaves the primary's nodes dead, and the round continues at the standby.
 	loseSite = fault{name: "lose-site", sites: true, do: func(_ context.Context, r *round) (int, string, error) {

@@ -29,7 +29,7 @@ func TestGrowthRoundsLoseNothingOnSevenNodesWithProxiesMovesAndAStandby(t *testi
 	for i, f := range append(rounds, loseSite) {
 		res := runRoundAt(t.Context(), t, sites.Source, sites, i+1, f, first+uint64(i))
 		if t.Logf("%s | %d moves", res.line(), res.moves); res.err != nil {
-			t.Fatalf("round %d %s: %v\nreplay: make failover ONLY=growth SEED=%d", res.number, res.fault, res.err, first)
+			t.Fatalf("round %d %s: %v\nreplay: make failover ONLY=growth-faults SEED=%d", res.number, res.fault, res.err, first)
 		}
 	}
 	if err := failBack(t.Context(), sites); err != nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // residue is what lies in the state over a fault: messages that nobody consumes, some of them held unacknowledged by a
@@ -79,7 +81,7 @@ func (r *residue) publish(ch *amqp.Channel) error {
 		}
 		confirms, r.sent = append(confirms, c), r.sent+1
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
 	defer cancel()
 	for _, c := range confirms {
 		if ok, err := c.WaitContext(ctx); err != nil || !ok {

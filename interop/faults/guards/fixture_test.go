@@ -89,7 +89,7 @@ func send(t *testing.T, ch *amqp.Channel, queue, body string) {
 // receive waits for a message in the queue of one of the channels, and returns that channel's index.
 func receive(t *testing.T, queue string, channels ...*amqp.Channel) (d amqp.Delivery, from int) {
 	t.Helper()
-	check(t, harness.Await(harness.Patience, func(context.Context) (err error) {
+	harness.Eventually(t, func(context.Context) (err error) {
 		for i, ch := range channels {
 			var ok bool
 			if d, ok, err = ch.Get(queue, true); ok {
@@ -98,6 +98,6 @@ func receive(t *testing.T, queue string, channels ...*amqp.Channel) (d amqp.Deli
 			}
 		}
 		return errors.Join(fmt.Errorf("%s is empty", queue), err)
-	}))
+	})
 	return d, from
 }

@@ -48,12 +48,12 @@ func TestARestoredNodeAdvertisesTheAddressThatItIsStartedWith(t *testing.T) {
 	_, backup := startWithBackup(t, token, token)
 	run(t, backup...)
 	n := restored(t, backup)
-	check(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if out := run(t, "members", "list", "--admin-url", "http://"+n.Admin); !strings.Contains(out, n.Peer) {
 			return fmt.Errorf("%s is not among the members:\n%s", n.Peer, out)
 		}
 		return nil
-	}))
+	})
 }
 
 func TestRestoreAtIncludesNothingLaterAlsoAfterARestart(t *testing.T) {
@@ -69,12 +69,12 @@ func TestRestoreAtIncludesNothingLaterAlsoAfterARestart(t *testing.T) {
 	check(t, follow.Start())
 	defer func() { _ = follow.Process.Kill() }()
 	ch := channel(t, n, "/")
-	check(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		if link, err := n.LinkStatus(ctx); err != nil || len(link.Readers) == 0 {
 			return errors.Join(errors.New("the backup does not read yet"), err)
 		}
 		return nil
-	}))
+	})
 	time.Sleep(1100 * time.Millisecond) // the moment is after the start of the backup
 	at := time.Now()
 	time.Sleep(50 * time.Millisecond)
@@ -100,7 +100,7 @@ func TestAFormerPrimaryWithAShovelStopsWriting(t *testing.T) {
 	receive(t, "b", ch)
 	_, err := p.Standby.Node(1).Switchover(bounded(t), 0)
 	check(t, err)
-	check(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		before, err := old.Groups(ctx)
 		time.Sleep(3 * time.Second) // of silence
 		after, err2 := old.Groups(ctx)
@@ -108,7 +108,7 @@ func TestAFormerPrimaryWithAShovelStopsWriting(t *testing.T) {
 			return fmt.Errorf("the groups went from %+v to %+v", before, after)
 		}
 		return errors.Join(err, err2)
-	}))
+	})
 }
 
 // The systemd unit does not restart a node after exit code 2, which means wrong settings.
@@ -139,7 +139,7 @@ func TestSettingsFromAPipeAreUsed(t *testing.T) {
 
 func awaitLive(t *testing.T, admin string) {
 	t.Helper()
-	check(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		return command(t, "health", "live", "--admin-url", "http://"+admin).Run()
-	}))
+	})
 }

@@ -84,12 +84,12 @@ func TestWithSyncAShovelDuplicatesNothingOverAFailover(t *testing.T) {
 	primary, standby := p.Source.Node(1), p.Standby.Node(1)
 	ch, far := channel(t, primary, "/", "out"), channel(t, destination, "/", "in")
 	check(t, primary.Put(bounded(t), "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`))
-	check(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		if metrics, err := primary.Metrics(ctx); metrics[`understudy_link_confirm_mode{group="1",mode="up"}`] != 1 {
 			return errors.Join(errors.New("the primary does not wait for the standby yet"), err)
 		}
 		return nil
-	}))
+	})
 	check(t, shovel(t, primary, "%2F", `"src-uri":"amqp://","src-queue":"out","dest-queue":"in","dest-uri":"`+remote(t, destination)+`"`))
 	send(t, ch, "out", "first")
 	receive(t, "in", far)

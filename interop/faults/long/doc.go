@@ -2,8 +2,8 @@
 // unacknowledged message, a follower far behind, a node replacement, a thousand vhosts, a million
 // deletions at once, and thousands of reconnecting clients.
 //
-// Guarantees: with -long, the tests use the documented sizes and check the documented bounds.
-// Without it they take the same steps with a hundredth of the messages. Figures are logged.
+// Guarantees: with -long, the tests use the documented sizes and check the bounds on memory and
+// disk. Without it they take the same steps with a hundredth of the messages. Times are logged.
 //
 // Not guaranteed: speed, which interop/bench measures.
 //

@@ -62,24 +62,24 @@ func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 func progress(t *testing.T, l *load.Load, n int64) {
 	t.Helper()
 	confirmed, delivered := l.History.Confirmed(), l.History.Delivered()
-	must(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if c, d := l.History.Confirmed()-confirmed, l.History.Delivered()-delivered; c < n || d < n {
 			return fmt.Errorf("%d of %d messages confirmed, %d delivered", c, n, d)
 		}
 		return nil
-	}))
+	})
 }
 
 // members runs a verb against a node until it succeeds: a learner cannot be promoted before it has caught up.
 func members(t *testing.T, n *harness.Node, args ...string) {
 	t.Helper()
 	begin := time.Now()
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, harness.Binary(t), append(append([]string{"members"}, args...), "--admin-url", "http://"+n.Admin)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("members %s: %w: %s", strings.Join(args, " "), err, out)
 		}
 		return nil
-	}))
+	})
 	t.Logf("members %s took %.1f s", strings.Join(args, " "), time.Since(begin).Seconds())
 }

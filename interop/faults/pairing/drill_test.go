@@ -101,7 +101,7 @@ func TestADrillPromotesACopyWhileReplicationContinues(t *testing.T) {
 	awaitStandby(t, first, second)
 
 	n.Kill9()
-	await(t, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		conn, err := amqp.Dial("amqp://" + r.KeptAt)
 		if err == nil {
 			return errors.Join(errors.New("the copy has outlived its node"), conn.Close())
@@ -118,7 +118,7 @@ func TestADrillPromotesACopyWhileReplicationContinues(t *testing.T) {
 
 func wantNoCopy(t *testing.T, n *harness.Node) {
 	t.Helper()
-	await(t, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if _, err := os.Stat(filepath.Join(n.Data, "drill")); err == nil {
 			return errors.New("the copy is still there")
 		}
@@ -154,7 +154,7 @@ func TestADrillFailsOnADamagedCopyAndWithoutReplication(t *testing.T) {
 	publish(t, first.Node(1), 1, 1000)
 	awaitStandby(t, first, second)
 	first.KillAll()
-	await(t, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if l, err := n.LinkStatus(t.Context()); err != nil || l.Groups[0].Error == nil {
 			return fmt.Errorf("the standby has not noticed: %v", err)
 		}

@@ -74,7 +74,7 @@ func wantNoSecret(t *testing.T, file string, sites ...*harness.Cluster) {
 func wantRefused(t *testing.T, n *harness.Node, file string, parts ...string) {
 	t.Helper()
 	must(t, n.Start("--pair-file", file))
-	await(t, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if n.Running() {
 			return errors.New("the node runs")
 		}
@@ -94,7 +94,7 @@ func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	wantRefused(t, n, write(t, string(text[:len(text)-20])), "truncated", "copy the whole file")
 	wantRefused(t, n, write(t, "a token of the tests"), "not an invitation", "link invite")
 	wantRefused(t, n, write(t, ""), "empty", "link invite")
-	await(t, func(context.Context) error { return expiredBy(expiring) })
+	harness.Eventually(t, func(context.Context) error { return expiredBy(expiring) })
 	wantRefused(t, n, expiring, "expired at", "link invite")
 
 	awaitStandby(t, first, start(t, second, "--pair-file", file)) // the refusals have left nothing
@@ -126,7 +126,7 @@ func TestANewInvitationReplacesTheStandby(t *testing.T) {
 	must(t, err)
 	wantText(t, errs, "replaces the paired site")
 	awaitStandby(t, first, start(t, site(t, size(), 0), "--pair-file", write(t, text)))
-	await(t, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if status := succeed(t, old.Node(1), "link", "status"); !strings.Contains(status, "not pinned") {
 			return fmt.Errorf("the replaced standby says:\n%s", status)
 		}
@@ -143,7 +143,7 @@ func TestEachSiteVouchesForItsNewNodesAndUnpinsRemovedOnes(t *testing.T) {
 		own, other := c[0], c[1].Running()[0]
 		must(t, own.JoinSpares(t.Context()))
 		awaitPinned(t, other, own.Node(1).Link, own.Node(2).Link)
-		await(t, func(ctx context.Context) error {
+		harness.Eventually(t, func(ctx context.Context) error {
 			_, err := own.Node(2).Do(ctx, "DELETE", "/api/cluster/members/1", nil)
 			return err
 		})
@@ -159,7 +159,7 @@ func TestEachSiteVouchesForItsNewNodesAndUnpinsRemovedOnes(t *testing.T) {
 // awaitPinned waits until a node has pinned exactly the other site's nodes at these addresses.
 func awaitPinned(t *testing.T, n *harness.Node, want ...string) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		var pair struct {
 			Other struct {
 				Nodes []struct{ Key, Address string }

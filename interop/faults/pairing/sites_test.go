@@ -42,11 +42,6 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func await(t *testing.T, condition func(context.Context) error) {
-	t.Helper()
-	must(t, harness.Await(harness.Patience, condition))
-}
-
 // site prepares a cluster with no link settings but its port.
 func site(t *testing.T, nodes, spare int, args ...string) *harness.Cluster {
 	return harness.New(t, harness.Options{
@@ -104,7 +99,7 @@ func invite(t *testing.T, c *harness.Cluster, args ...string) string {
 // awaitStandby waits until every running node of the standby votes and has the primary's log.
 func awaitStandby(t *testing.T, primary, standby *harness.Cluster) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		for _, n := range standby.Running() {
 			var groups []struct{ Voters []int }
 			if err := n.Get(ctx, "/api/groups", &groups); err != nil {
@@ -121,7 +116,7 @@ func awaitStandby(t *testing.T, primary, standby *harness.Cluster) {
 		}
 		return nil
 	})
-	await(t, (&harness.Pair{Source: primary, Standby: standby}).CaughtUp)
+	harness.Eventually(t, (&harness.Pair{Source: primary, Standby: standby}).CaughtUp)
 }
 
 // publish adds confirmed messages to the queue "orders".
@@ -148,7 +143,7 @@ func publish(t *testing.T, n *harness.Node, count, size int) {
 func wantOrders(t *testing.T, n *harness.Node, want int) {
 	t.Helper()
 	var conn *amqp.Connection
-	await(t, func(context.Context) (err error) { conn, err = amqp.Dial(n.URL()); return err })
+	harness.Eventually(t, func(context.Context) (err error) { conn, err = amqp.Dial(n.URL()); return err })
 	defer conn.Close()
 	ch, err := conn.Channel()
 	must(t, err)

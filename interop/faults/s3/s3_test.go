@@ -76,9 +76,9 @@ func startMinIO(t *testing.T) string {
 	t.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
 	client, err := minio.New(addresses[0], &minio.Options{Creds: credentials.NewStaticV4(user, secret, ""), MaxRetries: 1})
 	check(t, err)
-	check(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		return client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{ObjectLocking: true})
-	}))
+	})
 	return addresses[0]
 }
 

@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
@@ -42,7 +43,7 @@ var faults = []fault{
 	}},
 	{"another node leads", func(ctx context.Context, c *harness.Cluster, node *harness.Node) error {
 		for group := range 5 {
-			leader, _, err := c.WaitLeader(uint64(group), 20*time.Second)
+			leader, _, err := c.WaitLeader(uint64(group), harness.Patience)
 			if err != nil {
 				return err
 			}
@@ -245,18 +246,16 @@ func queueWith(t *talk, queue string, arguments table) func() error {
 }
 
 func (t *talk) awaitCount(queue string, n uint64) error {
-	end := time.Now().Add(timeout)
-	for {
-		e, err := t.ask(1, "queue.declare-ok", "queue.declare", t.prefix+queue, true)
-		if err != nil || e.Number(1) == n {
-			t.say("%s has %d", queue, n)
-			return err
-		}
-		if time.Now().After(end) {
+	var lost error // ends the wait, because the caller reconnects
+	err := harness.Await(timeout, func(context.Context) error {
+		var e *event
+		if e, lost = t.ask(1, "queue.declare-ok", "queue.declare", t.prefix+queue, true); lost == nil && e.Number(1) != n {
 			return fmt.Errorf("%s has %d messages, not %d", queue, e.Number(1), n)
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
+		t.say("%s has %d", queue, n)
+		return nil
+	})
+	return errors.Join(lost, err)
 }
 
 var outcomes = []outcome{

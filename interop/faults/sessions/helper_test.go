@@ -204,7 +204,7 @@ func TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie(t *testing.T) {
 		length = 60 * time.Second
 	}
 	first := firstSeed(t)
-	ctx, cancel := context.WithTimeout(t.Context(), length+90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), length+3*harness.Patience)
 	defer cancel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	h := newHelped(t, ctx, c.Members(), func(e resume.Event) { t.Logf("%s %s %v", e.Kind, e.Address, e.Err) })
@@ -252,7 +252,7 @@ func TestTheHelpersExampleRuns(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/understudy-mq/understudy/session/resume/example").CombinedOutput(); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, append([]string{"-orders", "20000"}, c.URLs()...)...)
 	var out strings.Builder

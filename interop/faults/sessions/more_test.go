@@ -26,6 +26,7 @@ func TestRepliesWaitForASessionThatIsAway(t *testing.T) {
 	}
 	a.quiet()
 	a.cut()
+	awaitDetached(t, c.Node(3), id) // a reply needs no acknowledgement, so the lost connection would consume it
 	request := server.call("basic.get-ok", 1, "basic.get", q, true)
 	server.publish(1, request.Properties.ReplyTo, "answer", props{})
 	again := connect(t, c.Node(2).URL(), session(id))

@@ -71,7 +71,7 @@ func TestADeclarationAtANodeThatIsCutOffEndsTheConnection(t *testing.T) {
 	q := unique("q")
 	owner, declarer := connect(t, leader.URL(), nil), connect(t, others[0].URL(), nil)
 	owner.declare(q, true)
-	await(t, func() error { // the client's node has heard of the queue
+	harness.Eventually(t, func(context.Context) error { // the client's node has heard of the queue
 		return others[0].Get(context.Background(), "/api/queues/%2F/"+q, new(harness.Queue))
 	})
 	c.Isolate(others[0].ID)
@@ -82,7 +82,7 @@ func TestADeclarationAtANodeThatIsCutOffEndsTheConnection(t *testing.T) {
 // awaitAnotherLeader waits until a node knows another leader in the place of one, in every group.
 func awaitAnotherLeader(t *testing.T, _ *client, leader, at *harness.Node) {
 	t.Helper()
-	await(t, func() error {
+	harness.Eventually(t, func(context.Context) error {
 		groups, err := at.Groups(context.Background())
 		for id, g := range groups {
 			if g.Leader == 0 || g.Leader == uint64(leader.ID) {

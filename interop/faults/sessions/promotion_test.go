@@ -46,7 +46,7 @@ func (r *promotedRun) loseTheLastMoment(n int, silence time.Duration) {
 	r.t.Helper()
 	r.pair.CutLinks()
 	before := r.delivered()
-	r.await(harness.Patience, func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		if more := r.delivered() - before; more < n {
 			return fmt.Errorf("%d deliveries while the standby is cut off", more)
 		}
@@ -54,7 +54,7 @@ func (r *promotedRun) loseTheLastMoment(n int, silence time.Duration) {
 	})
 	r.pair.Source.KillAll()
 	standby := r.pair.Standby.Node(1)
-	r.await(silence+harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(r.t, func(ctx context.Context) error {
 		l, err := standby.LinkStatus(ctx)
 		if err != nil {
 			return err
@@ -120,14 +120,6 @@ func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 	}
 }
 
-// await waits for a condition of the run.
-func (r *promotedRun) await(timeout time.Duration, condition func(context.Context) error) {
-	r.t.Helper()
-	if err := harness.Await(timeout, condition); err != nil {
-		r.t.Fatal(err)
-	}
-}
-
 // disturbBoth kills a node of either cluster and starts it again, or cuts connections of clients, until so many messages were
 // delivered.
 func (r *promotedRun) disturbBoth(messages int, random *rand.Rand) {
@@ -166,7 +158,7 @@ func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheL
 	}
 	r.loseTheLastMoment(lost, silence)
 	after := r.delivered()
-	r.await(harness.Patience, func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		if more := r.delivered() - after; more < lost {
 			return fmt.Errorf("%d deliveries by the promoted cluster", more)
 		}
@@ -203,7 +195,7 @@ func (r *promotedRun) wantHosts() {
 	first := r.pair.Standby.Node(1)
 	after := connect(r.t, first.URL(), session(unique("s")))
 	want(r.t, "generation", after.status()["x-session-generation"], 1)
-	r.await(harness.Patience, func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		hosts := fmt.Sprint(after.status()["x-session-hosts"])
 		told := strings.Split(hosts, ",")
 		slices.Sort(told)

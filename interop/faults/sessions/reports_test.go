@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/rawclient"
@@ -28,14 +27,6 @@ func again(t *testing.T, c *harness.Cluster) {
 		}
 	}
 	if err := c.WaitReady(harness.Patience); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// await polls until there is no error.
-func await(t *testing.T, condition func() error) {
-	t.Helper()
-	if err := harness.Await(harness.Patience, func(context.Context) error { return condition() }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -89,7 +80,7 @@ func TestS1PublishCutBetweenStoredAndConfirmedIsKnownAfterFailoverAndRestart(t *
 	a.declare(q, false)
 	a.call("confirm.select-ok", 1, "confirm.select")
 	a.sendMessage(q, "m", false, numbered(1))
-	await(t, func() error { // stored, and the confirm is read by nobody
+	harness.Eventually(t, func(context.Context) error { // stored, and the confirm is read by nobody
 		if n := watch.count(q); n != 1 {
 			return fmt.Errorf("%d messages", n)
 		}
@@ -262,7 +253,7 @@ func TestS6WhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.
 		t.Fatal(err)
 	}
 	for _, n := range []*harness.Node{lost, witness} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 		defer cancel()
 		if err := n.WaitReady(ctx); err != nil {
 			t.Fatal(err)
@@ -307,7 +298,7 @@ func TestC9ExclusiveConsumptionEndsWithTheNodeOfItsConnection(t *testing.T) {
 		want(t, "the refusal", e.Number(0), 403)
 		return fmt.Errorf("%s came", e)
 	}
-	await(t, next)
+	harness.Eventually(t, func(context.Context) error { return next() })
 	again(t, c)
 }
 

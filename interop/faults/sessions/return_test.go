@@ -124,15 +124,13 @@ func (k *keeper) find(url string, settle bool) {
 func wantSent(t *testing.T, from *harness.Node, to *harness.Cluster) {
 	t.Helper()
 	var told *amqp.Error
-	if err := harness.Await(harness.Patience, func(context.Context) error { // who comes just as it is fenced sees a closed socket
+	harness.Eventually(t, func(context.Context) error { // who comes just as it is fenced sees a closed socket
 		_, err := amqp.Dial(from.URL())
 		if !errors.As(err, &told) || told.Code != amqp.ConnectionForced {
 			return fmt.Errorf("a client of a fenced cluster is told %w", err)
 		}
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	for _, n := range to.Members() {
 		hasText(t, "where a client is sent", told.Reason, n.AMQP)
 	}
@@ -154,7 +152,7 @@ func TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice(t *testin
 	more := func() {
 		t.Helper()
 		before := r.delivered()
-		r.await(harness.Patience, func(context.Context) error {
+		harness.Eventually(r.t, func(context.Context) error {
 			if n := r.delivered() - before; n < each {
 				return fmt.Errorf("%d of %d more deliveries", n, each)
 			}

@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -220,10 +221,10 @@ func TestAnExpiredSessionIsGoneAndWhatItHeldIsBackOnce(t *testing.T) {
 	a.cut()
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {
 		_, err := listed(ctx, c.Node(3), id)
-		if err == nil {
-			return errNoSession // it is there yet
+		if errors.Is(err, errNoSession) {
+			return nil
 		}
-		return nil
+		return errors.Join(errors.New("it may still exist"), err)
 	})
 	if err != nil {
 		t.Fatal("the session has not expired", err)

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -51,7 +52,7 @@ func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 	if highest > limit+300e6 || rest > 2e9 { // files go with the next checkpoint
 		t.Error("that is too much")
 	}
-	await(t, func() error {
+	harness.Eventually(t, func(context.Context) error {
 		if _, kept := files(t, n); kept < limit*8/10 || kept > limit*11/10 {
 			return fmt.Errorf("the files have %d bytes, the limit is %d", kept, limit)
 		}
@@ -133,7 +134,7 @@ func TestStreamCase13StreamsWaitForTheLastNodeOfTheFirstRelease(t *testing.T) {
 	}
 	must(t, c.Fingerprints(timeout))
 	must(t, old.Replace(t.Context(), harness.Binary(t)))
-	await(t, func() error {
+	harness.Eventually(t, func(context.Context) error {
 		_, err := old.Do(t.Context(), "POST", "/api/upgrade/finish", nil)
 		return err
 	})

@@ -32,7 +32,7 @@ func named() amqp.Table { return amqp.Table{"x-session-id": "reader", "x-session
 func connect(t *testing.T, url string, properties amqp.Table) *client {
 	t.Helper()
 	var ch *amqp.Channel
-	await(t, func() error { // a cluster that has just lost a node may turn clients away
+	harness.Eventually(t, func(context.Context) error { // a cluster that has just lost a node may turn clients away
 		conn, err := amqp.DialConfig(url, amqp.Config{Properties: properties})
 		if err != nil {
 			return err
@@ -44,11 +44,6 @@ func connect(t *testing.T, url string, properties amqp.Table) *client {
 		return ch.Confirm(false)
 	})
 	return &client{Channel: ch, t: t}
-}
-
-func await(t *testing.T, condition func() error) {
-	t.Helper()
-	must(t, harness.Await(harness.Patience, func(context.Context) error { return condition() }))
 }
 
 func (c *client) declare(more amqp.Table) error {
@@ -113,7 +108,7 @@ func (c *client) want(from, to int) (d amqp.Delivery) {
 // awaitProgress waits until a node lists the only reader as having settled all before an offset.
 func awaitProgress(t *testing.T, n *harness.Node, offset int) {
 	t.Helper()
-	await(t, func() error {
+	harness.Eventually(t, func(context.Context) error {
 		var list []struct{ Offset int }
 		if err := n.Get(t.Context(), "/api/consumers", &list); err != nil || len(list) != 1 || list[0].Offset != offset {
 			return fmt.Errorf("the readers are at %v (%v), want one at %d", list, err, offset)

@@ -64,14 +64,12 @@ func startModule(t *testing.T, folder, program string, listens []string, args ..
 	}
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	for _, address := range listens {
-		if err := harness.Await(harness.Patience, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			c, err := net.Dial("tcp", address)
 			if err != nil {
 				return err
 			}
 			return c.Close()
-		}); err != nil {
-			t.Fatal(err)
-		}
+		})
 	}
 }

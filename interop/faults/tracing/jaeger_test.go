@@ -43,14 +43,12 @@ func TestJaegerShowsTheWayOfAMessageThatComesTwice(t *testing.T) {
 		"ack q CHILD_OF deliver q", "deliver q CHILD_OF publish q", "deliver q CHILD_OF publish q FOLLOWS_FROM deliver q",
 		"publish q CHILD_OF the publisher", "requeue q CHILD_OF deliver q",
 	}
-	if err := harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if got, err := askJaeger(at[1]); err != nil || !slices.Equal(got, want) {
 			return fmt.Errorf("it has %q (%v), want %q", got, err, want)
 		}
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 }
 
 // askJaeger answers the spans of the tests' trace, each with those that it refers to, in the order of the alphabet.

@@ -134,12 +134,10 @@ func TestTracingCase19_NothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
 	if err := c.Node(3).Replace(t.Context(), harness.Binary(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := harness.Await(harness.Patience, func(ctx context.Context) error { // the nodes have to hear of each other first
+	harness.Eventually(t, func(ctx context.Context) error { // the nodes have to hear of each other first
 		_, err := c.Node(3).Do(ctx, "POST", "/api/upgrade/finish", nil)
 		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	x = dial(t, c.Node(3), nil)
 	for of(r, "publish q") == 0 {
 		x.publish("q", "late", "")

@@ -57,26 +57,36 @@ func TestTracingCase14_APublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testin
 	if err := source.Put(t.Context(), "/api/policies/%2F/sync", `{"pattern":"","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`); err != nil {
 		t.Fatal(err)
 	}
-	if err := harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if !strings.Contains(source.LogTail(1<<20), "confirms wait for a standby") {
 			return errors.New("confirms wait for nobody")
 		}
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	x := dial(t, source, nil)
 	x.declare("q", nil)
 	if err := standby.Pause(); err != nil {
 		t.Fatal(err)
 	}
 	const held = time.Second
-	time.AfterFunc(held, func() { _ = standby.Resume() })
+	resumed := make(chan error, 1)
+	go func() {
+		err := harness.Await(harness.Patience, func(ctx context.Context) error {
+			if q, err := source.Queue(ctx, "q"); err != nil || q.Messages == 0 {
+				return errors.Join(errors.New("the publish is not committed"), err)
+			}
+			return nil
+		})
+		time.Sleep(held)
+		resumed <- errors.Join(err, standby.Resume())
+	}()
 	x.publish("q", "m", "")
+	if err := <-resumed; err != nil {
+		t.Fatal(err)
+	}
 	s := find(t, r, "publish q", any)
-	committed := s.Events["committed"]
-	if lasted, before := s.End.Sub(s.Start), committed.Sub(s.Start); lasted < held/2 || before > lasted/2 {
-		t.Errorf("it lasted %v, and was committed after %v", lasted, before)
+	if committed, ok := s.Events["committed"]; !ok || s.End.Sub(committed) < held/2 {
+		t.Errorf("it was committed at %v, and ended at %v", committed, s.End)
 	}
 	if strings.Contains(source.LogTail(1<<20), "confirms no longer wait for the standby") {
 		t.Error("the standby was given up")

@@ -234,14 +234,14 @@ func TestFurtherPodsAndAProxyJoinOverTLSAndTheBackupHasTheirCluster(t *testing.T
 	for _, name := range []string{"mq-2", "mq-3", "mq-proxy-51", "mq-backup-0"} {
 		all[name].start(t)
 	}
-	must(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		said, err := first.ask(t, "members", "list")
 		if err != nil || strings.Count(said, "voter") != 3 || strings.Count(said, "proxy") != 1 || strings.Count(said, "zone-") != 4 {
 			return fmt.Errorf("the members are %s (%v)", said, err)
 		}
 		_, err = first.ask(t, "backup", "verify", "--from", folder)
 		return err
-	}))
+	})
 	_, err := all["mq-proxy-51"].ready(t).QueueDeclare("through-the-proxy", true, false, false, false, nil)
 	must(t, err)
 }

@@ -58,10 +58,10 @@ func TestTheStandbyOfTheComposeFilesTakesOver(t *testing.T) {
 	}
 	_, err := all["node1"].ready(t).QueueDeclare("q", true, false, false, false, nil)
 	must(t, err)
-	must(t, harness.Await(harness.Patience, func(context.Context) error { // once it follows
+	harness.Eventually(t, func(context.Context) error { // once it follows
 		_, err := all["standby1"].ask(t, "link", "switchover")
 		return err
-	}))
+	})
 	_, err = all["standby1"].ready(t).QueueDeclarePassive("q", true, false, false, false, nil)
 	must(t, err)
 }

@@ -41,13 +41,13 @@ func startWitness(t *testing.T) string {
 // awaitOutput repeats a subcommand until it succeeds and prints a text.
 func (s *service) awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
-	must(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		out, err := s.ask(t, args...)
 		if err == nil && !strings.Contains(out, want) {
 			err = fmt.Errorf("%v printed no %q:\n%s", args, want, out)
 		}
 		return err
-	}))
+	})
 }
 
 // failsOverAndRejoins kills the primary of a running pair, and starts it again.

@@ -105,14 +105,12 @@ func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
 		if err := s.process.Wait(); err != nil {
 			t.Errorf("%s ends with %v", name, err)
 		}
-		if err := harness.Await(harness.Patience, func(context.Context) error { // without it
+		harness.Eventually(t, func(context.Context) error { // without it
 			if p.confirmed.Load() <= before {
 				return fmt.Errorf("nothing is confirmed while %s is away", name)
 			}
 			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
+		})
 		s.start(t)
 		s.await(t, "/health/ready")
 	}

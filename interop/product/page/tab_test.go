@@ -2,13 +2,13 @@ package page
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
@@ -24,7 +24,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
 // timeout bounds a wait for something to show. Nothing takes nearly as long, but a machine may be busy with something else.
-const timeout = time.Minute
+const timeout = harness.Patience
 
 // tab is a page in a browser of its own.
 type tab struct {
@@ -149,10 +149,14 @@ func (b *tab) shows(texts ...string) {
 // await waits until something holds.
 func (b *tab) await(what string, holds func() bool) {
 	b.t.Helper()
-	for end := time.Now().Add(timeout); !holds(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("not within %v: %s; the page shows:\n%s", timeout, what, b.text())
+	err := harness.Await(timeout, func(context.Context) error {
+		if !holds() {
+			return errors.New(what)
 		}
+		return nil
+	})
+	if err != nil {
+		b.t.Fatalf("%v; the page shows:\n%s", err, b.text())
 	}
 }
 

@@ -33,12 +33,12 @@ func await(t *testing.T, what string, minimum int, count func() int) (n int) {
 	t.Helper()
 	for n < minimum {
 		before := n
-		must(t, harness.Await(harness.Patience, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			if n = count(); n <= before {
 				return fmt.Errorf("%s: %d of %d", what, n, minimum)
 			}
 			return nil
-		}))
+		})
 	}
 	return n
 }

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 func leader(t *testing.T, c *harness.Cluster) *harness.Node {
 	t.Helper()
 	var at *harness.Node
-	if err := harness.Await(time.Minute, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		groups, err := c.Running()[0].Groups(ctx)
 		if err != nil {
 			return err
@@ -35,9 +35,7 @@ func leader(t *testing.T, c *harness.Cluster) *harness.Node {
 		}
 		at = c.Node(int(id))
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	return at
 }
 

@@ -218,12 +218,12 @@ func (s *scenario) notRunning() (list []string) {
 }
 
 func (s *scenario) awaitRunning() {
-	must(s.t, harness.Await(2*time.Minute, func(context.Context) error {
+	harness.Eventually(s.t, func(context.Context) error {
 		if list := s.notRunning(); len(list) > 0 {
 			return fmt.Errorf("shovels do not run: %s", list)
 		}
 		return nil
-	}))
+	})
 }
 
 // publish sends a batch to both source brokers, each message once, and notes the confirmed ones.
@@ -284,7 +284,7 @@ func (s *scenario) drain() {
 		channels[ours] = b.channel(s.t)
 		defer channels[ours].Close() //nolint:errcheck // nothing is unacknowledged
 	}
-	err := harness.Await(2*time.Minute, func(context.Context) error {
+	err := harness.Await(harness.Patience, func(context.Context) error {
 		var lost []string
 		for _, c := range s.cells {
 			if len(s.missing(c)) > 0 {

@@ -133,14 +133,12 @@ func TestWithRabbitMQ(t *testing.T) {
 		ours.queue(t, "back")
 		ours.fill(t, "", "back", messages)
 		ours.call(t, "PUT", "/api/parameters/shovel/%2F/out", `{"value":{"src-uri":"amqp://","src-queue":"back","dest-uri":"`+rabbit.url+`","dest-queue":"here","src-delete-after":"queue-length"}}`)
-		if err := harness.Await(time.Minute, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			if text := ours.call(t, "GET", "/api/parameters/shovel", ""); strings.TrimSpace(text) != "[]" {
 				return fmt.Errorf("the shovel is not done: %s", ours.call(t, "GET", "/api/shovels", ""))
 			}
 			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
+		})
 		if copies := rabbit.take(t, "here", messages); copies > 0 {
 			t.Errorf("%d copies, and nothing has failed", copies)
 		}
@@ -186,14 +184,12 @@ func federates(t *testing.T, rabbit, ours broker) {
 		t.Errorf("exported again: %+v, %v", back, err)
 	}
 	for _, b := range []broker{rabbit, ours} {
-		if err := harness.Await(time.Minute, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			if text := b.call(t, "GET", "/api/federation-links", ""); !strings.Contains(text, `"running"`) {
 				return fmt.Errorf("%s", text)
 			}
 			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
+		})
 	}
 	rabbit.fill(t, "x", "k.a", 100)
 	for _, b := range []broker{rabbit, ours} {

@@ -122,7 +122,7 @@ func TestC16DeliveryThatFailedInItsMiddle(t *testing.T) {
 	c.routed()
 	slow := connect(t)
 	slow.send(1, "basic.consume", q, "t")
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		if left := c.ready(q); left == messages {
 			return fmt.Errorf("nothing was delivered of %d", left)
 		}
@@ -188,7 +188,7 @@ type counts struct {
 // awaitCounts waits until a queue's counts are right; none may be negative on the way. RabbitMQ's are seconds old.
 func (c *client) awaitCounts(q string, right func(counts) bool) {
 	c.t.Helper()
-	must(c.t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(c.t, func(context.Context) error {
 		var n counts
 		must(c.t, json.Unmarshal(admin(c.t, "GET", "/api/queues/%2F/"+url.PathEscape(q), ""), &n))
 		if n.Ready < 0 || n.Unacked < 0 || n.Octets < 0 {
@@ -198,5 +198,5 @@ func (c *client) awaitCounts(q string, right func(counts) bool) {
 			return fmt.Errorf("queue %s: %+v", q, n)
 		}
 		return nil
-	}))
+	})
 }

@@ -202,7 +202,7 @@ func TestC9ExclusiveConsumptionEndsWithItsConnection(t *testing.T) {
 // awaitConsumers waits until a queue has so many consumers.
 func (c *client) awaitConsumers(queue string, n uint64) {
 	c.t.Helper()
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		if got := c.call(1, "queue.declare-ok", "queue.declare", queue, true).Number(2); got != n {
 			return fmt.Errorf("queue %s has %d consumers, want %d", queue, got, n)
 		}
@@ -294,7 +294,7 @@ func TestC11AutoDeleteQueueGoesWithItsLastConsumerOnly(t *testing.T) {
 // awaitGone waits until a queue is deleted.
 func (c *client) awaitGone(queue string) {
 	c.t.Helper()
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		c.send(1, "queue.declare", queue, true)
 		e := c.next()
 		if e.Name != "channel.close" || e.Number(0) != 404 {
@@ -314,7 +314,7 @@ func TestC12ExclusiveQueueIsLockedUntilItsConnectionIsGone(t *testing.T) {
 	c.refused(text, "basic.consume", q, "t")
 	c.refused(text, "queue.delete", q)
 	must(t, owner.Close())
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		c.send(1, "queue.declare", q, false, false, true)
 		e := c.next()
 		if e.Name == "channel.close" && e.Number(0) == 405 {
@@ -330,7 +330,7 @@ func TestC12ExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testi
 	q := name(t, "q")
 	owner.call(1, "queue.declare-ok", "queue.declare", q, false, false, true)
 	c.refused("405 RESOURCE_LOCKED", "queue.declare", q, false, false, true)
-	must(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		c.send(1, "queue.declare", q, false, false, true)
 		e := c.next()
 		if e.Name == "queue.declare-ok" {
@@ -338,7 +338,7 @@ func TestC12ExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testi
 		}
 		c.reopen(1)
 		return fmt.Errorf("%s came", e)
-	}))
+	})
 }
 
 func TestC13TagsOfAnotherChannelAreUnknown(t *testing.T) {

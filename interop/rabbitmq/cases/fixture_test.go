@@ -362,16 +362,10 @@ func (c *client) ready(queue string) uint64 {
 // awaitReady waits until a queue has so many messages ready.
 func (c *client) awaitReady(queue string, n uint64) {
 	c.t.Helper()
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		if got := c.ready(queue); got != n {
 			return fmt.Errorf("queue %s has %d messages ready, want %d", queue, got, n)
 		}
 		return nil
 	})
-}
-
-// awaitThat polls until there is no error.
-func (c *client) awaitThat(condition func() error) {
-	c.t.Helper()
-	must(c.t, harness.Await(harness.Patience, func(context.Context) error { return condition() }))
 }

@@ -210,8 +210,12 @@ func TestB11SilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 	}()
 	message := slow.message("", q, false, props{}, pattern(100))
 	for waiting := true; waiting; {
-		slow.write(message[:1])
-		message = message[1:]
+		if len(message) > 0 {
+			slow.write(message[:1])
+			message = message[1:]
+		} else { // the host has delayed the cut
+			slow.write(rawclient.AppendFrame(nil, 8, 0, nil))
+		}
 		select {
 		case heartbeats := <-cut:
 			if heartbeats == 0 {

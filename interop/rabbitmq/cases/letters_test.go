@@ -2,12 +2,14 @@ package cases
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
@@ -418,7 +420,7 @@ func TestE18GetRenewsTheLease(t *testing.T) {
 func (c *client) awaitExpiry(q string, used time.Time, lease time.Duration) {
 	c.t.Helper()
 	c.confirming()
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		c.write(c.message("", q, true, props{}, "m"))
 		e := c.next()
 		if e.Name == "basic.return" {

@@ -1,9 +1,12 @@
 package cases
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"testing"
+
+	"github.com/understudy-mq/understudy/interop/harness"
 )
 
 // Sentences of RabbitMQ's documentation; the README of interop/ counts them by page.
@@ -14,7 +17,7 @@ func TestPageConsumersSayWhichOneIsActive(t *testing.T) {
 	c.consume(q, "free")
 	c.consume(single, "first")
 	c.consume(single, "second")
-	c.awaitThat(func() error {
+	harness.Eventually(c.t, func(context.Context) error {
 		var all []struct {
 			Tag    string `json:"consumer_tag"`
 			Active bool   `json:"active"`

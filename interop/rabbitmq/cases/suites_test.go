@@ -1,10 +1,12 @@
 package cases
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"testing"
 
+	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
@@ -35,7 +37,7 @@ func TestSuiteWhatAClientSaysOfItselfIsListed(t *testing.T) {
 	who := name(t, "platform")
 	connectAs(t, rawclient.Handshake{Properties: table{"platform": who, "capabilities": table{"basic.nack": true}}})
 	c := connect(t)
-	c.awaitThat(func() error { // RabbitMQ lists what it has heard of at an interval
+	harness.Eventually(c.t, func(context.Context) error { // RabbitMQ lists what it has heard of at an interval
 		var rows []struct {
 			Properties struct {
 				Platform     string

@@ -1,10 +1,12 @@
 package cases
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
@@ -118,7 +120,7 @@ func TestU12DirectReplyToIsNoQueue(t *testing.T) {
 		t.Errorf("listed: %s", list)
 	}
 	must(t, client.Close())
-	server.awaitThat(func() error {
+	harness.Eventually(server.t, func(context.Context) error {
 		server.send(1, "queue.declare", to, true)
 		if e := server.next(); e.Name == "queue.declare-ok" {
 			return fmt.Errorf("%s is there", to)

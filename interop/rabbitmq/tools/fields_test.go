@@ -3,12 +3,12 @@
 package tools
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -109,15 +109,12 @@ func TestEveryFieldThatToolsReadIsThere(t *testing.T) {
 	busy(t, node.URL())
 	all := map[string]bool{}
 	for _, r := range reads {
-		var absent []string
-		for end := time.Now().Add(10 * time.Second); ; time.Sleep(100 * time.Millisecond) { // listings of RabbitMQ's are late
-			if absent = missing(get(t, admin, r.path), r.fields); absent == nil || time.Now().After(end) {
-				break
+		harness.Eventually(t, func(context.Context) error {
+			if absent := missing(get(t, admin, r.path), r.fields); absent != nil {
+				return fmt.Errorf("%s: %s lacks %v", r.tool, r.path, absent)
 			}
-		}
-		if absent != nil {
-			t.Errorf("%s: %s lacks %v", r.tool, r.path, absent)
-		}
+			return nil
+		})
 		all[r.tool] = true
 	}
 	t.Logf("%d paths, for %v", len(reads), slices.Sorted(maps.Keys(all)))

@@ -4,8 +4,9 @@ package tools
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"testing"
-	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -43,9 +44,7 @@ var moving = []string{
 func TestEveryMetricOfRabbitMQsDashboardsIsThereAndMoves(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	read := func() map[string]float64 {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		defer cancel()
-		m, err := node.Metrics(ctx)
+		m, err := node.Metrics(t.Context())
 		must(t, err)
 		return m
 	}
@@ -53,22 +52,15 @@ func TestEveryMetricOfRabbitMQsDashboardsIsThereAndMoves(t *testing.T) {
 	busy(t, node.URL())
 	move(t, node.URL())
 	var after map[string]float64
-	still := func() (names []string) {
+	harness.Eventually(t, func(context.Context) (err error) {
+		after = read()
 		for _, name := range moving {
 			if _, ok := before[name]; !ok || after[name] <= before[name] {
-				names = append(names, name)
+				err = errors.Join(err, fmt.Errorf("%s: %v before and %v after", name, before[name], after[name]))
 			}
 		}
-		return names
-	}
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(100 * time.Millisecond) {
-		if after = read(); still() == nil || time.Now().After(end) {
-			break
-		}
-	}
-	for _, name := range still() {
-		t.Errorf("%s: %v before and %v after", name, before[name], after[name])
-	}
+		return err
+	})
 	for _, name := range shown {
 		if after[name] <= 0 {
 			t.Errorf("%s is %v", name, after[name])
@@ -116,17 +108,17 @@ func move(t *testing.T, url string) {
 	publish("m.short", false, amqp.Publishing{})
 	publish("m.short", false, amqp.Publishing{})
 	publish("m.q", false, amqp.Publishing{Expiration: "1"})
-	one := func(queue string, auto bool) amqp.Delivery {
-		for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	one := func(queue string, auto bool) (got amqp.Delivery) {
+		harness.Eventually(t, func(context.Context) error {
 			d, ok, err := ch.Get(queue, auto)
 			must(t, err)
-			if ok {
-				return d
+			if !ok {
+				return fmt.Errorf("nothing comes to %s", queue)
 			}
-			if time.Now().After(end) {
-				t.Fatalf("nothing comes to %s", queue)
-			}
-		}
+			got = d
+			return nil
+		})
+		return got
 	}
 	one("m.dead", true)
 	must(t, one("m.dead", false).Ack(false))

@@ -39,12 +39,12 @@ func TestACheckOfARabbitMQNamesAStreamAndALookAhead(t *testing.T) {
 	must(t, err)
 	must(t, ch.Publish("", "events", false, false, amqp.Publishing{}))
 	for path, says := range map[string]string{"queues": `"messages":1,`, "connections": `"product":`} { // it counts every few seconds
-		must(t, harness.Await(harness.Patience, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			if text := mustCall(t, admin, "GET", "/api/"+path, ""); !strings.Contains(text, says) {
 				return fmt.Errorf("/api/%s has no %s", path, says)
 			}
 			return nil
-		}))
+		})
 	}
 	mustCall(t, admin, "PUT", "/api/policies/%2F/ahead", `{"pattern":"^(?=pl)","definition":{"max-length":1000},"apply-to":"queues"}`)
 	before := mustCall(t, admin, "GET", "/api/definitions", "")

@@ -3,13 +3,14 @@
 package tools
 
 import (
+	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
 )
@@ -79,10 +80,13 @@ var reading = regexp.MustCompile(`(^|-.* )(list|show|export) `)
 // untilItPrints runs a command, and one that only reads again until it prints what is wanted: RabbitMQ's listings are
 // seconds behind what was done.
 func untilItPrints(want string, again bool, run func() string) string {
-	out := run()
-	for end := time.Now().Add(harness.Patience); again && !strings.Contains(out, want) && time.Now().Before(end); out = run() {
-		time.Sleep(time.Second)
-	}
+	var out string
+	_ = harness.Await(harness.Patience, func(context.Context) error { // the caller checks the output
+		if out = run(); again && !strings.Contains(out, want) {
+			return errors.New("the output differs")
+		}
+		return nil
+	})
 	return out
 }
 

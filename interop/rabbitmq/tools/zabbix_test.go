@@ -3,6 +3,7 @@
 package tools
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -12,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
 	"github.com/understudy-mq/understudy/interop/programs"
@@ -185,8 +185,8 @@ func TestZabbixTemplatesFindWhatTheyAskFor(t *testing.T) {
 				return err
 			}
 			err := look()
-			for end := time.Now().Add(10 * time.Second); err != nil && !x.optional && time.Now().Before(end); err = look() {
-				time.Sleep(200 * time.Millisecond) // listings of RabbitMQ's are late
+			if err != nil && !x.optional { // RabbitMQ's listings are late
+				err = harness.Await(harness.Patience, func(context.Context) error { return look() })
 			}
 			switch {
 			case err == nil:

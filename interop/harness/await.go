@@ -1,0 +1,37 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+)
+
+// Patience bounds a wait for what has to come. Nothing is expected to take nearly as long, but a machine may be busy with something else.
+const Patience = 2 * time.Minute
+
+// Await polls until the condition holds, or returns its last error after the timeout.
+func Await(timeout time.Duration, condition func(ctx context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	for {
+		err := condition(ctx)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return errors.Join(fmt.Errorf("not within %v", timeout), err)
+		case <-time.After(20 * time.Millisecond):
+		}
+	}
+}
+
+// Eventually is Await with the timeout Patience. It ends the test if the condition never holds.
+func Eventually(t testing.TB, condition func(ctx context.Context) error) {
+	t.Helper()
+	if err := Await(Patience, condition); err != nil {
+		t.Fatal(err)
+	}
+}
