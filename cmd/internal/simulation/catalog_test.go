@@ -17,6 +17,8 @@ const (
 	stepsPerRound = harmsPerRound + 1
 	workloadsMax  = 3
 
+	// stepGap is the longest time between two steps of a round.
+	stepGap = 1500 * time.Millisecond
 	// noticeTime is the time after which the nodes' views of each other must include a fault.
 	noticeTime = 5 * time.Second
 )
@@ -52,6 +54,8 @@ type Catalog struct {
 	Faults    []Part[Fault]
 	// Operations begin among the faults, and must finish once those have ended.
 	Operations []Part[Fault]
+	// PairFaults and PairOperations are chosen separately, so that every pair gets some.
+	PairFaults, PairOperations []Part[Fault]
 	// Predictions follow the other faults of a round. Each asks whether a failure would be
 	// harmless, causes it if so, and checks the answer.
 	Predictions []Part[Fault]
@@ -70,6 +74,8 @@ func (c Catalog) Run(w *World) {
 	// With few kinds in a run, a rare combination is repeated instead of being crowded out.
 	c.Faults = someOf(w, "faults", fitting(w, c.Faults), 6)
 	c.Operations = someOf(w, "operations", fitting(w, c.Operations), 3)
+	c.Faults = append(c.Faults, someOf(w, "faults of a pair", fitting(w, c.PairFaults), 4)...)
+	c.Operations = append(c.Operations, someOf(w, "operations of a pair", fitting(w, c.PairOperations), 2)...)
 	c.Predictions = fitting(w, c.Predictions)
 	for round := range rounds + 1 - len(w.Sites) { // a pair takes longer to recover from each
 		c.runRound(w, round*stepsPerRound+1)
@@ -88,12 +94,15 @@ func (c Catalog) Run(w *World) {
 // runRound runs the steps from a number on, and waits until the world has recovered by itself.
 func (c Catalog) runRound(w *World, first int) {
 	var faults, operations []func()
+	gap := stepGap
 	for number := first; number < first+harmsPerRound; number++ {
 		random := w.Random(fmt.Sprint("step ", number))
-		time.Sleep(Between(random, 0, 1500*time.Millisecond))
+		time.Sleep(Between(random, 0, gap))
+		gap = stepGap
 		switch kind := random.IntN(10); {
 		case kind < 3:
 			operations = append(operations, beginStep(w, number, random, c.Operations))
+			gap >>= w.Random(fmt.Sprint("gap after step ", number)).IntN(7) // most operations are brief
 		case kind < 7:
 			faults = append(faults, beginStep(w, number, random, c.Faults))
 		case kind < 9:
@@ -119,6 +128,10 @@ func (c Catalog) runRound(w *World, first int) {
 		end()
 	}
 	if twoSites(w) {
+		if first == 1 && random.IntN(2) == 0 {
+			w.Eventf("the next faults do not wait for the pair's recovery")
+			return
+		}
 		w.AwaitPair()
 	}
 	w.AwaitReady()

@@ -37,6 +37,8 @@ var everything = Catalog{
 		{CutOneDirectionOfNode, severalNodes},
 		{DelayNode, severalNodes},
 		{ResetConnections, anyWorld},
+	},
+	PairFaults: []Part[Fault]{
 		{LoseSite, twoSites},
 		{IsolateSite, twoSites},
 		{CutSites, twoSites},
@@ -60,8 +62,11 @@ var everything = Catalog{
 		{AddGroup, anyWorld},
 		{ChangePolicy, anyWorld},
 		{RotateKey, encrypted},
+	},
+	PairOperations: []Part[Fault]{
 		{SwitchOver, twoSites},
 		{SwitchOverAndBack, twoSites},
+		{InterruptRejoin, twoSites},
 		{CancelSwitchover, twoSites},
 		{PauseFailover, withWitness},
 		{DisableFailover, withWitness},
@@ -72,6 +77,7 @@ var everything = Catalog{
 		{StopNodeOfPairThatMayStop, twoSites},
 		{LosePrimaryThatIsProtected, withWitness},
 		{IsolatePrimaryThatIsProtected, withWitness},
+		{LoseQuorumThatIsProtected, withWitness},
 		{LosePrimaryAndPromote, lossCanBeChecked},
 	},
 	Checks: []Part[Check]{

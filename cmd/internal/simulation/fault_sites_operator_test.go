@@ -72,6 +72,25 @@ func SwitchOverAndBack(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
+// InterruptRejoin is SwitchOver, and the end of a node that has just begun its rejoin.
+func InterruptRejoin(w *World, random *rand.Rand) (end func()) {
+	return changeRoles(w, func(former *Site) func() {
+		switchover := operate(w, random, "switch over and rejoin", slices.Clone(former.Other().Nodes),
+			once(switchoverCommand), once(request(http.MethodPost, "/api/link/rejoin", nil)))
+		select {
+		case n := <-former.rejoins:
+			time.Sleep(Between(random, 0, time.Second>>random.IntN(6)))
+			if n.sound() {
+				Pick(random, suddenEnds)(n)
+				time.Sleep(Between(random, 0, 2*time.Second))
+				n.Start()
+			}
+		case <-time.After(statusDelay):
+		}
+		return switchover
+	})
+}
+
 // CancelSwitchover is the operation that begins a switchover, and cancels it at a random step.
 func CancelSwitchover(w *World, random *rand.Rand) (end func()) {
 	return changeRoles(w, func(primary *Site) func() {

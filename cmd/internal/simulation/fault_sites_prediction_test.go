@@ -16,20 +16,46 @@ const (
 	statusDelay = 10 * time.Second
 	// takeoverTime is the time within which a protected pair's standby serves, with a fast witness.
 	takeoverTime = 6 * time.Second
+	// quorumTakeoverTime is that time if the primary has lost only a quorum.
+	quorumTakeoverTime = takeoverTime + 7*time.Second
 )
 
 // LosePrimaryThatIsProtected is the fault in which the primary is lost if any node says that the
 // pair is protected. The standby must then take over in time.
 func LosePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
-	return ifProtected(w, random, func(primary *Site) func() { return primary.lose(random) })
+	return ifProtected(w, random, takeoverTime, func(primary *Site) func() {
+		if random.IntN(2) == 0 && w.sitesConnected() && w.hasQuorum(nil, primary.Other().views()) {
+			return inTurn(primary.fade(random), primary.lose(random))
+		}
+		return primary.lose(random)
+	})
 }
 
 // IsolatePrimaryThatIsProtected is the same with a primary that keeps its clients.
 func IsolatePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
-	return ifProtected(w, random, (*Site).isolate)
+	return ifProtected(w, random, takeoverTime, (*Site).isolate)
 }
 
-func ifProtected(w *World, random *rand.Rand, harm func(primary *Site) (end func())) (end func()) {
+// LoseQuorumThatIsProtected is the same with a primary that loses only the quorum of one group.
+func LoseQuorumThatIsProtected(w *World, random *rand.Rand) (end func()) {
+	return ifProtected(w, random, quorumTakeoverTime, func(primary *Site) func() {
+		voters := Pick(random, Pick(random, primary.views()).groups).Voters
+		random.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+		var ends []func()
+		for _, n := range primary.Nodes {
+			if slices.Contains(voters[len(voters)/2:], n.Config.NodeID) {
+				ends = append(ends, partition(w, []string{n.Name}, peersOf(n)))
+				if n.sound() {
+					n.PowerOff()
+					ends = append(ends, n.Start)
+				}
+			}
+		}
+		return inTurn(ends...)
+	})
+}
+
+func ifProtected(w *World, random *rand.Rand, limit time.Duration, harm func(primary *Site) (end func())) (end func()) {
 	time.Sleep(statusDelay - noticeTime + Between(random, 0, time.Second))
 	primary, _, err := w.FindPrimary()
 	if err != nil || w.switching.Load() || !slices.ContainsFunc(w.Nodes(), (*Node).saysProtected) {
@@ -37,7 +63,12 @@ func ifProtected(w *World, random *rand.Rand, harm func(primary *Site) (end func
 		return nothing
 	}
 	end = harm(primary.Site)
-	w.AwaitTakeover(primary.Site.Other())
+	w.awaitTakeoverWithin(primary.Site.Other(), limit)
+	for _, n := range primary.Site.Running() {
+		if w.Operator.Get(n, "/health/active", nil) == nil {
+			w.Errorf("%s accepts clients after the takeover", n.Name)
+		}
+	}
 	w.awaitProgress()
 	return end
 }
@@ -53,7 +84,9 @@ func (n *Node) saysProtected() bool {
 
 // AwaitTakeover fails the run unless a node of a standby accepts clients within takeoverTime, and
 // the time of the four requests that a failover may have to wait for.
-func (w *World) AwaitTakeover(standby *Site) {
+func (w *World) AwaitTakeover(standby *Site) { w.awaitTakeoverWithin(standby, takeoverTime) }
+
+func (w *World) awaitTakeoverWithin(standby *Site, limit time.Duration) {
 	began := time.Now()
 	w.Await("site "+standby.Name+" has taken over", func() (all error) {
 		for _, n := range standby.Running() {
@@ -65,7 +98,7 @@ func (w *World) AwaitTakeover(standby *Site) {
 		}
 		return fmt.Errorf("no node is active: %v", all)
 	})
-	if took := time.Since(began); took > takeoverTime+4*w.Witness.roundTrip() {
+	if took := time.Since(began); took > limit+4*w.Witness.roundTrip() {
 		w.Errorf("the takeover took %v", took)
 	}
 }
@@ -107,8 +140,8 @@ func lossCanBeChecked(w *World) bool {
 // LosePrimaryAndPromote is the fault in which the primary is lost and the operator promotes the
 // standby. Everything that was confirmed before the reported recovery point must survive.
 func LosePrimaryAndPromote(w *World, random *rand.Rand) (end func()) {
-	primary, _, err := w.FindPrimary()
-	if err != nil || w.Sites[0].busy["roles"] {
+	primary, link, err := w.FindPrimary()
+	if err != nil || w.switching.Load() || w.rejoined(primary, link) != nil {
 		return nothing
 	}
 	standby := primary.Site.Other()

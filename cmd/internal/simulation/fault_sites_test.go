@@ -6,11 +6,14 @@ import (
 	"time"
 )
 
+// suddenEnds are the ways in which a process ends without a warning.
+var suddenEnds = []func(*Node){(*Node).Kill, (*Node).Crash, (*Node).PowerOff}
+
 // LoseSite is the fault in which all nodes of a site end at once.
 func LoseSite(w *World, random *rand.Rand) (end func()) { return w.Target().lose(random) }
 
 func (s *Site) lose(random *rand.Rand) (end func()) {
-	how := Pick(random, []func(*Node){(*Node).Kill, (*Node).Crash, (*Node).PowerOff})
+	how := Pick(random, suddenEnds)
 	nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return !n.sound() })
 	for _, n := range nodes {
 		how(n)
@@ -21,6 +24,27 @@ func (s *Site) lose(random *rand.Rand) (end func()) {
 		heal()
 		for _, n := range nodes {
 			n.Start()
+		}
+	}
+}
+
+// fade cuts the site off from one node of the other after another, so that the groups there are
+// left at different points of its history. It returns the function that heals the cuts.
+func (s *Site) fade(random *rand.Rand) (heal func()) {
+	var heals []func()
+	others := Names(s.Other().Nodes)
+	for _, i := range random.Perm(len(others)) {
+		time.Sleep(Between(random, 0, time.Second/time.Duration(len(others))))
+		heals = append(heals, partition(s.world, Names(s.Nodes), others[i:i+1]))
+	}
+	return inTurn(heals...)
+}
+
+// inTurn returns a function that calls the given ones.
+func inTurn(steps ...func()) func() {
+	return func() {
+		for _, step := range steps {
+			step()
 		}
 	}
 }
@@ -45,9 +69,7 @@ func CutSitesOneWay(w *World, _ *rand.Rand) (end func()) {
 	from.eachRemotePath(func(local, remote string) { heals = append(heals, w.Network.Cut(local, remote)) })
 	return func() {
 		w.Eventf("the path from site %s to the other is open again", from.Name)
-		for _, heal := range heals {
-			heal()
-		}
+		inTurn(heals...)()
 	}
 }
 

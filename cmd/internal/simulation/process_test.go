@@ -49,6 +49,10 @@ func startProcess(n *Node) *process {
 		defer close(p.ended)
 		for p.serve(ctx, o) {
 			p.checkSockets()
+			select {
+			case n.Site.rejoins <- n:
+			default:
+			}
 		}
 		p.checkSockets()
 	})

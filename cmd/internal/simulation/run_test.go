@@ -65,7 +65,7 @@ func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (s
 	defer watchClock(j, &seconds)()
 	defer emptyPools()
 	defer func() {
-		if deadlock := recover(); deadlock != nil { // of synctest.Test
+		if deadlock := recover(); deadlock != nil && !onlyFailedFilesAreLeft(j) { // of synctest.Test
 			t.Errorf("%v:\n\n%s", deadlock, bubbleStacks())
 		}
 		if t.Failed() || *logsFlag {
@@ -80,6 +80,14 @@ func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (s
 		scenario(w)
 	})
 	return simulated
+}
+
+// onlyFailedFilesAreLeft reports whether a process has exited, and each remaining goroutine is the
+// watchdog of a file. Pebble does not close a file whose sync has failed.
+func onlyFailedFilesAreLeft(j *journal) bool {
+	stacks := bubbleStacks()
+	return strings.Contains(j.String(), " exits: ") &&
+		strings.Count(stacks, "synctest bubble") == strings.Count(stacks, "diskHealthCheckingFile).startTicker.func1")
 }
 
 // emptyPools drops the content of every sync.Pool, which takes two collections. Pebble pools

@@ -32,7 +32,8 @@ type Site struct {
 	keys          []atrest.Key // in keyFile
 	founders      int          // the number of nodes that formed the cluster
 	hadWrongClock bool
-	vhosts        []string // of workloads
+	rejoins       chan *Node // a waiting receiver gets the next node that restarts for a rejoin
+	vhosts        []string   // of workloads
 	rules         map[string]placementRule
 	busy          map[string]bool // the kinds of operation that are under way
 }
@@ -41,6 +42,7 @@ type Site struct {
 // "a1", "a2" and so on. They are not started yet, so that their settings can be changed.
 func (w *World) AddSite(name string, nodes int) *Site {
 	s := &Site{Name: name, world: w, founders: nodes, rules: map[string]placementRule{}, busy: map[string]bool{}}
+	s.rejoins = make(chan *Node)
 	w.Sites = append(w.Sites, s)
 	var members []string
 	for range nodes {

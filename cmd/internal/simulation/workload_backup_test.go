@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/backup"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -23,7 +25,7 @@ type backedUp struct {
 }
 
 // FollowingBackup is the workload of "backup run --follow", with clients that give it something to
-// store. After the faults the backup must catch up by itself, and be intact.
+// store. After the faults the backup must catch up by itself, be intact, and restore.
 func FollowingBackup(w *World) Clients {
 	host := platform.Host{Network: w.Network.Host("backup"), FS: pagecache.New(1)}
 	w.Must("write the token", durable.Replace(host.FS, "/token", []byte(LinkToken)))
@@ -61,6 +63,7 @@ func FollowingBackup(w *World) Clients {
 func (b *backedUp) Finish() {
 	w := b.world
 	var newest *backup.Backup
+	b.StopProducers()
 	end := time.Now()
 	w.Await("the backup has caught up", func() error {
 		list, err := backup.List(context.Background(), b.place)
@@ -76,5 +79,34 @@ func (b *backedUp) Finish() {
 	if faults, err := backup.Verify(context.Background(), newest, func(_, _ int64) {}); err != nil || len(faults) > 0 {
 		w.Errorf("the backup has the faults %v (error: %v)", faults, err)
 	}
+	b.checkRestore(newest)
 	b.Traffic.Finish()
+}
+
+// checkRestore restores a backup on a new machine, whose kept messages must equal the cluster's.
+func (b *backedUp) checkRestore(saved *backup.Backup) {
+	w := b.world
+	n := w.AddSite("restored", 1).Nodes[0]
+	w.Sites = w.Sites[:len(w.Sites)-1] // it is not a standby, and no check examines it
+	past, _, err := backup.Choose([]*backup.Backup{saved}, "", time.Time{}, func(_, _ int64) {})
+	w.Must("choose the backup", err)
+	o := node.Options{
+		Config: n.Config, FS: n.disk, Logger: slog.New(slog.DiscardHandler),
+		Fatal: func(err error) { w.Errorf("the restore has a fatal error: %v", err) },
+	}
+	_, err = node.Restore(context.Background(), node.RestoreOptions{Options: o, Past: past})
+	w.Must("restore the backup", err)
+	n.Start()
+	defer n.Stop()
+	w.Await("the restored node has the kept messages", func() error {
+		var got, want api.Queue
+		path := "/api/queues/" + b.vhost.Name + "/kept"
+		if err := errors.Join(w.Operator.Get(n, path, &got), w.Operator.Get(w.Nodes()[0], path, &want)); err != nil {
+			return err
+		}
+		if got.Messages != want.Messages || got.MessageBytes != want.MessageBytes {
+			return fmt.Errorf("it has %d of %d messages, and %d of %d bytes", got.Messages, want.Messages, got.MessageBytes, want.MessageBytes)
+		}
+		return nil
+	})
 }
