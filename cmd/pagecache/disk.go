@@ -44,6 +44,14 @@ func (d *Disk) FailWith(f func(errorfs.Op) error) {
 	d.fail = f
 }
 
+// Repair ends all failures, and makes a read-only file system writable again.
+func (d *Disk) Repair() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.fail = nil
+	d.readOnly = false
+}
+
 // ask is what is to become of a call, before it is carried out.
 func (d *Disk) ask(kind errorfs.OpKind, name string, offset int64) error {
 	d.mu.Lock()

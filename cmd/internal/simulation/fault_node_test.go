@@ -100,7 +100,7 @@ func FailSyncs(w *World, random *rand.Rand) (end func()) {
 		failing := n.disk
 		return func() {
 			n.Kill()
-			failing.FailWith(nil)
+			failing.Repair()
 			if durable.Replace(n.disk, "/probe", nil) != nil { // read-only, because a directory's sync has failed
 				w.Eventf("%s is rebooted", n.Name)
 				n.reboot(0)

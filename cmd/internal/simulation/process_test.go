@@ -112,7 +112,7 @@ func (p *process) exit(err error) {
 	p.world.Eventf("%s exits: %v", p.node.Name, err)
 	p.abandon(p.host.Crash)
 	p.lastDisk.CompareAndSwap(nil, p.disk.Restart())
-	p.disk.FailWith(nil) // Pebble would repeat a failing flush without a pause, and so stop time
+	p.disk.Repair() // Pebble would repeat a failing flush without a pause, and so stop time
 }
 
 // diskAtExit returns the disk without anything that the process has written after its exit.

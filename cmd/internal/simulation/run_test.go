@@ -20,8 +20,12 @@ var (
 	logsFlag  = flag.Bool("logs", false, "print the schedule and the nodes' logs of runs that pass, too")
 )
 
-// spinTimeout is the real time that one simulated second may take.
-const spinTimeout = 5 * time.Minute
+// spinTimeout is the processor time that one simulated second may take, and stallTimeout the real
+// time.
+const (
+	spinTimeout  = time.Minute
+	stallTimeout = 5 * time.Minute
+)
 
 // The states of goroutines, as their stacks show them.
 var (
@@ -105,10 +109,12 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 // watchClock ends the process with a report if simulated time stops. Call it outside the bubble.
 func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 	last, moved := int64(-1), time.Now()
+	used := processorTime()
 	return every(time.Second, func() {
 		if now := seconds.Load(); now != last {
 			last = now
 			moved = time.Now()
+			used = processorTime()
 			return
 		}
 		stacks := bubbleStacks()
@@ -116,7 +122,7 @@ func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 		switch {
 		case waitsForMutex.MatchString(stacks) && !canRun.MatchString(stacks):
 			cause = "a goroutine waits for a mutex whose holder waits too"
-		case time.Since(moved) > spinTimeout:
+		case processorTime()-used > spinTimeout, time.Since(moved) > stallTimeout:
 			cause = "a goroutine spins, or waits for something outside the simulation"
 		default:
 			return

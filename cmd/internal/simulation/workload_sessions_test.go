@@ -108,10 +108,14 @@ func (r *resumed) dial(ctx context.Context, random *rand.Rand, nodes []*Node) *r
 	life, disconnect := context.WithCancel(context.Background())
 	w.Cleanup(disconnect)
 	attached := false
+	replay := time.Duration(-1) // otherwise the consumer would hide a message that the broker has duplicated
+	if twoSites(w) {
+		replay = 0 // the default, because a failover repeats the last acknowledged deliveries
+	}
 	s, err := resume.Dial(ctx, resume.Options{
 		URLs: urlsOf(r.vhost, nodes, random), Session: fmt.Sprint("session-", random.Uint64()), Config: configUntil(life, w),
 		Expiry: 24 * time.Hour, Outbox: 20,
-		Replay: -1, // otherwise the consumer would hide a message that the broker has duplicated
+		Replay: replay,
 		Setup: func(ch *amqp.Channel) error {
 			_, err := ch.QueueDeclare(sessionQueue, true, false, false, false, nil)
 			return err
@@ -197,7 +201,7 @@ func (r *resumed) Finish() {
 	r.awaitReceived(r.published.Load())
 	w.Await("the queue in /"+r.vhost.Name+" is empty", func() error {
 		var q api.Queue
-		if err := w.Operator.Get(w.Nodes()[0], "/api/queues/"+r.vhost.Name+"/"+sessionQueue, &q); err != nil || q.Messages == 0 {
+		if err := w.Operator.Get(primaryNodes(w)[0], "/api/queues/"+r.vhost.Name+"/"+sessionQueue, &q); err != nil || q.Messages == 0 {
 			return err
 		}
 		return fmt.Errorf("it has %d messages", q.Messages)
@@ -208,7 +212,7 @@ func (r *resumed) Finish() {
 // faults a broken feed would go unnoticed, because the sessions resume.
 func (r *resumed) checkThatMovesEndNoConnection() {
 	w := r.world
-	if !severalNodes(w) {
+	if !severalNodesAtOneSite(w) {
 		return
 	}
 	w.Check(Settled)
