@@ -37,7 +37,13 @@ func (e *Export) Close() error {
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{unpin: g.env.pin(g.id, 0)}
 	done := make(chan error, 1)
-	g.apply.put(work{task: func(m Machine) { done <- e.cut(m, g.env.snapshots) }})
+	g.apply.put(work{task: func(m Machine) {
+		err := g.syncForReader()
+		if err == nil {
+			err = e.cut(m, g.env.snapshots)
+		}
+		done <- err
+	}})
 	stopped := g.env.snapshots.running.Done()
 	select {
 	case err := <-done:

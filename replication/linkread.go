@@ -88,6 +88,9 @@ func (g *Group) readAfter(r *LinkRead, index, term, hash uint64, bytesMax int) (
 	if index == r.Applied {
 		return nil
 	}
+	if err := g.syncForReader(); err != nil {
+		return err
+	}
 	entries, err := g.log.Entries(index+1, r.Applied+1, uint64(bytesMax))
 	if err != nil {
 		return err

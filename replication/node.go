@@ -172,6 +172,7 @@ func (n *Node) env() *env {
 		exclude:      n.exclude,
 		cluster:      &n.cluster,
 		marks:        &n.marks,
+		syncLog:      n.SyncLog,
 		syncSoon:     n.syncSoon,
 		snapshots:    &n.snapshots,
 	}

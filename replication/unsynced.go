@@ -122,13 +122,23 @@ func (n *Node) syncSoon() {
 // SyncLog returns when every applied entry is on disk. A checkpoint must wait for that, because it
 // refers to bodies in the log. It returns at once unless a group has the memory class.
 func (n *Node) SyncLog() error {
-	if !n.marks.any.Load() {
+	if !n.marks.any.Load() || n.log == nil {
 		return nil
 	}
 	if err := n.log.Sync(); !errors.Is(err, log.ErrClosed) {
 		return err
 	}
 	return nil
+}
+
+// syncForReader returns when the applied entries would survive a loss of power. A standby or backup
+// must get no others: if the group forgot one, its reader would have another history. One synced
+// voter is enough, because the group continues from the longest log. Safe from any goroutine.
+func (g *Group) syncForReader() error {
+	if !g.env.marks.any.Load() || g.env.marks.of(g.id) != markUnsynced {
+		return nil
+	}
+	return g.env.syncLog()
 }
 
 // syncing is a group's durability class on this node.

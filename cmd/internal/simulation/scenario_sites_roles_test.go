@@ -81,3 +81,24 @@ func (t *Traffic) medianConfirmTime() time.Duration {
 	slices.Sort(waits)
 	return waits[len(waits)/2]
 }
+
+// A primary that loses power forgets the last entries of the memory class. A standby that had them
+// could neither continue nor fence that primary.
+func TestAStandbyNeverGetsEntriesThatItsPrimaryCanForget(t *testing.T) {
+	Run(t, 2, func(w *World) {
+		a, b := w.AddSite("a", 1), w.AddSite("b", 1)
+		ByToken(w, a, b)
+		w.AwaitReady()
+		clients := startTrafficIn(w, addVhost(w, "memory", placementRule{Sync: "memory"}, api.NewVhost{}), QueueOptions())
+		random := w.Random("scenario")
+		for range 3 {
+			clients.AwaitProgress()
+			time.Sleep(Between(random, time.Second, 2*time.Second))
+			a.Nodes[0].Crash()
+			a.Start()
+		}
+		b.Nodes[0].awaitSwitchover()
+		w.AwaitPair()
+		clients.Finish()
+	})
+}
