@@ -22,6 +22,9 @@ func (n *Node) Stop(ctx context.Context) error {
 		n.stop()
 		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.socketServer.Close(), n.site.Close())
 		n.background.Wait()
+		for _, group := range n.groups.All() { // or the node's own sessions would retry their last command forever
+			n.broker.Unregistered(group, "node is being stopped")
+		}
 		done <- errors.Join(err, n.release())
 	}()
 	select {
