@@ -118,15 +118,16 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 }
 
 func TestANodeJoinsByHTTPS(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	first, _, files := secured(t)
-	at := byName(address(first, protocolHTTPS))
-	c := settings(t, 2)
-	for _, wrong := range []struct{ join, says string }{{"http://" + at, "start its URL with https://"}, {"https://" + at, "with --admin-ca"}} {
-		c.Join = wrong.join
-		_, err := Start(context.Background(), options(t, c))
-		wantError(t, err, wrong.says)
-	}
-	c.AdminCA = files.CA
-	ready(t, start(t, c))
+	simulate(t, func(t *testing.T) {
+		first, _, files := secured(t)
+		at := byName(address(first, protocolHTTPS))
+		c := settings(t, 2)
+		for _, wrong := range []struct{ join, says string }{{"http://" + at, "start its URL with https://"}, {"https://" + at, "with --admin-ca"}} {
+			c.Join = wrong.join
+			_, err := Start(context.Background(), options(t, c))
+			wantError(t, err, wrong.says)
+		}
+		c.AdminCA = files.CA
+		ready(t, start(t, c))
+	})
 }

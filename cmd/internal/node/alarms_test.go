@@ -158,34 +158,35 @@ func TestAlarmsAreShown(t *testing.T) {
 
 // In RabbitMQ any node's alarm stops the publishers of all.
 func TestAnAlarmStopsTheNodesOwnPublishersAndAllOfThemWhereTheRestIsNoMajority(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	all := []config.Config{settings(t, 1), settings(t, 2), settings(t, 3)}
-	var nodes []*Node
-	var gauges []*gauge
-	for _, c := range all {
-		c.Cluster = fmt.Sprintf("1=%s,2=%s,3=%s", all[0].Peer, all[1].Peer, all[2].Peer)
-		n, g := startGauged(t, c)
-		nodes, gauges = append(nodes, n), append(gauges, g)
-	}
-	ready(t, nodes...)
-	knows := func(by *Node, of uint64, want string) {
-		t.Helper()
-		eventually(t, fmt.Sprintf("node %d knows of %q at node %d", by.cfg.NodeID, want, of), func() bool {
-			return strings.Join(by.management.Cluster().Members[of-1].Alarms, "") == want
-		})
-	}
-	gauges[1].now.Store(&lowOnDisk)
-	knows(nodes[0], 2, "disk")
-	knows(nodes[2], 2, "disk")
-	eventually(t, "node 2's publishers wait", func() bool { return blocked(nodes[1]) == "low on disk" })
-	if why := blocked(nodes[0]); why != "" {
-		t.Errorf("with node 2 short of disk: node 1's publishers wait for %q", why)
-	}
-	gauges[2].now.Store(&lowOnDisk)
-	eventually(t, "node 1's publishers wait too", func() bool { return blocked(nodes[0]) == "low on disk" })
-	gauges[1].now.Store(&well)
-	eventually(t, "node 1's publishers go on", func() bool { return blocked(nodes[0]) == "" && blocked(nodes[1]) == "" })
-	knows(nodes[0], 2, "")
+	simulate(t, func(t *testing.T) {
+		all := []config.Config{settings(t, 1), settings(t, 2), settings(t, 3)}
+		var nodes []*Node
+		var gauges []*gauge
+		for _, c := range all {
+			c.Cluster = fmt.Sprintf("1=%s,2=%s,3=%s", all[0].Peer, all[1].Peer, all[2].Peer)
+			n, g := startGauged(t, c)
+			nodes, gauges = append(nodes, n), append(gauges, g)
+		}
+		ready(t, nodes...)
+		knows := func(by *Node, of uint64, want string) {
+			t.Helper()
+			eventually(t, fmt.Sprintf("node %d knows of %q at node %d", by.cfg.NodeID, want, of), func() bool {
+				return strings.Join(by.management.Cluster().Members[of-1].Alarms, "") == want
+			})
+		}
+		gauges[1].now.Store(&lowOnDisk)
+		knows(nodes[0], 2, "disk")
+		knows(nodes[2], 2, "disk")
+		eventually(t, "node 2's publishers wait", func() bool { return blocked(nodes[1]) == "low on disk" })
+		if why := blocked(nodes[0]); why != "" {
+			t.Errorf("with node 2 short of disk: node 1's publishers wait for %q", why)
+		}
+		gauges[2].now.Store(&lowOnDisk)
+		eventually(t, "node 1's publishers wait too", func() bool { return blocked(nodes[0]) == "low on disk" })
+		gauges[1].now.Store(&well)
+		eventually(t, "node 1's publishers go on", func() bool { return blocked(nodes[0]) == "" && blocked(nodes[1]) == "" })
+		knows(nodes[0], 2, "")
+	})
 }
 
 func TestWhoWaitsForWhoseAlarms(t *testing.T) {

@@ -10,32 +10,33 @@ import (
 
 // A standby whose system group had nothing yet of its source was promoted and never served: it had neither the first vhost nor a user.
 func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	original := start(t, from)
-	ready(t, original)
-	send(t, dial(t, original), "work", "kept")
-	logs := map[uint64]source.Log{}
-	for _, g := range original.groups.All() {
-		logs[g] = local(original, g).Raft()
-	}
-	logs[groups.System] = canned{applied: 1} // nothing of it has come yet
-	to.LinkSource = serveLogs(t, logs, original.site.Identity)
-	standby := start(t, to)
-	eventually(t, "the standby has the data groups", func() bool {
-		for _, g := range original.groups.Data() {
-			if applied, _ := local(original, g).State.Applied(); standby.groups.Link(g).Position.Index != applied {
-				return false
-			}
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		original := start(t, from)
+		ready(t, original)
+		send(t, dial(t, original), "work", "kept")
+		logs := map[uint64]source.Log{}
+		for _, g := range original.groups.All() {
+			logs[g] = local(original, g).Raft()
 		}
-		return standby.groups.Link(groups.System).Position == entry.Origin()
+		logs[groups.System] = canned{applied: 1} // nothing of it has come yet
+		to.LinkSource = serveLogs(t, logs, original.site.Identity)
+		standby := start(t, to)
+		eventually(t, "the standby has the data groups", func() bool {
+			for _, g := range original.groups.Data() {
+				if applied, _ := local(original, g).State.Applied(); standby.groups.Link(g).Position.Index != applied {
+					return false
+				}
+			}
+			return standby.groups.Link(groups.System).Position == entry.Origin()
+		})
+		if _, err := standby.site.Promote(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c := dial(t, standby)
+		if body := take(t, c, "work"); body != "kept" {
+			t.Errorf("got %q", body)
+		}
+		send(t, c, "work", "after")
 	})
-	if _, err := standby.site.Promote(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	c := dial(t, standby)
-	if body := take(t, c, "work"); body != "kept" {
-		t.Errorf("got %q", body)
-	}
-	send(t, c, "work", "after")
 }

@@ -118,11 +118,12 @@ func (b shovelBench) problem(id, name string) {
 	})
 }
 
-func forEachPair(t *testing.T, n *Node, test func(b shovelBench, name string, protocols [2]string)) {
-	ready(t, n)
+func forEachPair(t *testing.T, test func(b shovelBench, name string, protocols [2]string)) {
 	for _, protocols := range protocolPairs {
 		name := protocols[0] + "-" + protocols[1]
-		t.Run(name, func(t *testing.T) { test(benchAt(t, n), name, protocols) })
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T) { test(benchAt(t, serving(t, settings(t, 1))), name, protocols) })
+		})
 	}
 }
 
@@ -137,7 +138,7 @@ func numbered(from, to int) (bodies []string) {
 var fragile = amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0}
 
 func TestAShovelHoldsItsMessagesInOrderWhileTheDestinationIsFullOrDeleted(t *testing.T) {
-	forEachPair(t, start(t, settings(t, 1)), func(b shovelBench, name string, protocols [2]string) {
+	forEachPair(t, func(b shovelBench, name string, protocols [2]string) {
 		b.declare(name+".from", fragile)
 		limit := amqp.Table{"x-max-length-bytes": 100, "x-overflow": "reject-publish"}
 		b.declare(name+".to", limit)
@@ -168,33 +169,34 @@ func TestAShovelHoldsItsMessagesInOrderWhileTheDestinationIsFullOrDeleted(t *tes
 }
 
 func TestAShovelHoldsItsMessagesWhileTheDestinationIsDown(t *testing.T) {
-	c := nodetest.Together(t, 1)[0]
-	here, there := benchAt(t, start(t, settings(t, 1))), benchAt(t, start(t, c))
-	c.AMQP = nodetest.Address(there.n, "amqp")
-	for _, protocols := range protocolPairs {
-		name := protocols[0] + "-" + protocols[1]
-		here.declare(name+".from", fragile)
-		there.declare(name+".to", nil)
-		here.shovel(name, protocols, "amqp://guest:guest@"+c.AMQP)
-		here.state(name, "running", "")
-	}
-	nodetest.Stop(t, there.n)
-	for _, protocols := range protocolPairs {
-		here.publish(protocols[0]+"-"+protocols[1]+".from", numbered(0, 20)...)
-		here.state(protocols[0]+"-"+protocols[1], "retrying", "destination")
-	}
-	there = benchAt(t, start(t, c))
-	for _, protocols := range protocolPairs {
-		there.expect(protocols[0]+"-"+protocols[1]+".to", numbered(0, 20)...)
-	}
+	simulate(t, func(t *testing.T) {
+		c := nodetest.Together(t, 1)[0]
+		here, there := benchAt(t, start(t, settings(t, 1))), benchAt(t, start(t, c))
+		c.AMQP = nodetest.Address(there.n, "amqp")
+		for _, protocols := range protocolPairs {
+			name := protocols[0] + "-" + protocols[1]
+			here.declare(name+".from", fragile)
+			there.declare(name+".to", nil)
+			here.shovel(name, protocols, "amqp://guest:guest@"+c.AMQP)
+			here.state(name, "running", "")
+		}
+		nodetest.Stop(t, there.n)
+		for _, protocols := range protocolPairs {
+			here.publish(protocols[0]+"-"+protocols[1]+".from", numbered(0, 20)...)
+			here.state(protocols[0]+"-"+protocols[1], "retrying", "destination")
+		}
+		there = benchAt(t, start(t, c))
+		for _, protocols := range protocolPairs {
+			there.expect(protocols[0]+"-"+protocols[1]+".to", numbered(0, 20)...)
+		}
+	})
 }
 
 func TestAMessageThatCanNeverPassIsSetAside(t *testing.T) {
-	c := settings(t, 1)
-	c.MaxMessageBytes = 5000
-	there := benchAt(t, start(t, c))
-	forEachPair(t, start(t, settings(t, 1)), func(b shovelBench, name string, protocols [2]string) {
-		there := benchAt(b.T, there.n)
+	forEachPair(t, func(b shovelBench, name string, protocols [2]string) {
+		c := settings(b.T, 1)
+		c.MaxMessageBytes = 5000
+		there := benchAt(b.T, serving(b.T, c))
 		b.declare(name+".from", fragile)
 		there.declare(name+".to", amqp.Table{"x-max-length-bytes": 1000, "x-overflow": "reject-publish"})
 		forBroker, forQueue := strings.Repeat("b", 6000), strings.Repeat("q", 2000)
@@ -211,42 +213,44 @@ func TestAMessageThatCanNeverPassIsSetAside(t *testing.T) {
 }
 
 func TestAShovelKeepsItsPositionInAStream(t *testing.T) {
-	c := settings(t, 1)
-	b := benchAt(t, start(t, c))
-	stream := amqp.Table{"x-queue-type": "stream"}
-	each := func(step func(name string, protocols [2]string)) {
-		for _, protocols := range protocolPairs[1:3] {
-			step(protocols[0], protocols)
+	simulate(t, func(t *testing.T) {
+		c := settings(t, 1)
+		b := benchAt(t, start(t, c))
+		stream := amqp.Table{"x-queue-type": "stream"}
+		each := func(step func(name string, protocols [2]string)) {
+			for _, protocols := range protocolPairs[1:3] {
+				step(protocols[0], protocols)
+			}
 		}
-	}
-	each(func(name string, protocols [2]string) {
-		b.declare(name+".from", stream)
-		b.declare(name+".to", nil)
-		b.publish(name+".from", "before the shovel")
-		b.shovel(name, protocols, "amqp://")
-		b.state(name, "running", "")
-		b.remove(name + ".to")
-		b.publish(name+".from", "0", "1")
+		each(func(name string, protocols [2]string) {
+			b.declare(name+".from", stream)
+			b.declare(name+".to", nil)
+			b.publish(name+".from", "before the shovel")
+			b.shovel(name, protocols, "amqp://")
+			b.state(name, "running", "")
+			b.remove(name + ".to")
+			b.publish(name+".from", "0", "1")
+		})
+		nodetest.Stop(t, b.n)
+		b = benchAt(t, start(t, c))
+		each(func(name string, _ [2]string) {
+			b.publish(name+".from", "2")
+			b.declare(name+".to", nil)
+		})
+		each(func(name string, _ [2]string) {
+			b.expect(name+".to", "0", "1", "2")
+			b.restart(name)
+			b.publish(name+".from", "3")
+			b.expect(name+".to", "3")
+			b.remove(name + ".from")
+			b.declare(name+".from", stream)
+			b.publish(name+".from", "before the shovel", "0", "1", "2", "3", "4")
+		})
+		each(func(name string, _ [2]string) { b.expect(name+".to", "before the shovel", "0", "1", "2", "3", "4") })
+		if _, text := nodetest.Ask(t, b.n, "/api/definitions"); strings.Contains(text, "shovel-position") {
+			t.Errorf("positions are exported: %s", text)
+		}
 	})
-	nodetest.Stop(t, b.n)
-	b = benchAt(t, start(t, c))
-	each(func(name string, _ [2]string) {
-		b.publish(name+".from", "2")
-		b.declare(name+".to", nil)
-	})
-	each(func(name string, _ [2]string) {
-		b.expect(name+".to", "0", "1", "2")
-		b.restart(name)
-		b.publish(name+".from", "3")
-		b.expect(name+".to", "3")
-		b.remove(name + ".from")
-		b.declare(name+".from", stream)
-		b.publish(name+".from", "before the shovel", "0", "1", "2", "3", "4")
-	})
-	each(func(name string, _ [2]string) { b.expect(name+".to", "before the shovel", "0", "1", "2", "3", "4") })
-	if _, text := nodetest.Ask(t, b.n, "/api/definitions"); strings.Contains(text, "shovel-position") {
-		t.Errorf("positions are exported: %s", text)
-	}
 }
 
 func TestAShovelDoesNotActOnAMessagesOwnDedupID(t *testing.T) {
@@ -265,21 +269,23 @@ func TestAShovelDoesNotActOnAMessagesOwnDedupID(t *testing.T) {
 }
 
 func TestAShovelWaitsWhileTheDestinationBlocksPublishers(t *testing.T) {
-	n, gauge := startGauged(t, settings(t, 1))
-	here, there := benchAt(t, start(t, settings(t, 1))), benchAt(t, n)
-	gauge.now.Store(&alarm.Reading{MemoryUsed: 16 << 30, MemoryTotal: 16 << 30, DiskFree: 500 << 30, DiskTotal: 1 << 40})
-	eventually(t, "publishers are blocked", func() bool { return blocked(n) != "" })
-	for _, protocols := range protocolPairs[:2] {
-		here.declare(protocols[1]+".from", fragile)
-		there.declare(protocols[1]+".to", nil)
-		here.publish(protocols[1]+".from", numbered(0, 20)...)
-		here.shovel(protocols[1], protocols, "amqp://guest:guest@"+nodetest.Address(n, "amqp"))
-	}
-	for _, protocols := range protocolPairs[:2] {
-		here.state(protocols[1], "waiting", " publishers")
-	}
-	gauge.now.Store(&well)
-	for _, protocols := range protocolPairs[:2] {
-		there.expect(protocols[1]+".to", numbered(0, 20)...)
-	}
+	simulate(t, func(t *testing.T) {
+		n, gauge := startGauged(t, settings(t, 1))
+		here, there := benchAt(t, start(t, settings(t, 1))), benchAt(t, n)
+		gauge.now.Store(&alarm.Reading{MemoryUsed: 16 << 30, MemoryTotal: 16 << 30, DiskFree: 500 << 30, DiskTotal: 1 << 40})
+		eventually(t, "publishers are blocked", func() bool { return blocked(n) != "" })
+		for _, protocols := range protocolPairs[:2] {
+			here.declare(protocols[1]+".from", fragile)
+			there.declare(protocols[1]+".to", nil)
+			here.publish(protocols[1]+".from", numbered(0, 20)...)
+			here.shovel(protocols[1], protocols, "amqp://guest:guest@"+nodetest.Address(n, "amqp"))
+		}
+		for _, protocols := range protocolPairs[:2] {
+			here.state(protocols[1], "waiting", " publishers")
+		}
+		gauge.now.Store(&well)
+		for _, protocols := range protocolPairs[:2] {
+			there.expect(protocols[1]+".to", numbered(0, 20)...)
+		}
+	})
 }

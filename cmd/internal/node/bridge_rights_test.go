@@ -116,65 +116,69 @@ func TestAShovelNamesItsConsumerAndRemovesItselfAfterItsDuration(t *testing.T) {
 }
 
 func TestAFederationLinkHasTheRightsOfTheUserWhoDirectedIt(t *testing.T) {
-	n := tenants(t, "set", "policy", "login", "allowed")
-	putAs(t, n, "boss", "/api/parameters/federation-upstream/a/up", `{"value":{"uri":"amqp:///b"}}`)
-	putAs(t, n, "boss", "/api/parameters/federation-upstream/a/login", `{"value":{"uri":"amqp://boss:secret@/b","queue":"allowed"}}`)
-	putAs(t, n, "pm", "/api/parameters/federation-upstream-set/a/set", `{"value":[{"upstream":"up","queue":"set"}]}`)
-	putAs(t, n, "pm", "/api/parameters/federation-upstream-set/a/login", `{"value":[{"upstream":"login","queue":"login"}]}`)
-	policy := func(user, queue, definition string) <-chan amqp.Delivery {
-		_, in := consumeIn(t, n, "a", queue)
-		putAs(t, n, user, "/api/policies/a/"+queue, `{"pattern":"^`+queue+`$","apply-to":"queues","definition":`+definition+`}`)
-		return in
-	}
-	policy("boss", "set", `{"federation-upstream-set":"set"}`)
-	policy("pm", "policy", `{"federation-upstream":"up"}`)
-	policy("pm", "login", `{"federation-upstream-set":"login"}`)
-	// An administrator's later changes lend nothing.
-	putAs(t, n, "boss", "/api/policies/a/policy", `{"pattern":"^policy$","apply-to":"queues","definition":{"federation-upstream":"up","max-length":5}}`)
-	putAs(t, n, "boss", "/api/parameters/federation-upstream/a/up", `{"value":{"uri":"amqp:///b","prefetch-count":5}}`)
-	if d := <-policy("boss", "allowed", `{"federation-upstream":"up"}`); string(d.Body) != "of b" {
-		t.Errorf("the administrator's link delivered %q", d.Body)
-	}
-	eventually(t, "three links are refused", func() bool {
-		_, text := nodetest.Ask(t, n, "/api/federation-links/a")
-		return strings.Count(text, `"status":"error"`) == 3 && strings.Contains(text, "whose login belongs to user 'boss'")
-	})
-	for _, queue := range []string{"set", "policy", "login"} {
-		nodetest.Take(t, nodetest.InVhost(t, n, "b"), queue)
-	}
-	for _, path := range []string{"/api/parameters", "/api/definitions"} {
-		if _, text := nodetest.Ask(t, n, path); strings.Contains(text, "policy-author") {
-			t.Errorf("%s shows the authors' records: %s", path, text)
+	simulate(t, func(t *testing.T) {
+		n := tenants(t, "set", "policy", "login", "allowed")
+		putAs(t, n, "boss", "/api/parameters/federation-upstream/a/up", `{"value":{"uri":"amqp:///b"}}`)
+		putAs(t, n, "boss", "/api/parameters/federation-upstream/a/login", `{"value":{"uri":"amqp://boss:secret@/b","queue":"allowed"}}`)
+		putAs(t, n, "pm", "/api/parameters/federation-upstream-set/a/set", `{"value":[{"upstream":"up","queue":"set"}]}`)
+		putAs(t, n, "pm", "/api/parameters/federation-upstream-set/a/login", `{"value":[{"upstream":"login","queue":"login"}]}`)
+		policy := func(user, queue, definition string) <-chan amqp.Delivery {
+			_, in := consumeIn(t, n, "a", queue)
+			putAs(t, n, user, "/api/policies/a/"+queue, `{"pattern":"^`+queue+`$","apply-to":"queues","definition":`+definition+`}`)
+			return in
 		}
-	}
+		policy("boss", "set", `{"federation-upstream-set":"set"}`)
+		policy("pm", "policy", `{"federation-upstream":"up"}`)
+		policy("pm", "login", `{"federation-upstream-set":"login"}`)
+		// An administrator's later changes lend nothing.
+		putAs(t, n, "boss", "/api/policies/a/policy", `{"pattern":"^policy$","apply-to":"queues","definition":{"federation-upstream":"up","max-length":5}}`)
+		putAs(t, n, "boss", "/api/parameters/federation-upstream/a/up", `{"value":{"uri":"amqp:///b","prefetch-count":5}}`)
+		if d := <-policy("boss", "allowed", `{"federation-upstream":"up"}`); string(d.Body) != "of b" {
+			t.Errorf("the administrator's link delivered %q", d.Body)
+		}
+		eventually(t, "three links are refused", func() bool {
+			_, text := nodetest.Ask(t, n, "/api/federation-links/a")
+			return strings.Count(text, `"status":"error"`) == 3 && strings.Contains(text, "whose login belongs to user 'boss'")
+		})
+		for _, queue := range []string{"set", "policy", "login"} {
+			nodetest.Take(t, nodetest.InVhost(t, n, "b"), queue)
+		}
+		for _, path := range []string{"/api/parameters", "/api/definitions"} {
+			if _, text := nodetest.Ask(t, n, path); strings.Contains(text, "policy-author") {
+				t.Errorf("%s shows the authors' records: %s", path, text)
+			}
+		}
+	})
 }
 
 func TestQueuesThatFederateEachOtherComeToRest(t *testing.T) {
-	n := tenants(t)
-	channels := map[string]*amqp.Channel{}
-	deliveries := map[string]<-chan amqp.Delivery{}
-	for vhost, other := range map[string]string{"a": "b", "b": "a"} {
-		channels[vhost], deliveries[vhost] = consumeIn(t, n, vhost, "q")
-		putAs(t, n, "boss", "/api/parameters/federation-upstream/"+vhost+"/up", `{"value":{"uri":"amqp:///`+other+`"}}`)
-		putAs(t, n, "boss", "/api/policies/"+vhost+"/fed", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`)
-	}
-	consumersAre := func(count int) {
-		t.Helper()
-		eventually(t, fmt.Sprint("each queue has ", count, " consumers"), func() bool {
-			_, text := nodetest.Ask(t, n, "/api/queues?columns=consumers")
-			return strings.Count(text, fmt.Sprintf(`"consumers":%d`, count)) == 2
-		})
-	}
-	consumersAre(2) // the application and the other side's link
-	for vhost, ch := range channels {
-		succeed(t, ch.Publish("", "q", false, false, amqp.Publishing{}))
-		<-deliveries[vhost]
-		if d := bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments).Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
-			t.Errorf("with its only application busy, %s has the demand %+v", vhost, d)
+	simulate(t, func(t *testing.T) {
+		n := tenants(t)
+		channels := map[string]*amqp.Channel{}
+		deliveries := map[string]<-chan amqp.Delivery{}
+		for vhost, other := range map[string]string{"a": "b", "b": "a"} {
+			channels[vhost], deliveries[vhost] = consumeIn(t, n, vhost, "q")
+			putAs(t, n, "boss", "/api/parameters/federation-upstream/"+vhost+"/up", `{"value":{"uri":"amqp:///`+other+`"}}`)
+			putAs(t, n, "boss", "/api/policies/"+vhost+"/fed", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`)
 		}
-	}
-	for _, ch := range channels {
-		succeed(t, ch.Close())
-	}
-	consumersAre(0)
+		consumersAre := func(count int) {
+			t.Helper()
+			eventually(t, fmt.Sprint("each queue has ", count, " consumers"), func() bool {
+				_, text := nodetest.Ask(t, n, "/api/queues?columns=consumers")
+				return strings.Count(text, fmt.Sprintf(`"consumers":%d`, count)) == 2
+			})
+		}
+		consumersAre(2) // the application and the other side's link
+		for vhost, ch := range channels {
+			succeed(t, ch.Publish("", "q", false, false, amqp.Publishing{}))
+			<-deliveries[vhost]
+			if d := bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments).Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
+				t.Errorf("with its only application busy, %s has the demand %+v", vhost, d)
+			}
+		}
+		for _, ch := range channels {
+			succeed(t, ch.Close())
+		}
+		consumersAre(0)
+	})
 }

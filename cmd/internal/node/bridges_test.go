@@ -85,50 +85,52 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 
 // The destination is another cluster, so that the shovel speaks to it as to any broker, and the source's nodes lead in turn.
 func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *testing.T) {
-	nodes, there := trio(t), start(t, settings(t, 1))
-	ready(t, there)
-	const messages = 3000
-	to := "amqp://guest:guest@" + nodetest.Address(there, "amqp")
-	nodetest.Call(t, nodes[0], "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"`+to+`","dest-queue":"to","reconnect-delay":1}}`, 201)
-	ch, err := nodetest.Dial(t, there).Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	shovelIs(t, nodes[0], "s", "runs", func(s api.Shovel) bool { return s.State == "running" })
-	in, err := ch.Consume("to", "", true, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	home, _ := nodes[0].vhostHome(firstVhost)
-	go func() { // in time with the messages that have come
-		out, err := nodetest.Dial(t, nodes[0]).Channel()
-		for i := 0; i < messages && err == nil; i++ {
-			err = out.Publish("", "from", false, false, amqp.Publishing{Body: fmt.Append(nil, i)})
-		}
+	simulate(t, func(t *testing.T) {
+		nodes, there := trio(t), start(t, settings(t, 1))
+		ready(t, there)
+		const messages = 3000
+		to := "amqp://guest:guest@" + nodetest.Address(there, "amqp")
+		nodetest.Call(t, nodes[0], "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"`+to+`","dest-queue":"to","reconnect-delay":1}}`, 201)
+		ch, err := nodetest.Dial(t, there).Channel()
 		if err != nil {
-			t.Error(err)
+			t.Fatal(err)
 		}
-	}()
-	runs := map[string]bool{}
-	for i := range messages {
-		if d := <-in; string(d.Body) != fmt.Sprint(i) {
-			t.Fatalf("message %d is %s", i, d.Body)
+		shovelIs(t, nodes[0], "s", "runs", func(s api.Shovel) bool { return s.State == "running" })
+		in, err := ch.Consume("to", "", true, false, false, false, nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if i%(messages/4) == messages/8 {
-			leader := nodes[0].groups.Status(home.Group).Leader
-			next := leader%3 + 1
-			nodetest.Call(t, nodes[0], "POST", "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":%d,"id":%d}`, home.Group, next), 204)
-			runs[fmt.Sprint(next)] = true
+		home, _ := nodes[0].vhostHome(firstVhost)
+		go func() { // in time with the messages that have come
+			out, err := nodetest.Dial(t, nodes[0]).Channel()
+			for i := 0; i < messages && err == nil; i++ {
+				err = out.Publish("", "from", false, false, amqp.Publishing{Body: fmt.Append(nil, i)})
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		}()
+		runs := map[string]bool{}
+		for i := range messages {
+			if d := <-in; string(d.Body) != fmt.Sprint(i) {
+				t.Fatalf("message %d is %s", i, d.Body)
+			}
+			if i%(messages/4) == messages/8 {
+				leader := nodes[0].groups.Status(home.Group).Leader
+				next := leader%3 + 1
+				nodetest.Call(t, nodes[0], "POST", "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":%d,"id":%d}`, home.Group, next), 204)
+				runs[fmt.Sprint(next)] = true
+			}
 		}
-	}
-	if len(runs) < 3 {
-		t.Errorf("only nodes %v have run the shovel", runs)
-	}
-	select {
-	case d := <-in:
-		t.Errorf("%s has come once more", d.Body)
-	default:
-	}
+		if len(runs) < 3 {
+			t.Errorf("only nodes %v have run the shovel", runs)
+		}
+		select {
+		case d := <-in:
+			t.Errorf("%s has come once more", d.Body)
+		default:
+		}
+	})
 }
 
 // own makes a queue at a node, and answers what comes to it.
@@ -152,82 +154,86 @@ func own(t *testing.T, n *Node, queue, exchange, key string) <-chan amqp.Deliver
 }
 
 func TestTwoBrokersThatFederateAnExchangeFromEachOtherGetEachMessageOnce(t *testing.T) {
-	a, b := start(t, settings(t, 1)), start(t, settings(t, 1))
-	ready(t, a, b)
-	atA, atB := own(t, a, "q", "x", "k.*"), own(t, b, "q", "x", "k.*")
-	for n, other := range map[*Node]*Node{a: b, b: a} {
-		nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/other", `{"value":{"uri":"amqp://guest:guest@`+nodetest.Address(other, "amqp")+`","reconnect-delay":1}}`, 201)
-		nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed", `{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"all"}}`, 201)
-	}
-	for _, n := range []*Node{a, b} {
-		var text string
-		eventually(t, "the link runs", func() bool {
-			_, text = nodetest.Ask(t, n, "/api/federation-links")
-			return strings.Contains(text, `"status":"running"`)
-		})
-	}
-	send := func(n *Node, key, body string) {
-		t.Helper()
-		ch, err := nodetest.Dial(t, n).Channel()
-		if err == nil {
-			err = ch.Publish("x", key, false, false, amqp.Publishing{Body: []byte(body)})
+	simulate(t, func(t *testing.T) {
+		a, b := start(t, settings(t, 1)), start(t, settings(t, 1))
+		ready(t, a, b)
+		atA, atB := own(t, a, "q", "x", "k.*"), own(t, b, "q", "x", "k.*")
+		for n, other := range map[*Node]*Node{a: b, b: a} {
+			nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/other", `{"value":{"uri":"amqp://guest:guest@`+nodetest.Address(other, "amqp")+`","reconnect-delay":1}}`, 201)
+			nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed", `{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"all"}}`, 201)
 		}
-		if err != nil {
-			t.Fatal(err)
+		for _, n := range []*Node{a, b} {
+			var text string
+			eventually(t, "the link runs", func() bool {
+				_, text = nodetest.Ask(t, n, "/api/federation-links")
+				return strings.Contains(text, `"status":"running"`)
+			})
 		}
-	}
-	send(a, "other", "nobody wants it")
-	send(a, "k.a", "from a")
-	send(b, "k.b", "from b")
-	for name, in := range map[string]<-chan amqp.Delivery{"a": atA, "b": atB} {
-		got := map[string]int{}
-		for range 2 {
-			d := <-in
-			got[string(d.Body)+" "+d.RoutingKey]++
-		}
-		if got["from a k.a"] != 1 || got["from b k.b"] != 1 {
-			t.Errorf("%s has %v", name, got)
-		}
-	}
-	send(a, "k.c", "last") // what goes in a circle would come before it
-	send(b, "k.d", "last")
-	for name, in := range map[string]<-chan amqp.Delivery{"a": atA, "b": atB} {
-		for range 2 {
-			if d := <-in; string(d.Body) != "last" {
-				t.Errorf("%s has %s again", name, d.Body)
+		send := func(n *Node, key, body string) {
+			t.Helper()
+			ch, err := nodetest.Dial(t, n).Channel()
+			if err == nil {
+				err = ch.Publish("x", key, false, false, amqp.Publishing{Body: []byte(body)})
+			}
+			if err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
+		send(a, "other", "nobody wants it")
+		send(a, "k.a", "from a")
+		send(b, "k.b", "from b")
+		for name, in := range map[string]<-chan amqp.Delivery{"a": atA, "b": atB} {
+			got := map[string]int{}
+			for range 2 {
+				d := <-in
+				got[string(d.Body)+" "+d.RoutingKey]++
+			}
+			if got["from a k.a"] != 1 || got["from b k.b"] != 1 {
+				t.Errorf("%s has %v", name, got)
+			}
+		}
+		send(a, "k.c", "last") // what goes in a circle would come before it
+		send(b, "k.d", "last")
+		for name, in := range map[string]<-chan amqp.Delivery{"a": atA, "b": atB} {
+			for range 2 {
+				if d := <-in; string(d.Body) != "last" {
+					t.Errorf("%s has %s again", name, d.Body)
+				}
+			}
+		}
+	})
 }
 
 func TestAFederatedQueueIsDrawnWhileAConsumerWaits(t *testing.T) {
-	n := start(t, settings(t, 1))
-	ready(t, n)
-	nodetest.Call(t, n, "PUT", "/api/vhosts/far", `{}`, 201)
-	nodetest.Call(t, n, "PUT", "/api/permissions/far/guest", `{"configure":".*","write":".*","read":".*"}`, 204)
-	ch, err := nodetest.InVhost(t, n, "far").Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := ch.Publish("", "q", false, false, amqp.Publishing{Body: []byte("far")}); err != nil {
-		t.Fatal(err)
-	}
-	nodetest.Call(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true}`, 201)
-	nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/up", `{"value":{"uri":"amqp:///far"}}`, 201)
-	nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`, 201)
-	eventually(t, "the link runs", func() bool {
-		_, text := nodetest.Ask(t, n, "/api/federation-links/%2F")
-		return strings.Contains(text, `"status":"running"`)
+	simulate(t, func(t *testing.T) {
+		n := start(t, settings(t, 1))
+		ready(t, n)
+		nodetest.Call(t, n, "PUT", "/api/vhosts/far", `{}`, 201)
+		nodetest.Call(t, n, "PUT", "/api/permissions/far/guest", `{"configure":".*","write":".*","read":".*"}`, 204)
+		ch, err := nodetest.InVhost(t, n, "far").Channel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := ch.Publish("", "q", false, false, amqp.Publishing{Body: []byte("far")}); err != nil {
+			t.Fatal(err)
+		}
+		nodetest.Call(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true}`, 201)
+		nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/up", `{"value":{"uri":"amqp:///far"}}`, 201)
+		nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`, 201)
+		eventually(t, "the link runs", func() bool {
+			_, text := nodetest.Ask(t, n, "/api/federation-links/%2F")
+			return strings.Contains(text, `"status":"running"`)
+		})
+		if _, text := nodetest.Ask(t, n, "/api/queues/far/q"); !strings.Contains(text, `"messages":1,`) {
+			t.Errorf("it is drawn before anybody wants it: %s", text)
+		}
+		if d := <-own(t, n, "q", "", ""); string(d.Body) != "far" {
+			t.Errorf("got %s", d.Body)
+		}
 	})
-	if _, text := nodetest.Ask(t, n, "/api/queues/far/q"); !strings.Contains(text, `"messages":1,`) {
-		t.Errorf("it is drawn before anybody wants it: %s", text)
-	}
-	if d := <-own(t, n, "q", "", ""); string(d.Body) != "far" {
-		t.Errorf("got %s", d.Body)
-	}
 }
 
 func TestAFollowedQueueKeepsItsMessagesKeysAndOrder(t *testing.T) {
@@ -277,7 +283,7 @@ func TestOnlyAdministratorsSayWhereAMessageWasPublished(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	nodetest.NewUser(t, n, "u", ".*", ".*", ".*")
-	conn, err := amqp.DialConfig("amqp://u:secret@"+nodetest.Address(n, "amqp"), amqp.Config{Properties: amqp.Table{"x-session-id": "s"}})
+	conn, err := nodetest.DialConfig("amqp://u:secret@"+nodetest.Address(n, "amqp"), amqp.Config{Properties: amqp.Table{"x-session-id": "s"}})
 	if err != nil {
 		t.Fatal(err)
 	}

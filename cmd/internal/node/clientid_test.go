@@ -8,13 +8,14 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
 // openAsSole opens an AMQP 1.0 connection as Qpid JMS does, and reports whether it was accepted.
 func openAsSole(t *testing.T, n *Node) (net.Conn, bool) {
 	t.Helper()
-	c, err := net.Dial("tcp", dial(t, n).RemoteAddr().String())
+	c, err := nodetest.Connect("tcp", dial(t, n).RemoteAddr().String())
 	succeed(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	succeed(t, c.SetDeadline(time.Now().Add(timeout)))
@@ -33,18 +34,19 @@ func openAsSole(t *testing.T, n *Node) (net.Conn, bool) {
 }
 
 func TestAClientIDIsUniqueAcrossNodesAndFreeAfterALoss(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	nodes := trio(t)
-	first, ok := openAsSole(t, nodes[0])
-	if _, duplicate := openAsSole(t, nodes[1]); !ok || duplicate {
-		t.Fatalf("accepted are the first connection: %v, and its duplicate: %v", ok, duplicate)
-	}
-	succeed(t, first.Close())
-	if _, ok := openAsSole(t, nodes[1]); !ok {
-		t.Fatal("the client is refused after its connection was lost")
-	}
-	stop(t, nodes[1])
-	if _, ok := openAsSole(t, nodes[2]); !ok {
-		t.Error("the client is refused after its node has stopped")
-	}
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		first, ok := openAsSole(t, nodes[0])
+		if _, duplicate := openAsSole(t, nodes[1]); !ok || duplicate {
+			t.Fatalf("accepted are the first connection: %v, and its duplicate: %v", ok, duplicate)
+		}
+		succeed(t, first.Close())
+		if _, ok := openAsSole(t, nodes[1]); !ok {
+			t.Fatal("the client is refused after its connection was lost")
+		}
+		stop(t, nodes[1])
+		if _, ok := openAsSole(t, nodes[2]); !ok {
+			t.Error("the client is refused after its node has stopped")
+		}
+	})
 }

@@ -73,43 +73,45 @@ func mustConfirm(t *testing.T, c *amqp.DeferredConfirmation) {
 func (n *Node) gateState() entry.GateState { return n.groups.Link(home(n)).Confirms }
 
 func TestASyncConfirmIsAPromiseOfTheStandbyToo(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"})
-	eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
-	ch := confirming(t, source)
-	mustConfirm(t, publish(t, ch))
-	stop(t, standby)
-	c := publish(t, ch)
-	eventually(t, "the confirm waits", func() bool { return source.gate.Held(home(source)) > 0 })
-	if c.Acked() {
-		t.Error("a message that the standby has not is confirmed")
-	}
-	standby = start(t, to)
-	mustConfirm(t, c)
-	follows(t, source, standby)
-	stop(t, source)
-	if _, err := standby.site.Promote(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	ch = confirming(t, standby) // it has the policy, and no standby: it must not block
-	mustConfirm(t, publish(t, ch))
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"})
+		eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
+		ch := confirming(t, source)
+		mustConfirm(t, publish(t, ch))
+		stop(t, standby)
+		c := publish(t, ch)
+		eventually(t, "the confirm waits", func() bool { return source.gate.Held(home(source)) > 0 })
+		if c.Acked() {
+			t.Error("a message that the standby has not is confirmed")
+		}
+		standby = start(t, to)
+		mustConfirm(t, c)
+		follows(t, source, standby)
+		stop(t, source)
+		if _, err := standby.site.Promote(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		ch = confirming(t, standby) // it has the policy, and no standby: it must not block
+		mustConfirm(t, publish(t, ch))
+	})
 }
 
 func TestAnAbsentStandbyDegradesWhatThePolicySays(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, message.Field{Key: "link-on-loss", Value: "degrade(300ms)"})
-	eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
-	ch := confirming(t, source)
-	stop(t, standby)
-	mustConfirm(t, publish(t, ch))
-	// Where a busy machine has degraded the gate before, the standby's last word may still raise it once more.
-	eventually(t, "the gate is degraded", func() bool { return source.gateState() == entry.GateDegraded })
-	start(t, to)
-	eventually(t, "the standby holds the gate again", func() bool { return source.gateState() == entry.GateUp })
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, message.Field{Key: "link-on-loss", Value: "degrade(300ms)"})
+		eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
+		ch := confirming(t, source)
+		stop(t, standby)
+		mustConfirm(t, publish(t, ch))
+		// Where a busy machine has degraded the gate before, the standby's last word may still raise it once more.
+		eventually(t, "the gate is degraded", func() bool { return source.gateState() == entry.GateDegraded })
+		start(t, to)
+		eventually(t, "the standby holds the gate again", func() bool { return source.gateState() == entry.GateUp })
+	})
 }

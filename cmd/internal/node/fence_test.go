@@ -32,102 +32,106 @@ func fenceAt(t *testing.T, n *Node) wire.Fence {
 
 // A fence is believed only where its cuts are places of this cluster's own history.
 func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, _ := pair(t)
-	n := start(t, from)
-	ready(t, n)
-	c := dial(t, n)
-	send(t, c, "work", "before")
-	other := fenceAt(t, n)
-	other.Cluster = "a-third"
-	if a, err := n.site.Switch().Fence(t.Context(), other); err != nil || a.Fenced || a.Cluster != n.ClusterID() || n.site.Link().SplitBrain {
-		t.Errorf("a fence for another cluster: %+v, %v", a, err)
-	}
-	for name, c := range map[string]struct {
-		change func(*wire.Fence)
-		reason string
-		doubt  bool // it may be that two clusters serve
-	}{
-		"of no cluster":           {func(f *wire.Fence) { f.Cluster = "" }, "it is cluster", false},
-		"of no later generation":  {func(f *wire.Fence) { f.Generation = entry.Generation{} }, "generation", true},
-		"without a group":         {func(f *wire.Fence) { f.Cuts = f.Cuts[1:] }, "no cut of group 0", true},
-		"with another history":    {func(f *wire.Fence) { f.Cuts[1].Hash++ }, "not in this cluster's log", true},
-		"with another term":       {func(f *wire.Fence) { f.Cuts[1].Term++ }, "not in this cluster's log", true},
-		"beyond what is here":     {func(f *wire.Fence) { f.Cuts[1].Index += 1000 }, "has not reached the cut", true},
-		"with cuts and no places": {func(f *wire.Fence) { f.Cuts = []wire.Position{{}, {}} }, "", true},
-	} {
-		f := fenceAt(t, n)
-		before := n.site.Link()
-		c.change(&f)
-		a, err := n.site.Switch().Fence(t.Context(), f)
-		if err == nil || a.Fenced || !strings.Contains(err.Error(), c.reason) {
-			t.Errorf("%s: %+v, %v", name, a, err)
+	simulate(t, func(t *testing.T) {
+		from, _ := pair(t)
+		n := start(t, from)
+		ready(t, n)
+		c := dial(t, n)
+		send(t, c, "work", "before")
+		other := fenceAt(t, n)
+		other.Cluster = "a-third"
+		if a, err := n.site.Switch().Fence(t.Context(), other); err != nil || a.Fenced || a.Cluster != n.ClusterID() || n.site.Link().SplitBrain {
+			t.Errorf("a fence for another cluster: %+v, %v", a, err)
 		}
-		now := n.site.Link()
-		if now.Fenced || c.doubt && !(now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)) || !c.doubt && now.SplitBrainReason != before.SplitBrainReason {
-			t.Errorf("%s: fenced %v, two clusters suspected %v", name, n.site.Link().Fenced, n.site.Link().SplitBrain)
+		for name, c := range map[string]struct {
+			change func(*wire.Fence)
+			reason string
+			doubt  bool // it may be that two clusters serve
+		}{
+			"of no cluster":           {func(f *wire.Fence) { f.Cluster = "" }, "it is cluster", false},
+			"of no later generation":  {func(f *wire.Fence) { f.Generation = entry.Generation{} }, "generation", true},
+			"without a group":         {func(f *wire.Fence) { f.Cuts = f.Cuts[1:] }, "no cut of group 0", true},
+			"with another history":    {func(f *wire.Fence) { f.Cuts[1].Hash++ }, "not in this cluster's log", true},
+			"with another term":       {func(f *wire.Fence) { f.Cuts[1].Term++ }, "not in this cluster's log", true},
+			"beyond what is here":     {func(f *wire.Fence) { f.Cuts[1].Index += 1000 }, "has not reached the cut", true},
+			"with cuts and no places": {func(f *wire.Fence) { f.Cuts = []wire.Position{{}, {}} }, "", true},
+		} {
+			f := fenceAt(t, n)
+			before := n.site.Link()
+			c.change(&f)
+			a, err := n.site.Switch().Fence(t.Context(), f)
+			if err == nil || a.Fenced || !strings.Contains(err.Error(), c.reason) {
+				t.Errorf("%s: %+v, %v", name, a, err)
+			}
+			now := n.site.Link()
+			if now.Fenced || c.doubt && !(now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)) || !c.doubt && now.SplitBrainReason != before.SplitBrainReason {
+				t.Errorf("%s: fenced %v, two clusters suspected %v", name, n.site.Link().Fenced, n.site.Link().SplitBrain)
+			}
 		}
-	}
-	send(t, c, "work", "after")
-	if a, err := n.site.Switch().Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced || n.site.Link().SplitBrain {
-		t.Errorf("a fence that fits: %+v, %v", a, err)
-	}
+		send(t, c, "work", "after")
+		if a, err := n.site.Switch().Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced || n.site.Link().SplitBrain {
+			t.Errorf("a fence that fits: %+v, %v", a, err)
+		}
+	})
 }
 
 func TestADrainThatIsNotForThisClusterIsRefusedAndNothingWaits(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	n, standby := start(t, from), start(t, to)
-	ready(t, n, standby)
-	follows(t, n, standby)
-	for name, c := range map[string]struct {
-		node *Node
-		d    wire.Drain
-	}{
-		"of another cluster": {n, wire.Drain{Cluster: "a-third", Switch: "s"}},
-		"of no cluster":      {n, wire.Drain{Switch: "s"}},
-		"of no switch":       {n, wire.Drain{Cluster: n.ClusterID()}},
-		"of a standby":       {standby, wire.Drain{Cluster: standby.ClusterID(), Switch: "s"}},
-	} {
-		h := c.node.site.Switch()
-		if _, err := h.Drain(context.Background(), c.d); !errors.Is(err, source.ErrConflict) {
-			t.Errorf("%s: %v", name, err)
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		n, standby := start(t, from), start(t, to)
+		ready(t, n, standby)
+		follows(t, n, standby)
+		for name, c := range map[string]struct {
+			node *Node
+			d    wire.Drain
+		}{
+			"of another cluster": {n, wire.Drain{Cluster: "a-third", Switch: "s"}},
+			"of no cluster":      {n, wire.Drain{Switch: "s"}},
+			"of no switch":       {n, wire.Drain{Cluster: n.ClusterID()}},
+			"of a standby":       {standby, wire.Drain{Cluster: standby.ClusterID(), Switch: "s"}},
+		} {
+			h := c.node.site.Switch()
+			if _, err := h.Drain(context.Background(), c.d); !errors.Is(err, source.ErrConflict) {
+				t.Errorf("%s: %v", name, err)
+			}
+			if c.node.groups.Link(groups.System).Fence.Drain != 0 {
+				t.Errorf("%s: it drains", name)
+			}
 		}
-		if c.node.groups.Link(groups.System).Fence.Drain != 0 {
-			t.Errorf("%s: it drains", name)
-		}
-	}
-	send(t, dial(t, n), "work", "after")
+		send(t, dial(t, n), "work", "after")
+	})
 }
 
 // Two switches that are asked for at the same time, on two nodes: each would fence the groups that the other has not come to.
 func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testing.T) {
-	from, _ := pair(t)
-	n := start(t, from)
-	ready(t, n)
-	h := n.site.Switch()
-	first := &entry.LinkFence{Cluster: n.ClusterID(), Switch: "first"}
-	if err := n.groups.System().Raft().ControlLocal(entry.Append(nil, first)); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the system group is fenced", func() bool { return n.groups.Link(groups.System).Fence.Fenced })
-	if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "second"}); !errors.Is(err, source.ErrConflict) {
-		t.Errorf("the second switch: %+v, %v", a, err)
-	}
-	for _, g := range n.groups.Data() {
-		if fence := n.groups.Link(g).Fence; fence.Fenced {
-			t.Errorf("group %d is fenced for the switch %s", g, fence.Switch)
+	simulate(t, func(t *testing.T) {
+		from, _ := pair(t)
+		n := start(t, from)
+		ready(t, n)
+		h := n.site.Switch()
+		first := &entry.LinkFence{Cluster: n.ClusterID(), Switch: "first"}
+		if err := n.groups.System().Raft().ControlLocal(entry.Append(nil, first)); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil || len(a.Fences) != len(n.groups.All()) {
-		t.Errorf("the first switch: %+v, %v", a, err)
-	}
-	for _, g := range n.groups.All() {
-		if fence := n.groups.Link(g).Fence; fence.Switch != "first" {
-			t.Errorf("group %d is fenced for the switch %q", g, fence.Switch)
+		eventually(t, "the system group is fenced", func() bool { return n.groups.Link(groups.System).Fence.Fenced })
+		if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "second"}); !errors.Is(err, source.ErrConflict) {
+			t.Errorf("the second switch: %+v, %v", a, err)
 		}
-	}
-	if s := n.site.Link().Switch; s == nil || *s != (api.LinkSwitch{ID: "first", Step: "fenced"}) {
-		t.Errorf("it says of the switch: %+v", s)
-	}
+		for _, g := range n.groups.Data() {
+			if fence := n.groups.Link(g).Fence; fence.Fenced {
+				t.Errorf("group %d is fenced for the switch %s", g, fence.Switch)
+			}
+		}
+		if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil || len(a.Fences) != len(n.groups.All()) {
+			t.Errorf("the first switch: %+v, %v", a, err)
+		}
+		for _, g := range n.groups.All() {
+			if fence := n.groups.Link(g).Fence; fence.Switch != "first" {
+				t.Errorf("group %d is fenced for the switch %q", g, fence.Switch)
+			}
+		}
+		if s := n.site.Link().Switch; s == nil || *s != (api.LinkSwitch{ID: "first", Step: "fenced"}) {
+			t.Errorf("it says of the switch: %+v", s)
+		}
+	})
 }

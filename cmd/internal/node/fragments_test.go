@@ -55,7 +55,7 @@ func sessionIn(v session.Fragmented, fragment int, prefix string) string {
 
 func dialJobs(t *testing.T, n *Node, id string) (*amqp.Connection, *amqp.Channel) {
 	t.Helper()
-	c, err := amqp.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{Vhost: "jobs", Properties: amqp.Table{"x-session-id": id}})
+	c, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{Vhost: "jobs", Properties: amqp.Table{"x-session-id": id}})
 	succeed(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	h, err := c.Channel()
@@ -102,84 +102,85 @@ func topologyIn(n *Node, group uint64) string {
 }
 
 func TestAFragmentedVhostLooksLikeOneAtANodeWithoutReplicas(t *testing.T) {
-	t.Parallel()
-	full, proxy, v := jobsAtAProxy(t)
-	ids := []string{sessionIn(v, 0, "s"), sessionIn(v, 1, "s")}
-	_, first := dialJobs(t, proxy, ids[0])
-	last, h := dialJobs(t, proxy, ids[1])
-	closed := last.NotifyClose(make(chan *amqp.Error, 1))
-	for _, name := range []string{"q", "idle", "other"} {
-		_, err := h.QueueDeclare(name, true, false, false, true, nil) // without waiting: the order must hold all the same
-		succeed(t, err)
-	}
-	succeeds(t, h.ExchangeDeclare("x", "fanout", true, false, false, true, nil), h.QueueBind("q", "", "x", true, nil))
-	confirmIn(t, h, "x", "", 3)
-	confirmIn(t, first, "x", "", 2)
-	for _, h := range []*amqp.Channel{first, h} {
-		_, err := h.Consume("idle", "", false, false, false, false, nil)
-		succeed(t, err)
-	}
-	if q, err := first.QueueDeclarePassive("q", true, false, false, false, nil); err != nil || q.Messages != 5 {
-		t.Errorf("declare-ok: %+v, %v", q, err)
-	}
-	talk(t, proxy, []exchange{
-		{"GET", "/api/vhosts/jobs", "", 200, `"fragments":2`},
-		{"GET", "/api/vhosts/jobs", "", 200, `"messages":5,`},
-		{"GET", "/api/overview", "", 200, `"queues":3`},
-		{"GET", "/api/queues/jobs/q", "", 200, `"messages":5,`},
-		{"GET", "/api/queues/jobs/idle", "", 200, `"consumers":2`},
-		{"GET", "/api/exchanges/jobs/x", "", 200, `"publish_in":5`},
-		{"GET", "/api/queues/jobs/q/messages?from=1&count=3", "", 200, `"place":3`},
-		{"GET", "/api/queues/jobs/q/messages", "", 200, `"total":5`},
-		{"GET", "/api/sessions/jobs/" + ids[1], "", 200, `"attached"`},
-		{"PUT", "/api/policies/jobs/p", `{"pattern":"^q$","definition":{"max-length":100}}`, 201, ""},
-		{"PUT", "/api/vhost-limits/jobs/max-queues", `{"value":3}`, 204, ""},
-		{"PUT", "/api/queues/jobs/fourth", `{}`, 400, "queue limit"},
-		{"POST", "/api/queues/jobs/q/move", `{"to":"other"}`, 200, `"messages":5`},
-		{"POST", "/api/queues/jobs/other/move", `{"to":"q"}`, 200, `"messages":5`},
-		{"PUT", "/api/vhosts/jobs", `{"description":"kept"}`, 204, ""},
-		{"PUT", "/api/vhosts/jobs", `{"fragments":1}`, 409, "cannot be changed"},
-		{"PUT", "/api/vhosts/more", `{"fragments":3}`, 409, "understudy groups add 1"},
-		{"PUT", "/api/vhosts/more", `{"fragments":65}`, 400, "from 1 to 64"},
-		{"PUT", "/api/vhosts/more", `{"fragments":0}`, 400, "from 1 to 64"},
-	})
-	groups := v.Fragments.Groups()
-	if a, b := topologyIn(full, groups[0]), topologyIn(full, groups[1]); a != b || !strings.Contains(a, "^q$") {
-		t.Errorf("the fragments have\n%s\nand\n%s", a, b)
-	}
-	all := proxy.management
-	if q, c, h, s := len(queuesOf(proxy, "jobs")), len(all.Consumers("jobs")), len(all.Channels("jobs")), len(all.Sessions("jobs")); q != 3 || c != 2 || h != 2 || s != 2 {
-		t.Errorf("%d queues, %d consumers, %d channels, %d sessions", q, c, h, s)
-	}
-	pick := api.QueuePick{Vhosts: []string{"jobs"}, By: "messages", Only: []string{api.OnlyUnconsumed}, Max: 10, Match: func(string) bool { return true }}
-	if refs, kept, total := all.PickQueues(pick); kept != 1 || total != 3 || refs[0].Name != "q" {
-		t.Errorf("unconsumed: %v of %d", refs, total)
-	}
-	for _, c := range []struct {
-		path, name string
-		want       float64
-	}{{"/metrics", "rabbitmq_queues", 3}, {"/metrics", "rabbitmq_queue_messages_ready", 5}, {"/metrics/per-object", "rabbitmq_queue_messages_ready", 5}, {"/metrics/per-object", "rabbitmq_channel_consumers", 2}} {
-		if got := metricSum(t, c.path, c.name, full, proxy); got != c.want {
-			t.Errorf("%s in %s is %v, want %v", c.name, c.path, got, c.want)
+	simulate(t, func(t *testing.T) {
+		full, proxy, v := jobsAtAProxy(t)
+		ids := []string{sessionIn(v, 0, "s"), sessionIn(v, 1, "s")}
+		_, first := dialJobs(t, proxy, ids[0])
+		last, h := dialJobs(t, proxy, ids[1])
+		closed := last.NotifyClose(make(chan *amqp.Error, 1))
+		for _, name := range []string{"q", "idle", "other"} {
+			_, err := h.QueueDeclare(name, true, false, false, true, nil) // without waiting: the order must hold all the same
+			succeed(t, err)
 		}
-	}
-	got, err := all.GetMessages(t.Context(), "guest", "jobs", "q", api.GetMessages{Count: 4, AckMode: api.AckRequeue, Encoding: api.EncodingAuto})
-	if err != nil || len(got) != 4 || got[0].MessageCount != 4 {
-		t.Errorf("got %+v, %v", got, err)
-	}
-	if n, err := first.QueuePurge("q", false); err != nil || n != 5 {
-		t.Errorf("purged %d, %v", n, err)
-	}
-	talk(t, proxy, []exchange{{"GET", "/api/queues/jobs/q", "", 200, `"messages":0,`}, {"DELETE", "/api/sessions/jobs/" + ids[1], "", 204, ""}})
-	wantClosed(t, closed, "session closed")
-	adminCall(t, proxy, "DELETE", "/api/vhosts/jobs", "", 204)
-	for _, group := range groups {
-		full.groups.View(group, func(m *core.Machine) {
-			if _, held := m.Vhost("jobs"); held {
-				t.Errorf("group %d still has its fragment", group)
-			}
+		succeeds(t, h.ExchangeDeclare("x", "fanout", true, false, false, true, nil), h.QueueBind("q", "", "x", true, nil))
+		confirmIn(t, h, "x", "", 3)
+		confirmIn(t, first, "x", "", 2)
+		for _, h := range []*amqp.Channel{first, h} {
+			_, err := h.Consume("idle", "", false, false, false, false, nil)
+			succeed(t, err)
+		}
+		if q, err := first.QueueDeclarePassive("q", true, false, false, false, nil); err != nil || q.Messages != 5 {
+			t.Errorf("declare-ok: %+v, %v", q, err)
+		}
+		talk(t, proxy, []exchange{
+			{"GET", "/api/vhosts/jobs", "", 200, `"fragments":2`},
+			{"GET", "/api/vhosts/jobs", "", 200, `"messages":5,`},
+			{"GET", "/api/overview", "", 200, `"queues":3`},
+			{"GET", "/api/queues/jobs/q", "", 200, `"messages":5,`},
+			{"GET", "/api/queues/jobs/idle", "", 200, `"consumers":2`},
+			{"GET", "/api/exchanges/jobs/x", "", 200, `"publish_in":5`},
+			{"GET", "/api/queues/jobs/q/messages?from=1&count=3", "", 200, `"place":3`},
+			{"GET", "/api/queues/jobs/q/messages", "", 200, `"total":5`},
+			{"GET", "/api/sessions/jobs/" + ids[1], "", 200, `"attached"`},
+			{"PUT", "/api/policies/jobs/p", `{"pattern":"^q$","definition":{"max-length":100}}`, 201, ""},
+			{"PUT", "/api/vhost-limits/jobs/max-queues", `{"value":3}`, 204, ""},
+			{"PUT", "/api/queues/jobs/fourth", `{}`, 400, "queue limit"},
+			{"POST", "/api/queues/jobs/q/move", `{"to":"other"}`, 200, `"messages":5`},
+			{"POST", "/api/queues/jobs/other/move", `{"to":"q"}`, 200, `"messages":5`},
+			{"PUT", "/api/vhosts/jobs", `{"description":"kept"}`, 204, ""},
+			{"PUT", "/api/vhosts/jobs", `{"fragments":1}`, 409, "cannot be changed"},
+			{"PUT", "/api/vhosts/more", `{"fragments":3}`, 409, "understudy groups add 1"},
+			{"PUT", "/api/vhosts/more", `{"fragments":65}`, 400, "from 1 to 64"},
+			{"PUT", "/api/vhosts/more", `{"fragments":0}`, 400, "from 1 to 64"},
 		})
-	}
+		groups := v.Fragments.Groups()
+		if a, b := topologyIn(full, groups[0]), topologyIn(full, groups[1]); a != b || !strings.Contains(a, "^q$") {
+			t.Errorf("the fragments have\n%s\nand\n%s", a, b)
+		}
+		all := proxy.management
+		if q, c, h, s := len(queuesOf(proxy, "jobs")), len(all.Consumers("jobs")), len(all.Channels("jobs")), len(all.Sessions("jobs")); q != 3 || c != 2 || h != 2 || s != 2 {
+			t.Errorf("%d queues, %d consumers, %d channels, %d sessions", q, c, h, s)
+		}
+		pick := api.QueuePick{Vhosts: []string{"jobs"}, By: "messages", Only: []string{api.OnlyUnconsumed}, Max: 10, Match: func(string) bool { return true }}
+		if refs, kept, total := all.PickQueues(pick); kept != 1 || total != 3 || refs[0].Name != "q" {
+			t.Errorf("unconsumed: %v of %d", refs, total)
+		}
+		for _, c := range []struct {
+			path, name string
+			want       float64
+		}{{"/metrics", "rabbitmq_queues", 3}, {"/metrics", "rabbitmq_queue_messages_ready", 5}, {"/metrics/per-object", "rabbitmq_queue_messages_ready", 5}, {"/metrics/per-object", "rabbitmq_channel_consumers", 2}} {
+			if got := metricSum(t, c.path, c.name, full, proxy); got != c.want {
+				t.Errorf("%s in %s is %v, want %v", c.name, c.path, got, c.want)
+			}
+		}
+		got, err := all.GetMessages(t.Context(), "guest", "jobs", "q", api.GetMessages{Count: 4, AckMode: api.AckRequeue, Encoding: api.EncodingAuto})
+		if err != nil || len(got) != 4 || got[0].MessageCount != 4 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+		if n, err := first.QueuePurge("q", false); err != nil || n != 5 {
+			t.Errorf("purged %d, %v", n, err)
+		}
+		talk(t, proxy, []exchange{{"GET", "/api/queues/jobs/q", "", 200, `"messages":0,`}, {"DELETE", "/api/sessions/jobs/" + ids[1], "", 204, ""}})
+		wantClosed(t, closed, "session closed")
+		adminCall(t, proxy, "DELETE", "/api/vhosts/jobs", "", 204)
+		for _, group := range groups {
+			full.groups.View(group, func(m *core.Machine) {
+				if _, held := m.Vhost("jobs"); held {
+					t.Errorf("group %d still has its fragment", group)
+				}
+			})
+		}
+	})
 }
 
 func TestConnectionsAreSpreadAndLimitedOverAllFragments(t *testing.T) {
@@ -242,7 +243,7 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	session10 := func() *amqp10.Session {
-		c, err := amqp10.Dial(ctx, "amqp://guest:guest@"+address(n, protocolAMQP), &amqp10.ConnOptions{HostName: "vhost:jobs"})
+		c, err := dial10(ctx, n, "jobs")
 		succeed(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		s, err := c.NewSession(ctx, nil)
@@ -334,64 +335,66 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 func errorOf[T any](_ T, err error) error { return err }
 
 func TestDefinitionsKeepTheFragmentsAndAddTheirGroups(t *testing.T) {
-	t.Parallel()
-	few := settings(t, 1)
-	few.Groups = 1
-	from, to := start(t, settings(t, 1)), start(t, few)
-	ready(t, from, to)
-	addJobs(t, from)
-	talk(t, from, []exchange{
-		{"PUT", "/api/queues/jobs/q", `{}`, 201, ""},
-		{"POST", "/api/bindings/jobs/e/amq.topic/q/q", `{"routing_key":"#"}`, 201, ""},
-		{"PUT", "/api/policies/jobs/p", `{"pattern":"^q$","definition":{"max-length":100}}`, 201, ""},
+	simulate(t, func(t *testing.T) {
+		few := settings(t, 1)
+		few.Groups = 1
+		from, to := start(t, settings(t, 1)), start(t, few)
+		ready(t, from, to)
+		addJobs(t, from)
+		talk(t, from, []exchange{
+			{"PUT", "/api/queues/jobs/q", `{}`, 201, ""},
+			{"POST", "/api/bindings/jobs/e/amq.topic/q/q", `{"routing_key":"#"}`, 201, ""},
+			{"PUT", "/api/policies/jobs/p", `{"pattern":"^q$","definition":{"max-length":100}}`, 201, ""},
+		})
+		_, exported := ask(t, from, "/api/definitions")
+		for range 2 {
+			adminCall(t, to, "POST", "/api/definitions", exported, 204)
+		}
+		if _, again := ask(t, to, "/api/definitions"); again != exported {
+			t.Errorf("exported\n%s\nand after the import\n%s", exported, again)
+		}
+		if a, b := topologyIn(to, 1), topologyIn(to, 2); a != b || !strings.Contains(a, "binding") {
+			t.Errorf("the fragments have\n%s\nand\n%s", a, b)
+		}
 	})
-	_, exported := ask(t, from, "/api/definitions")
-	for range 2 {
-		adminCall(t, to, "POST", "/api/definitions", exported, 204)
-	}
-	if _, again := ask(t, to, "/api/definitions"); again != exported {
-		t.Errorf("exported\n%s\nand after the import\n%s", exported, again)
-	}
-	if a, b := topologyIn(to, 1), topologyIn(to, 2); a != b || !strings.Contains(a, "binding") {
-		t.Errorf("the fragments have\n%s\nand\n%s", a, b)
-	}
 }
 
 func TestOtherFragmentsWorkAndChangesWaitWhileTheFirstIsDown(t *testing.T) {
-	t.Parallel()
-	n, joined := start(t, settings(t, 1)), settings(t, 2)
-	ready(t, n)
-	other := joinWithSettings(t, n, joined)
-	v := addJobs(t, n)
-	moveByRequest(t, v.Fragments.Groups()[0], n, other)
-	adminCall(t, n, "PUT", "/api/queues/jobs/q", `{}`, 201)
-	if slices.Contains(n.groups.Status(0).Voters, 2) {
-		t.Fatal("the system group needs the second node")
-	}
-	stop(t, other)
-	eventually(t, "the first fragment has no leader", func() bool { return n.groups.Status(v.Fragments.Groups()[0]).Leader == 0 })
+	simulate(t, func(t *testing.T) {
+		n, joined := start(t, settings(t, 1)), settings(t, 2)
+		ready(t, n)
+		other := joinWithSettings(t, n, joined)
+		v := addJobs(t, n)
+		moveByRequest(t, v.Fragments.Groups()[0], n, other)
+		adminCall(t, n, "PUT", "/api/queues/jobs/q", `{}`, 201)
+		if slices.Contains(n.groups.Status(0).Voters, 2) {
+			t.Fatal("the system group needs the second node")
+		}
+		stop(t, other)
+		eventually(t, "the first fragment has no leader", func() bool { return n.groups.Status(v.Fragments.Groups()[0]).Leader == 0 })
 
-	changing, declared := channelOfJobs(t, n), make(chan error, 1)
-	go func() { declared <- errorOf(changing.QueueDeclare("new", true, false, false, false, nil)) }()
-	h := channelOfJobs(t, n)
-	succeed(t, errorOf(h.QueueDeclare("q", true, false, false, false, nil)))
-	deliveries, err := h.Consume("q", "", true, false, false, false, nil)
-	succeed(t, err)
-	confirmIn(t, h, "", "q", 1)
-	if d := <-deliveries; string(d.Body) != "0" {
-		t.Errorf("delivered %+v", d)
-	}
-	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	wantError(t, errorOf(n.fragments.Change(short, v, "", &entry.QueueDelete{Name: "q"})), "fragment 0 of vhost 'jobs' is unavailable", "nothing was changed")
-	if len(declared) > 0 {
-		t.Fatalf("the change has not waited: %v", <-declared)
-	}
-	other = start(t, other.cfg)
-	succeed(t, <-declared)
-	if a, b := topologyIn(other, v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1]); a != b || !strings.Contains(a, "queue new") {
-		t.Errorf("the fragments have\n%s\nand\n%s", a, b)
-	}
+		changing, declared := channelOfJobs(t, n), make(chan error, 1)
+		go func() { declared <- errorOf(changing.QueueDeclare("new", true, false, false, false, nil)) }()
+		h := channelOfJobs(t, n)
+		succeed(t, errorOf(h.QueueDeclare("q", true, false, false, false, nil)))
+		deliveries, err := h.Consume("q", "", true, false, false, false, nil)
+		succeed(t, err)
+		confirmIn(t, h, "", "q", 1)
+		if d := <-deliveries; string(d.Body) != "0" {
+			t.Errorf("delivered %+v", d)
+		}
+		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		wantError(t, errorOf(n.fragments.Change(short, v, "", &entry.QueueDelete{Name: "q"})), "fragment 0 of vhost 'jobs' is unavailable", "nothing was changed")
+		if len(declared) > 0 {
+			t.Fatalf("the change has not waited: %v", <-declared)
+		}
+		other = start(t, other.cfg)
+		succeed(t, <-declared)
+		if a, b := topologyIn(other, v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1]); a != b || !strings.Contains(a, "queue new") {
+			t.Errorf("the fragments have\n%s\nand\n%s", a, b)
+		}
+	})
 }
 
 // interrupted leaves a change in the first fragment only, as a node does that fails right after it.
@@ -400,43 +403,44 @@ func interrupted(ctx context.Context, n *Node, v session.Fragmented, commands ..
 }
 
 func TestFragmentsAgreeAfterRandomChangesInterruptionsAndARestart(t *testing.T) {
-	t.Parallel()
-	nodes := trio(t)
-	v := addJobs(t, nodes...)
-	var clients sync.WaitGroup
-	begun := make(chan struct{}, len(nodes))
-	for i, n := range nodes {
-		c, r, staying := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(1, uint64(i))), nodes[1+i%2]
-		clients.Go(func() {
-			for k := range 30 {
-				if k == 10 {
-					begun <- struct{}{}
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		v := addJobs(t, nodes...)
+		var clients sync.WaitGroup
+		begun := make(chan struct{}, len(nodes))
+		for i, n := range nodes {
+			c, r, staying := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(1, uint64(i))), nodes[1+i%2]
+			clients.Go(func() {
+				for k := range 30 {
+					if k == 10 {
+						begun <- struct{}{}
+					}
+					if h, err := c.Channel(); err == nil {
+						changeAtRandom(t.Context(), r, h, staying, v)
+						_ = h.Close()
+					}
 				}
-				if h, err := c.Channel(); err == nil {
-					changeAtRandom(t.Context(), r, h, staying, v)
-					_ = h.Close()
-				}
-			}
-		})
-	}
-	<-begun
-	stop(t, nodes[0])
-	clients.Wait()
-	nodes[0] = start(t, nodes[0].cfg)
-	ready(t, nodes...)
-	// More changes than a fragment remembers need a repair.
-	var many []entry.Addressed
-	for i := range 1100 {
-		many = append(many, &entry.QueueBind{Binding: entry.Binding{Source: "amq.direct", Destination: "last", Key: fmt.Sprint(i)}})
-	}
-	succeed(t, interrupted(t.Context(), nodes[0], v, slices.Insert(many, 0, entry.Addressed(&entry.QueueDeclare{Name: "last"}))...))
-	for _, n := range nodes {
-		eventually(t, "the fragments are equal", func() bool {
-			a, b := topologyIn(nodes[0], v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1])
-			time.Sleep(20 * time.Millisecond) // the comparison is costly
-			return a == b && strings.Contains(a, "last true 1099")
-		})
-	}
+			})
+		}
+		<-begun
+		stop(t, nodes[0])
+		clients.Wait()
+		nodes[0] = start(t, nodes[0].cfg)
+		ready(t, nodes...)
+		// More changes than a fragment remembers need a repair.
+		var many []entry.Addressed
+		for i := range 1100 {
+			many = append(many, &entry.QueueBind{Binding: entry.Binding{Source: "amq.direct", Destination: "last", Key: fmt.Sprint(i)}})
+		}
+		succeed(t, interrupted(t.Context(), nodes[0], v, slices.Insert(many, 0, entry.Addressed(&entry.QueueDeclare{Name: "last"}))...))
+		for _, n := range nodes {
+			eventually(t, "the fragments are equal", func() bool {
+				a, b := topologyIn(nodes[0], v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1])
+				time.Sleep(20 * time.Millisecond) // the comparison is costly
+				return a == b && strings.Contains(a, "last true 1099")
+			})
+		}
+	})
 }
 
 // changeAtRandom ignores errors: many changes are refused, and nodes stop.
@@ -465,47 +469,49 @@ func changeAtRandom(ctx context.Context, r *rand.Rand, h *amqp.Channel, n *Node,
 }
 
 func TestAPromotedStandbyHasAllFragments(t *testing.T) {
-	t.Parallel()
-	from, to := pair(t)
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	v := addJobs(t, source)
-	adminCall(t, source, "PUT", "/api/policies/jobs/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
-	adminCall(t, source, "PUT", "/api/queues/jobs/q", `{}`, 201)
-	for i := range 2 {
-		_, h := dialJobs(t, source, sessionIn(v, i, "s"))
-		confirmIn(t, h, "", "q", 2)
-	}
-	succeed(t, interrupted(t.Context(), source, v, &entry.QueueDeclare{Name: "late"}))
-	follows(t, source, standby)
-	stop(t, source)
-	succeed(t, errorOf(standby.site.Promote(t.Context())))
-	eventually(t, "the change is completed", func() bool { return strings.Contains(topologyIn(standby, v.Fragments.Groups()[1]), "queue late") })
-	_, h := dialJobs(t, standby, sessionIn(v, 1, "s"))
-	if n, err := h.QueueDelete("q", false, false, false); n != 4 || err != nil || len(standby.management.Sessions("jobs")) != 2 {
-		t.Errorf("deleted %d messages: %v", n, err)
-	}
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		v := addJobs(t, source)
+		adminCall(t, source, "PUT", "/api/policies/jobs/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
+		adminCall(t, source, "PUT", "/api/queues/jobs/q", `{}`, 201)
+		for i := range 2 {
+			_, h := dialJobs(t, source, sessionIn(v, i, "s"))
+			confirmIn(t, h, "", "q", 2)
+		}
+		succeed(t, interrupted(t.Context(), source, v, &entry.QueueDeclare{Name: "late"}))
+		follows(t, source, standby)
+		stop(t, source)
+		succeed(t, errorOf(standby.site.Promote(t.Context())))
+		eventually(t, "the change is completed", func() bool { return strings.Contains(topologyIn(standby, v.Fragments.Groups()[1]), "queue late") })
+		_, h := dialJobs(t, standby, sessionIn(v, 1, "s"))
+		if n, err := h.QueueDelete("q", false, false, false); n != 4 || err != nil || len(standby.management.Sessions("jobs")) != 2 {
+			t.Errorf("deleted %d messages: %v", n, err)
+		}
+	})
 }
 
 // After a promotion or a restore, the second fragment may have changes that the first has lost, or
 // be in the middle of a repair towards them.
 func TestTheNewestTopologyWinsOverTheFirstFragments(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	n := start(t, settings(t, 1))
-	ready(t, n)
-	v := addJobs(t, n)
-	first, second := v.Fragments.Groups()[0], v.Fragments.Groups()[1]
-	for step, queue := range []string{"complete", "orphaned"} {
-		var from entry.Topology
-		n.groups.View(second, func(m *core.Machine) { from = m.FragmentState(v.ID).Topology })
-		to := entry.Topology{Version: from.Version + 5, Step: uint64(step)}
-		cmd := &entry.TopologyCopy{VhostID: v.ID, From: from, To: to, Created: to.Version, Command: entry.Append(nil, &entry.QueueDeclare{Name: queue})}
-		succeed(t, n.groups.Commit(t.Context(), second, entry.Append(nil, cmd), func() bool { return strings.Contains(topologyIn(n, second), queue) }))
-		succeed(t, channelOfJobs(t, n).QueueBind(queue, "", "amq.fanout", false, nil))
-		if a, b := topologyIn(n, first), topologyIn(n, second); a != b {
-			t.Fatalf("the fragments have\n%s\nand\n%s", a, b)
+	simulate(t, func(t *testing.T) {
+		n := start(t, settings(t, 1))
+		ready(t, n)
+		v := addJobs(t, n)
+		first, second := v.Fragments.Groups()[0], v.Fragments.Groups()[1]
+		for step, queue := range []string{"complete", "orphaned"} {
+			var from entry.Topology
+			n.groups.View(second, func(m *core.Machine) { from = m.FragmentState(v.ID).Topology })
+			to := entry.Topology{Version: from.Version + 5, Step: uint64(step)}
+			cmd := &entry.TopologyCopy{VhostID: v.ID, From: from, To: to, Created: to.Version, Command: entry.Append(nil, &entry.QueueDeclare{Name: queue})}
+			succeed(t, n.groups.Commit(t.Context(), second, entry.Append(nil, cmd), func() bool { return strings.Contains(topologyIn(n, second), queue) }))
+			succeed(t, channelOfJobs(t, n).QueueBind(queue, "", "amq.fanout", false, nil))
+			if a, b := topologyIn(n, first), topologyIn(n, second); a != b {
+				t.Fatalf("the fragments have\n%s\nand\n%s", a, b)
+			}
 		}
-	}
+	})
 }
 
 func TestFragmentsAreRefusedUntilTheUpgradeIsFinished(t *testing.T) {

@@ -17,29 +17,30 @@ func mayStop(t *testing.T, n *Node) bool {
 }
 
 func TestGivenThreeNodesOfWhichOneIsDownNeitherOfTheOthersMayStop(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	nodes := trio(t)
-	for i, n := range nodes {
-		eventually(t, fmt.Sprintf("node %d may stop", i+1), func() bool { return mayStop(t, n) }) // once the others say that they are ready
-	}
-	stop(t, nodes[2])
-	for i, n := range nodes[:2] {
-		if mayStop(t, n) {
-			t.Errorf("node %d may stop while node 3 is down", i+1)
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		for i, n := range nodes {
+			eventually(t, fmt.Sprintf("node %d may stop", i+1), func() bool { return mayStop(t, n) }) // once the others say that they are ready
 		}
-	}
-	client := dial(t, nodes[0])
-	for range 100 {
-		send(t, client, "q", "x")
-	}
-	nodes[2] = start(t, nodes[2].cfg)
-	ready(t, nodes[2])
-	if q, _ := nodes[2].management.Queue("/", "q", api.Ranges{}); q.Messages != 100 {
-		t.Errorf("a node that is ready again has %d of 100 messages", q.Messages)
-	}
-	for i, n := range nodes {
-		eventually(t, fmt.Sprintf("node %d may stop again", i+1), func() bool { return mayStop(t, n) })
-	}
+		stop(t, nodes[2])
+		for i, n := range nodes[:2] {
+			if mayStop(t, n) {
+				t.Errorf("node %d may stop while node 3 is down", i+1)
+			}
+		}
+		client := dial(t, nodes[0])
+		for range 100 {
+			send(t, client, "q", "x")
+		}
+		nodes[2] = start(t, nodes[2].cfg)
+		ready(t, nodes[2])
+		if q, _ := nodes[2].management.Queue("/", "q", api.Ranges{}); q.Messages != 100 {
+			t.Errorf("a node that is ready again has %d of 100 messages", q.Messages)
+		}
+		for i, n := range nodes {
+			eventually(t, fmt.Sprintf("node %d may stop again", i+1), func() bool { return mayStop(t, n) })
+		}
+	})
 }
 
 func TestANodeAloneMayStopAndIsReadyOnceItIsRegisteredInEveryGroup(t *testing.T) {

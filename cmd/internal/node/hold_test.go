@@ -14,6 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -31,7 +32,7 @@ func beat(t *testing.T, link string, b wire.Beat) (a wire.BeatAnswer) {
 		return a
 	}
 	q.Header.Set("Authorization", "Bearer secret")
-	answer, err := http.DefaultClient.Do(q)
+	answer, err := nodetest.WebClient().Do(q)
 	if err != nil {
 		t.Error(err)
 		return a
@@ -100,65 +101,66 @@ func only(t *testing.T, n *Node) api.LinkHold {
 // A standby stays away and its source's log goes on: what is kept for it can be seen on both sides before it is lost, and
 // what has to be done after.
 func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	from.LinkHoldSeconds = 12
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	send(t, dial(t, source), "work", "kept")
-	follows(t, source, standby)
-	if h := only(t, source); h.State != "reserved" || !h.Holding || h.Left == 0 {
-		t.Errorf("while it follows: %+v", h)
-	}
-	eventually(t, "the standby knows what is held for it", func() bool {
-		h := standby.site.Link().Sources[0].Hold
-		return h != nil && h.State == "reserved" && h.Holding
-	})
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		from.LinkHoldSeconds = 12
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		send(t, dial(t, source), "work", "kept")
+		follows(t, source, standby)
+		if h := only(t, source); h.State != "reserved" || !h.Holding || h.Left == 0 {
+			t.Errorf("while it follows: %+v", h)
+		}
+		eventually(t, "the standby knows what is held for it", func() bool {
+			h := standby.site.Link().Sources[0].Hold
+			return h != nil && h.State == "reserved" && h.Holding
+		})
 
-	slow := wire.Beat{Reader: readerName(standby.ClusterID()), Standby: standby.ClusterID(), Cluster: source.ClusterID()}
-	for _, g := range standby.groups.All() {
-		slow.Positions = append(slow.Positions, wire.Position{Group: g, Position: standby.groups.Link(g).Position})
-	}
-	stop(t, standby)
-	asking := startBeating(t, from.Link, slow)
-	fill(t, source)
-	eventually(t, "the log is longer for the standby's sake, and both sides can see it", func() bool {
-		told, h := beat(t, from.Link, slow).Hold, only(t, source)
-		return told != nil && told.State == "extended" && h.State == "extended" && h.Holding && h.Held > 64<<20
-	})
-	asking()
-	eventually(t, "the hold is lost once nobody asks any more", func() bool { return only(t, source).State == "lost" })
-	if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "unreachable for more than 12s") || !strings.Contains(h.Reason, "new initial snapshot") {
-		t.Errorf("lost: %+v", h)
-	}
+		slow := wire.Beat{Reader: readerName(standby.ClusterID()), Standby: standby.ClusterID(), Cluster: source.ClusterID()}
+		for _, g := range standby.groups.All() {
+			slow.Positions = append(slow.Positions, wire.Position{Group: g, Position: standby.groups.Link(g).Position})
+		}
+		stop(t, standby)
+		asking := startBeating(t, from.Link, slow)
+		fill(t, source)
+		eventually(t, "the log is longer for the standby's sake, and both sides can see it", func() bool {
+			told, h := beat(t, from.Link, slow).Hold, only(t, source)
+			return told != nil && told.State == "extended" && h.State == "extended" && h.Holding && h.Held > 64<<20
+		})
+		asking()
+		eventually(t, "the hold is lost once nobody asks any more", func() bool { return only(t, source).State == "lost" })
+		if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "unreachable for more than 12s") || !strings.Contains(h.Reason, "new initial snapshot") {
+			t.Errorf("lost: %+v", h)
+		}
 
-	standby = start(t, to)
-	eventually(t, "the standby halts and says what is needed", func() bool {
-		l := standby.site.Link()
-		h := l.Sources[0].Hold
-		for _, g := range l.Groups {
-			if g.State == "halted" && strings.Contains(*g.Error, "a new initial snapshot is needed") {
-				return h != nil && h.State == "lost"
+		standby = start(t, to)
+		eventually(t, "the standby halts and says what is needed", func() bool {
+			l := standby.site.Link()
+			h := l.Sources[0].Hold
+			for _, g := range l.Groups {
+				if g.State == "halted" && strings.Contains(*g.Error, "a new initial snapshot is needed") {
+					return h != nil && h.State == "lost"
+				}
+			}
+			return false
+		})
+		stop(t, standby)
+		if err := os.RemoveAll(to.Data); err != nil {
+			t.Fatal(err)
+		}
+		to.Data = filepath.Join(t.TempDir(), "anew")
+		to.Standby, to.LinkSeed = false, 1
+		standby = start(t, to)
+		follows(t, source, standby)
+		for _, h := range source.site.Link().Holds {
+			if is := h.Name == readerName(standby.ClusterID()); is != h.Holding {
+				t.Errorf("with a new standby: %+v", h)
 			}
 		}
-		return false
+		for _, g := range standby.site.Link().Groups {
+			if g.Error != nil {
+				t.Errorf("group %d: %s", g.Group, *g.Error)
+			}
+		}
 	})
-	stop(t, standby)
-	if err := os.RemoveAll(to.Data); err != nil {
-		t.Fatal(err)
-	}
-	to.Data = filepath.Join(t.TempDir(), "anew")
-	to.Standby, to.LinkSeed = false, 1
-	standby = start(t, to)
-	follows(t, source, standby)
-	for _, h := range source.site.Link().Holds {
-		if is := h.Name == readerName(standby.ClusterID()); is != h.Holding {
-			t.Errorf("with a new standby: %+v", h)
-		}
-	}
-	for _, g := range standby.site.Link().Groups {
-		if g.Error != nil {
-			t.Errorf("group %d: %s", g.Group, *g.Error)
-		}
-	}
 }

@@ -14,38 +14,40 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
 func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	addresses := loopback.Addresses(t, 2)
-	c := settings(t, 2)
-	c.Admin, c.Join = addresses[0], "http://"+addresses[1]
-	joined := make(chan *Node)
-	go func() {
-		n, err := Start(context.Background(), options(t, c))
-		if err != nil {
-			t.Error(err)
+	simulate(t, func(t *testing.T) {
+		addresses := loopback.Addresses(t, 2)
+		c := settings(t, 2)
+		c.Admin, c.Join = addresses[0], "http://"+addresses[1]
+		joined := make(chan *Node)
+		go func() {
+			n, err := Start(context.Background(), options(t, c))
+			if err != nil {
+				t.Error(err)
+			}
+			joined <- n
+		}()
+		eventually(t, "it says what it waits for", func() bool {
+			answer, err := nodetest.WebClient().Get("http://" + c.Admin + "/health/ready")
+			if err != nil {
+				return false
+			}
+			defer answer.Body.Close()
+			var h api.Health
+			return json.NewDecoder(answer.Body).Decode(&h) == nil && answer.StatusCode == http.StatusServiceUnavailable && strings.Contains(h.Reason, "--join")
+		})
+		first := settings(t, 1)
+		first.Admin = addresses[1]
+		ready(t, start(t, first))
+		if n := <-joined; n != nil {
+			ready(t, n)
+			stop(t, n)
 		}
-		joined <- n
-	}()
-	eventually(t, "it says what it waits for", func() bool {
-		answer, err := http.Get("http://" + c.Admin + "/health/ready")
-		if err != nil {
-			return false
-		}
-		defer answer.Body.Close()
-		var h api.Health
-		return json.NewDecoder(answer.Body).Decode(&h) == nil && answer.StatusCode == http.StatusServiceUnavailable && strings.Contains(h.Reason, "--join")
 	})
-	first := settings(t, 1)
-	first.Admin = addresses[1]
-	ready(t, start(t, first))
-	if n := <-joined; n != nil {
-		ready(t, n)
-		stop(t, n)
-	}
 }
 
 // tribunal is a cluster that answers a call of its API by what judge makes of the number of the call.

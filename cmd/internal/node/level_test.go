@@ -62,97 +62,99 @@ func TestANewClusterHasItsFeatureLevelWhenItServesClients(t *testing.T) {
 
 // A source keeps to what its standby reads, also where it knows that only from before its restart.
 func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	follows(t, source, standby)
-	raised(t, entry.Level, source, standby)
-	reader := readerName(standby.ClusterID())
-	stop(t, source)
-	stop(t, standby)
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		follows(t, source, standby)
+		raised(t, entry.Level, source, standby)
+		reader := readerName(standby.ClusterID())
+		stop(t, source)
+		stop(t, standby)
 
-	source = startNewer(t, from)
-	ready(t, source)
-	eventually(t, "the source's member has told what it reads", func() bool { return source.levels.membersLevel() == newest })
-	if level, by := source.levels.raisable(); level != entry.Level || by != reader {
-		t.Errorf("it may be raised to %d; held by %q, want %q", level, by, reader)
-	}
-	if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
-		t.Errorf("shown as %+v", l)
-	}
-	wantError(t, source.FinishUpgrade(t.Context()), "not supported by "+reader)
-	standby = startNewer(t, to)
-	awaits(t, source)
-	if err := source.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	raised(t, newest, source, standby)
-	if l := source.site.Link(); l.Level.HeldBy != "" || len(l.Holds) != 1 || l.Holds[0].Level != newest {
-		t.Errorf("shown as %+v, with holds %+v", l.Level, l.Holds)
-	}
+		source = startNewer(t, from)
+		ready(t, source)
+		eventually(t, "the source's member has told what it reads", func() bool { return source.levels.membersLevel() == newest })
+		if level, by := source.levels.raisable(); level != entry.Level || by != reader {
+			t.Errorf("it may be raised to %d; held by %q, want %q", level, by, reader)
+		}
+		if l := source.site.Link().Level; l.Now != entry.Level || l.Reads != newest || l.HeldBy != reader {
+			t.Errorf("shown as %+v", l)
+		}
+		wantError(t, source.FinishUpgrade(t.Context()), "not supported by "+reader)
+		standby = startNewer(t, to)
+		awaits(t, source)
+		if err := source.FinishUpgrade(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		raised(t, newest, source, standby)
+		if l := source.site.Link(); l.Level.HeldBy != "" || len(l.Holds) != 1 || l.Holds[0].Level != newest {
+			t.Errorf("shown as %+v, with holds %+v", l.Level, l.Holds)
+		}
+	})
 }
 
 // Until a day after the last node is newer, or an operator's word, all can go back, and the day begins again when one has.
 func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	all := []config.Config{settings(t, 1), settings(t, 2)}
-	for i := range all {
-		all[i].Cluster = fmt.Sprintf("1=%s,2=%s", all[0].Peer, all[1].Peer)
-	}
-	first, second := start(t, all[0]), start(t, all[1])
-	ready(t, first, second)
-	raised(t, entry.Level, first, second)
-	stop(t, first)
-	first = startNewer(t, all[0])
-	eventually(t, "the others know what it reads", func() bool { return second.Upgrade(t.Context()).Next == newest })
-	for _, n := range []*Node{first, second} {
-		err := n.FinishUpgrade(t.Context())
-		if wantError(t, err, "not supported by node 2"); !errors.As(err, new(api.Conflict)) {
-			t.Errorf("%T is no conflict", err)
+	simulate(t, func(t *testing.T) {
+		all := []config.Config{settings(t, 1), settings(t, 2)}
+		for i := range all {
+			all[i].Cluster = fmt.Sprintf("1=%s,2=%s", all[0].Peer, all[1].Peer)
 		}
-	}
-	if l := first.site.Link().Level; l.Now != entry.Level || l.Members != entry.Level || l.HeldBy != "node 2" {
-		t.Errorf("shown as %+v", l)
-	}
-	for _, n := range []*Node{first, second} {
-		if rows := n.management.Nodes(t.Context()); len(rows) != 2 || rows[0].Outdated || !rows[1].Outdated {
-			t.Errorf("the list of nodes says %+v, want node 2 to be outdated", rows)
+		first, second := start(t, all[0]), start(t, all[1])
+		ready(t, first, second)
+		raised(t, entry.Level, first, second)
+		stop(t, first)
+		first = startNewer(t, all[0])
+		eventually(t, "the others know what it reads", func() bool { return second.Upgrade(t.Context()).Next == newest })
+		for _, n := range []*Node{first, second} {
+			err := n.FinishUpgrade(t.Context())
+			if wantError(t, err, "not supported by node 2"); !errors.As(err, new(api.Conflict)) {
+				t.Errorf("%T is no conflict", err)
+			}
 		}
-		if u := n.Upgrade(t.Context()); len(u.Readers) != 2 || u.Readers[0].Version != "test" || u.Readers[1].Version != "test" {
-			t.Errorf("shown as %+v, want the versions of both", u)
+		if l := first.site.Link().Level; l.Now != entry.Level || l.Members != entry.Level || l.HeldBy != "node 2" {
+			t.Errorf("shown as %+v", l)
 		}
-	}
+		for _, n := range []*Node{first, second} {
+			if rows := n.management.Nodes(t.Context()); len(rows) != 2 || rows[0].Outdated || !rows[1].Outdated {
+				t.Errorf("the list of nodes says %+v, want node 2 to be outdated", rows)
+			}
+			if u := n.Upgrade(t.Context()); len(u.Readers) != 2 || u.Readers[0].Version != "test" || u.Readers[1].Version != "test" {
+				t.Errorf("shown as %+v, want the versions of both", u)
+			}
+		}
 
-	stop(t, second)
-	second = startNewer(t, all[1])
-	awaits(t, first, second)
-	before := first.levels.rise()
-	if left := time.Until(time.UnixMilli(before.From)); left < returnTime-time.Minute || left > returnTime {
-		t.Errorf("it is raised in %v", left)
-	}
-	stop(t, second)
-	second = start(t, all[1])
-	eventually(t, "node 2 holds the level back", func() bool { return first.Upgrade(t.Context()).At == nil })
-	stop(t, second)
-	second = startNewer(t, all[1])
-	awaits(t, first, second)
-	if again := first.levels.rise(); again.From <= before.From {
-		t.Errorf("the day that began at %d goes on with %d", before.From, again.From)
-	}
-	if first.levels.due(newest) || second.levels.due(newest) || first.levels.written() != entry.Level {
-		t.Fatal("the feature level is raised while nodes may go back")
-	}
+		stop(t, second)
+		second = startNewer(t, all[1])
+		awaits(t, first, second)
+		before := first.levels.rise()
+		if left := time.Until(time.UnixMilli(before.From)); left < returnTime-time.Minute || left > returnTime {
+			t.Errorf("it is raised in %v", left)
+		}
+		stop(t, second)
+		second = start(t, all[1])
+		eventually(t, "node 2 holds the level back", func() bool { return first.Upgrade(t.Context()).At == nil })
+		stop(t, second)
+		second = startNewer(t, all[1])
+		awaits(t, first, second)
+		if again := first.levels.rise(); again.From <= before.From {
+			t.Errorf("the day that began at %d goes on with %d", before.From, again.From)
+		}
+		if first.levels.due(newest) || second.levels.due(newest) || first.levels.written() != entry.Level {
+			t.Fatal("the feature level is raised while nodes may go back")
+		}
 
-	if err := second.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	raised(t, newest, first, second)
-	eventually(t, "nothing is left to wait for", func() bool { return first.levels.rise() == core.Rise{} })
-	eventually(t, "the folder says so", func() bool { return second.dir.Identity().Level == newest })
-	stop(t, second)
-	_, err := Start(t.Context(), options(t, all[1]))
-	wantError(t, err, all[1].Data, fmt.Sprintf("(feature level %d)", newest))
+		if err := second.FinishUpgrade(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		raised(t, newest, first, second)
+		eventually(t, "nothing is left to wait for", func() bool { return first.levels.rise() == core.Rise{} })
+		eventually(t, "the folder says so", func() bool { return second.dir.Identity().Level == newest })
+		stop(t, second)
+		_, err := Start(t.Context(), options(t, all[1]))
+		wantError(t, err, all[1].Data, fmt.Sprintf("(feature level %d)", newest))
+	})
 }
 
 // What only some members of a standby read is waited for, whoever reads: the others may lead tomorrow.
@@ -176,30 +178,31 @@ func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
 }
 
 func TestAStandbyReadsWhatAllItsMembersRead(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	source := startNewer(t, from)
-	ready(t, source)
-	raised(t, newest, source) // at once: the cluster is new
-	other := settings(t, 2)
-	other.LinkSource, other.LinkTokenFile, other.Standby = to.LinkSource, to.LinkTokenFile, true
-	to.Cluster = fmt.Sprintf("1=%s,2=%s", to.Peer, other.Peer)
-	other.Cluster = to.Cluster
-	newer, older := startNewer(t, to), start(t, other)
-	eventually(t, "every group waits and says why", func() bool {
-		for g := range newer.groups.All() { // one of them reads
-			waits := func(n *Node) bool {
-				x := n.site.Link().Groups[g]
-				return x.State == "waiting" && x.Error != nil && strings.Contains(*x.Error, "feature level")
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source := startNewer(t, from)
+		ready(t, source)
+		raised(t, newest, source) // at once: the cluster is new
+		other := settings(t, 2)
+		other.LinkSource, other.LinkTokenFile, other.Standby = to.LinkSource, to.LinkTokenFile, true
+		to.Cluster = fmt.Sprintf("1=%s,2=%s", to.Peer, other.Peer)
+		other.Cluster = to.Cluster
+		newer, older := startNewer(t, to), start(t, other)
+		eventually(t, "every group waits and says why", func() bool {
+			for g := range newer.groups.All() { // one of them reads
+				waits := func(n *Node) bool {
+					x := n.site.Link().Groups[g]
+					return x.State == "waiting" && x.Error != nil && strings.Contains(*x.Error, "feature level")
+				}
+				if !waits(newer) && !waits(older) {
+					return false
+				}
 			}
-			if !waits(newer) && !waits(older) {
-				return false
-			}
-		}
-		return true
+			return true
+		})
+		stop(t, older)
+		older = startNewer(t, other)
+		follows(t, source, newer)
+		raised(t, newest, newer, older)
 	})
-	stop(t, older)
-	older = startNewer(t, other)
-	follows(t, source, newer)
-	raised(t, newest, newer, older)
 }

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 )
 
 // cappedSession asks for a longer session expiry than the node allows.
 func cappedSession(t *testing.T) *Node {
 	n := serving(t, settings(t, 1))
-	client, err := amqp091.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp091.Config{
+	client, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp091.Config{
 		Properties: amqp091.Table{"x-session-id": "s", "x-session-expiry": n.cfg.SessionExpiryMax + 1},
 	})
 	succeed(t, err)

@@ -63,90 +63,92 @@ func replicated(t *testing.T, primary, standby []*Node) {
 
 // The standby knows only the primary's node that has no replicas, and has such a node itself.
 func TestNodesWithoutReplicasSeedFeedAndSwitchOverTheSites(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	relaying := a
-	a.Link = "127.0.0.1:0"
-	primary := []*Node{start(t, a)}
-	ready(t, primary...)
-	primary = append(primary, joinAs(t, primary[0], 2, relaying))
-	large := strings.Repeat("x", 3<<20) // several chunks of a relayed snapshot
-	send(t, dial(t, primary[0]), "work", large)
+	simulate(t, func(t *testing.T) {
+		a, b := pair(t)
+		relaying := a
+		a.Link = "127.0.0.1:0"
+		primary := []*Node{start(t, a)}
+		ready(t, primary...)
+		primary = append(primary, joinAs(t, primary[0], 2, relaying))
+		large := strings.Repeat("x", 3<<20) // several chunks of a relayed snapshot
+		send(t, dial(t, primary[0]), "work", large)
 
-	b.Standby, b.LinkSeed = false, 1
-	standby := []*Node{start(t, b)}
-	ready(t, standby...)
-	replicated(t, primary, standby)
-	standby = append(standby, joinAs(t, standby[0], 2, b))
-	group := nodetest.VhostOf(t, primary[0], "/").Group
-	nodetest.Call(t, primary[0], "PUT", "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
-	eventually(t, "confirms wait", func() bool { return primary[1].groups.Link(group).Confirms == entry.GateUp })
-	send(t, dial(t, primary[0]), "work", "relayed")
-	beginMove(t, group, standby[0], standby[1])
-	moved(t, group, standby[0])
-	send(t, dial(t, primary[1]), "work", "moved")
-	for _, n := range standby {
-		eventually(t, n.Name()+" has a recovery point for every group", func() bool {
-			for _, g := range n.site.Link().Groups {
-				if g.CompleteAge == nil || *g.CompleteAge > 3 {
-					return false
+		b.Standby, b.LinkSeed = false, 1
+		standby := []*Node{start(t, b)}
+		ready(t, standby...)
+		replicated(t, primary, standby)
+		standby = append(standby, joinAs(t, standby[0], 2, b))
+		group := nodetest.VhostOf(t, primary[0], "/").Group
+		nodetest.Call(t, primary[0], "PUT", "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
+		eventually(t, "confirms wait", func() bool { return primary[1].groups.Link(group).Confirms == entry.GateUp })
+		send(t, dial(t, primary[0]), "work", "relayed")
+		beginMove(t, group, standby[0], standby[1])
+		moved(t, group, standby[0])
+		send(t, dial(t, primary[1]), "work", "moved")
+		for _, n := range standby {
+			eventually(t, n.Name()+" has a recovery point for every group", func() bool {
+				for _, g := range n.site.Link().Groups {
+					if g.CompleteAge == nil || *g.CompleteAge > 3 {
+						return false
+					}
 				}
-			}
-			return true
-		})
-	}
-
-	p, err := standby[0].site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
-	if err != nil || !p.NothingCanMissing || len(p.Groups) != 3 {
-		t.Fatalf("%+v, %v", p, err)
-	}
-	if want := standby[1].groups.Link(group).Position.Index; p.Groups[group].Position.Index != want {
-		t.Errorf("the node without the replica reports the cut at %d, not %d", p.Groups[group].Position.Index, want)
-	}
-	c := dial(t, standby[0])
-	for _, want := range []string{large, "relayed", "moved"} {
-		if got := nodetest.Take(t, c, "work"); got != want {
-			t.Fatalf("got %.20q, want %.20q", got, want)
+				return true
+			})
 		}
-	}
-	for _, g := range primary[0].groups.All() {
-		eventually(t, "the fence is permanent", func() bool { return primary[0].groups.Link(g).Fence.By.Number > 0 })
-	}
-	cuts, err := standby[0].site.Cuts(primary[0].ClusterID())
-	if err != nil || cuts[group].Here.Index+1 != standby[1].groups.Link(group).Since {
-		t.Errorf("the cuts for a rewind: %+v, %v", cuts, err)
-	}
+
+		p, err := standby[0].site.Switchover(t.Context(), api.Switchover{DrainSeconds: 1})
+		if err != nil || !p.NothingCanMissing || len(p.Groups) != 3 {
+			t.Fatalf("%+v, %v", p, err)
+		}
+		if want := standby[1].groups.Link(group).Position.Index; p.Groups[group].Position.Index != want {
+			t.Errorf("the node without the replica reports the cut at %d, not %d", p.Groups[group].Position.Index, want)
+		}
+		c := dial(t, standby[0])
+		for _, want := range []string{large, "relayed", "moved"} {
+			if got := nodetest.Take(t, c, "work"); got != want {
+				t.Fatalf("got %.20q, want %.20q", got, want)
+			}
+		}
+		for _, g := range primary[0].groups.All() {
+			eventually(t, "the fence is permanent", func() bool { return primary[0].groups.Link(g).Fence.By.Number > 0 })
+		}
+		cuts, err := standby[0].site.Cuts(primary[0].ClusterID())
+		if err != nil || cuts[group].Here.Index+1 != standby[1].groups.Link(group).Since {
+			t.Errorf("the cuts for a rewind: %+v, %v", cuts, err)
+		}
+	})
 }
 
 func TestAReplicaStaysUntilTheStandbyHasPassedTheStartOfTheNewLog(t *testing.T) {
-	t.Parallel()
-	a, b := pair(t)
-	gaining := a
-	a.Link = "127.0.0.1:0"
-	old := start(t, a)
-	ready(t, old)
-	next := joinAs(t, old, 2, gaining)
-	standby := start(t, b)
-	replicated(t, []*Node{old}, []*Node{standby})
-	group := nodetest.VhostOf(t, old, "/").Group
-	stop(t, standby)
+	simulate(t, func(t *testing.T) {
+		a, b := pair(t)
+		gaining := a
+		a.Link = "127.0.0.1:0"
+		old := start(t, a)
+		ready(t, old)
+		next := joinAs(t, old, 2, gaining)
+		standby := start(t, b)
+		replicated(t, []*Node{old}, []*Node{standby})
+		group := nodetest.VhostOf(t, old, "/").Group
+		stop(t, standby)
 
-	send(t, dial(t, old), "work", "only in the old log")
-	beginMove(t, group, old, next)
-	eventually(t, "the move waits for the standby", func() bool {
-		_, text := ask(t, next, "/api/cluster/placement")
-		return strings.Contains(text, "waiting for standby-")
-	})
-	for _, n := range []*Node{old, next} {
-		if holds := n.raft.Holds(); len(holds) != 1 || !holds[0].Holding {
-			t.Errorf("%s: %+v", n.Name(), holds)
+		send(t, dial(t, old), "work", "only in the old log")
+		beginMove(t, group, old, next)
+		eventually(t, "the move waits for the standby", func() bool {
+			_, text := ask(t, next, "/api/cluster/placement")
+			return strings.Contains(text, "waiting for standby-")
+		})
+		for _, n := range []*Node{old, next} {
+			if holds := n.raft.Holds(); len(holds) != 1 || !holds[0].Holding {
+				t.Errorf("%s: %+v", n.Name(), holds)
+			}
 		}
-	}
 
-	standby = start(t, b) // it knows only the node whose log starts too late
-	moved(t, group, old)
-	send(t, dial(t, next), "work", "only in the new log")
-	replicated(t, []*Node{old, next}, []*Node{standby})
+		standby = start(t, b) // it knows only the node whose log starts too late
+		moved(t, group, old)
+		send(t, dial(t, next), "work", "only in the new log")
+		replicated(t, []*Node{old, next}, []*Node{standby})
+	})
 }
 
 // addVhost adds a group and a vhost that is placed in it, and returns the group.
@@ -167,44 +169,45 @@ func addVhost(t *testing.T, n *Node, name string) uint64 {
 // The standby has the first added group, the second is added after the cut, and the promoted
 // cluster adds a second and a third of its own.
 func TestGroupsThatAreAddedAroundAFailoverAreReplicatedFencedAndRejoined(t *testing.T) {
-	t.Parallel()
-	a, b := both(t)
-	b.Standby, b.LinkSeed = false, 1
-	former := start(t, a)
-	ready(t, former)
-	next := start(t, b)
-	ready(t, next)
-	addVhost(t, former, "replicated")
-	send(t, nodetest.InVhost(t, former, "replicated"), "work", "kept")
-	replicated(t, []*Node{former}, []*Node{next})
-	stop(t, next)
-	unreplicated := addVhost(t, former, "unreplicated")
-	stop(t, former)
+	simulate(t, func(t *testing.T) {
+		a, b := both(t)
+		b.Standby, b.LinkSeed = false, 1
+		former := start(t, a)
+		ready(t, former)
+		next := start(t, b)
+		ready(t, next)
+		addVhost(t, former, "replicated")
+		send(t, nodetest.InVhost(t, former, "replicated"), "work", "kept")
+		replicated(t, []*Node{former}, []*Node{next})
+		stop(t, next)
+		unreplicated := addVhost(t, former, "unreplicated")
+		stop(t, former)
 
-	next = start(t, b)
-	_, err := next.site.Promote(t.Context())
-	succeed(t, err)
-	if got := nodetest.Take(t, nodetest.InVhost(t, next, "replicated"), "work"); got != "kept" {
-		t.Fatalf("got %q", got)
-	}
-	former = start(t, a)
-	eventually(t, "the group without a cut is fenced", func() bool { return former.groups.Link(unreplicated).Fence.By.Number > 0 })
-	addVhost(t, next, "second")
-	addVhost(t, next, "third")
-	stop(t, next)
-	next = start(t, b) // its new groups did not start from its initial snapshot
-	ready(t, next)
-	send(t, nodetest.InVhost(t, next, "third"), "work", "new")
+		next = start(t, b)
+		_, err := next.site.Promote(t.Context())
+		succeed(t, err)
+		if got := nodetest.Take(t, nodetest.InVhost(t, next, "replicated"), "work"); got != "kept" {
+			t.Fatalf("got %q", got)
+		}
+		former = start(t, a)
+		eventually(t, "the group without a cut is fenced", func() bool { return former.groups.Link(unreplicated).Fence.By.Number > 0 })
+		addVhost(t, next, "second")
+		addVhost(t, next, "third")
+		stop(t, next)
+		next = start(t, b) // its new groups did not start from its initial snapshot
+		ready(t, next)
+		send(t, nodetest.InVhost(t, next, "third"), "work", "new")
 
-	succeed(t, next.rejoin.Request(t.Context(), "test"))
-	eventually(t, "the former primary accepts", func() bool { return accepts(former) })
-	stop(t, former)
-	former = start(t, a) // without an export
-	eventually(t, "the rejoin is done", func() bool { return next.rejoin.Status().State == api.RejoinDone })
-	if reason := next.rejoin.Status().Reason; !strings.Contains(reason, "[1 2 3 4] may have unreplicated messages") {
-		t.Errorf("nothing was examined, and the rejoin says %q", reason)
-	}
-	replicated(t, []*Node{next}, []*Node{former})
+		succeed(t, next.rejoin.Request(t.Context(), "test"))
+		eventually(t, "the former primary accepts", func() bool { return accepts(former) })
+		stop(t, former)
+		former = start(t, a) // without an export
+		eventually(t, "the rejoin is done", func() bool { return next.rejoin.Status().State == api.RejoinDone })
+		if reason := next.rejoin.Status().Reason; !strings.Contains(reason, "[1 2 3 4] may have unreplicated messages") {
+			t.Errorf("nothing was examined, and the rejoin says %q", reason)
+		}
+		replicated(t, []*Node{next}, []*Node{former})
+	})
 }
 
 func TestNoClientEntersAGroupThatLacksTheGuardOfTheSystemGroup(t *testing.T) {

@@ -47,29 +47,30 @@ func TestAFirstStartLoadsDefinitionsBeforeItServes(t *testing.T) {
 }
 
 func TestALaterStartLoadsDefinitionsThatHaveChanged(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	const one, two = `{"queues":[{"name":"one","vhost":"/"}]}`, `{"queues":[{"name":"one","vhost":"/"},{"name":"two","vhost":"/"}]}`
-	c := settings(t, 1)
-	c.LoadDefinitions = definitionsFile(t, one)
-	for _, step := range []struct {
-		text        string
-		again, want int // how the deleted queue "one" and the queue "two" are answered
-	}{{one, 404, 404}, {two, 200, 200}, {`{"queues":[{"name":"three"}`, 404, 200}, {two, 404, 200}} {
-		n := start(t, c)
-		ready(t, n)
-		talk(t, n, []exchange{{"DELETE", "/api/queues/%2F/one", "", 204, ""}})
-		stop(t, n)
-		if err := os.WriteFile(c.LoadDefinitions, []byte(step.text), 0o600); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		const one, two = `{"queues":[{"name":"one","vhost":"/"}]}`, `{"queues":[{"name":"one","vhost":"/"},{"name":"two","vhost":"/"}]}`
+		c := settings(t, 1)
+		c.LoadDefinitions = definitionsFile(t, one)
+		for _, step := range []struct {
+			text        string
+			again, want int // how the deleted queue "one" and the queue "two" are answered
+		}{{one, 404, 404}, {two, 200, 200}, {`{"queues":[{"name":"three"}`, 404, 200}, {two, 404, 200}} {
+			n := start(t, c)
+			ready(t, n)
+			talk(t, n, []exchange{{"DELETE", "/api/queues/%2F/one", "", 204, ""}})
+			stop(t, n)
+			if err := os.WriteFile(c.LoadDefinitions, []byte(step.text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			n = start(t, c)
+			ready(t, n)
+			talk(t, n, []exchange{{"GET", "/api/queues/%2F/one", "", step.again, ""}, {"GET", "/api/queues/%2F/two", "", step.want, ""}})
+			if step.again == 404 {
+				talk(t, n, []exchange{{"PUT", "/api/queues/%2F/one", "", 201, ""}})
+			}
+			stop(t, n)
 		}
-		n = start(t, c)
-		ready(t, n)
-		talk(t, n, []exchange{{"GET", "/api/queues/%2F/one", "", step.again, ""}, {"GET", "/api/queues/%2F/two", "", step.want, ""}})
-		if step.again == 404 {
-			talk(t, n, []exchange{{"PUT", "/api/queues/%2F/one", "", 201, ""}})
-		}
-		stop(t, n)
-	}
+	})
 }
 
 func TestDefinitionsAddedToAnExistingNodeAreLoadedAtItsNextStart(t *testing.T) {

@@ -56,29 +56,30 @@ func startLogged(t *testing.T, c config.Config, to *lines) *Node {
 }
 
 func TestALogSaysAPlannedChangeOfLeadersOnceAndTheEndOfAnOutage(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	both := []config.Config{settings(t, 1), settings(t, 2)}
-	log, nodes := &lines{}, make([]*Node, 2)
-	for i := range both {
-		both[i].Cluster = fmt.Sprintf("1=%s,2=%s", both[0].Peer, both[1].Peer)
-		nodes[i] = startLogged(t, both[i], log)
-	}
-	ready(t, nodes...)
-	raised(t, entry.Level, nodes...)
-	leader := nodes[0].groups.Status(1).Leader
-	if err := nodes[0].management.TransferLeader(t.Context(), "", 1, 3-leader); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the other one leads", func() bool {
-		return nodes[0].groups.Status(1).Leader == 3-leader && nodes[1].groups.Status(1).Leader == 3-leader
-	})
-	for _, message := range log.said(t, slog.LevelInfo) {
-		if message != "leader changed" && message != "balancing leaders" {
-			t.Errorf("it logged %q", message)
+	simulate(t, func(t *testing.T) {
+		both := []config.Config{settings(t, 1), settings(t, 2)}
+		log, nodes := &lines{}, make([]*Node, 2)
+		for i := range both {
+			both[i].Cluster = fmt.Sprintf("1=%s,2=%s", both[0].Peer, both[1].Peer)
+			nodes[i] = startLogged(t, both[i], log)
 		}
-	}
-	stop(t, nodes[1])
-	eventually(t, "the outage is told", func() bool { return slices.Contains(log.said(t, slog.LevelWarn), "out of service") })
-	ready(t, startLogged(t, both[1], log))
-	eventually(t, "its end is told", func() bool { return slices.Contains(log.said(t, slog.LevelInfo), "in service") })
+		ready(t, nodes...)
+		raised(t, entry.Level, nodes...)
+		leader := nodes[0].groups.Status(1).Leader
+		if err := nodes[0].management.TransferLeader(t.Context(), "", 1, 3-leader); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the other one leads", func() bool {
+			return nodes[0].groups.Status(1).Leader == 3-leader && nodes[1].groups.Status(1).Leader == 3-leader
+		})
+		for _, message := range log.said(t, slog.LevelInfo) {
+			if message != "leader changed" && message != "balancing leaders" {
+				t.Errorf("it logged %q", message)
+			}
+		}
+		stop(t, nodes[1])
+		eventually(t, "the outage is told", func() bool { return slices.Contains(log.said(t, slog.LevelWarn), "out of service") })
+		ready(t, startLogged(t, both[1], log))
+		eventually(t, "its end is told", func() bool { return slices.Contains(log.said(t, slog.LevelInfo), "in service") })
+	})
 }

@@ -31,13 +31,14 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 
 // TestANodeThatKnowsNoUsersYetSaysSo: the first of three voters waits for another one.
 func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	addresses := loopback.Addresses(t, 3)
-	c := settings(t, 1)
-	c.Peer, c.Cluster = addresses[0], "1="+addresses[0]+",2="+addresses[1]+",3="+addresses[2]
-	n := start(t, c)
-	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: no quorum: this node cannot reach a leader of the cluster"}})
-	talk(t, n, []exchange{{"GET", "/health/ready", "", 503, "no quorum: 1 of 3 nodes reachable, 2 needed"}})
-	n.observer().Registered(groups.System, 1)
-	talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: cluster is forming"}})
+	simulate(t, func(t *testing.T) {
+		addresses := loopback.Addresses(t, 3)
+		c := settings(t, 1)
+		c.Peer, c.Cluster = addresses[0], "1="+addresses[0]+",2="+addresses[1]+",3="+addresses[2]
+		n := start(t, c)
+		talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: no quorum: this node cannot reach a leader of the cluster"}})
+		talk(t, n, []exchange{{"GET", "/health/ready", "", 503, "no quorum: 1 of 3 nodes reachable, 2 needed"}})
+		n.observer().Registered(groups.System, 1)
+		talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: cluster is forming"}})
+	})
 }

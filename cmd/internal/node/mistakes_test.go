@@ -19,112 +19,116 @@ import (
 func tomorrow() time.Time { return time.Now().Add(24 * time.Hour) }
 
 func TestALeaderWhoseClockIsADayAheadExpiresNothingWhenAllNodesStart(t *testing.T) {
-	t.Parallel()
-	nodes := trio(t)
-	c := dial(t, nodes[0])
-	ch, err := c.Channel()
-	succeed(t, err)
-	_, err = ch.QueueDeclare("hourly", true, false, false, false, map[string]any{"x-expires": int32(3_600_000)})
-	succeed(t, err)
-	for _, n := range nodes {
-		stop(t, n)
-	}
-	for i, n := range nodes {
-		o := options(t, n.cfg)
-		if i == 0 {
-			o.Wall = tomorrow
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		c := dial(t, nodes[0])
+		ch, err := c.Channel()
+		succeed(t, err)
+		_, err = ch.QueueDeclare("hourly", true, false, false, false, map[string]any{"x-expires": int32(3_600_000)})
+		succeed(t, err)
+		for _, n := range nodes {
+			stop(t, n)
 		}
-		nodes[i] = startWith(t, o)
-	}
-	ready(t, nodes...)
-	for _, g := range nodes[0].groups.All() {
-		eventually(t, "node 1 leads", func() bool { return nodes[0].raft.TransferLeader(t.Context(), g, 1) == nil })
-	}
-	send(t, dial(t, nodes[0]), "work", "stamped by node 1")
-	if !slices.ContainsFunc(queuesOf(nodes[0], "/"), func(q api.Queue) bool { return q.Name == "hourly" }) {
-		t.Error("the queue has expired")
-	}
+		for i, n := range nodes {
+			o := options(t, n.cfg)
+			if i == 0 {
+				o.Wall = tomorrow
+			}
+			nodes[i] = startWith(t, o)
+		}
+		ready(t, nodes...)
+		for _, g := range nodes[0].groups.All() {
+			eventually(t, "node 1 leads", func() bool { return nodes[0].raft.TransferLeader(t.Context(), g, 1) == nil })
+		}
+		send(t, dial(t, nodes[0]), "work", "stamped by node 1")
+		if !slices.ContainsFunc(queuesOf(nodes[0], "/"), func(q api.Queue) bool { return q.Name == "hourly" }) {
+			t.Error("the queue has expired")
+		}
+	})
 }
 
 func TestTheOnlyVoterRecordsThePeerAddressThatItIsStartedWith(t *testing.T) {
-	t.Parallel()
-	c := nodetest.Together(t, 1)[0]
-	c.Cluster = ""
-	n := start(t, c)
-	ready(t, n)
-	stop(t, n)
-	c.Peer = loopback.Addresses(t, 1)[0]
-	n = start(t, c)
-	for _, g := range n.groups.All() {
-		eventually(t, "the address is recorded", func() bool { return n.groups.Status(g).Addresses[c.NodeID] == c.Peer })
-	}
+	simulate(t, func(t *testing.T) {
+		c := nodetest.Together(t, 1)[0]
+		c.Cluster = ""
+		n := start(t, c)
+		ready(t, n)
+		stop(t, n)
+		c.Peer = loopback.Addresses(t, 1)[0]
+		n = start(t, c)
+		for _, g := range n.groups.All() {
+			eventually(t, "the address is recorded", func() bool { return n.groups.Status(g).Addresses[c.NodeID] == c.Peer })
+		}
+	})
 }
 
 func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
-	t.Parallel()
-	nodes := trio(t)
-	c, older := nodes[2].cfg, filepath.Join(t.TempDir(), "older")
-	stop(t, nodes[2])
-	if err := os.CopyFS(older, os.DirFS(c.Data)); err != nil {
-		t.Fatal(err)
-	}
-	n := start(t, c)
-	ready(t, n)
-	send(t, dial(t, n), "work", "newer")
-	stop(t, n)
-	for _, x := range []struct{ data, cause string }{{older, "older copy"}, {older, "older copy"}, {t.TempDir(), "directory is empty"}} {
-		c.Data = x.data
-		n = start(t, c)
-		eventually(t, "the node says: "+x.cause, func() bool { err := n.Ready(); return err != nil && strings.Contains(err.Error(), x.cause) })
-		eventually(t, "the others say: "+x.cause, func() bool {
-			return slices.ContainsFunc(nodes[0].management.Problems(t.Context()), func(p api.Problem) bool {
-				return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) && strings.Contains(p.Remedy, "members remove 3")
-			})
-		})
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		c, older := nodes[2].cfg, filepath.Join(t.TempDir(), "older")
+		stop(t, nodes[2])
+		if err := os.CopyFS(older, os.DirFS(c.Data)); err != nil {
+			t.Fatal(err)
+		}
+		n := start(t, c)
+		ready(t, n)
+		send(t, dial(t, n), "work", "newer")
 		stop(t, n)
-	}
-	ready(t, nodes[:2]...)
-	send(t, dial(t, nodes[0]), "work", "after")
+		for _, x := range []struct{ data, cause string }{{older, "older copy"}, {older, "older copy"}, {t.TempDir(), "directory is empty"}} {
+			c.Data = x.data
+			n = start(t, c)
+			eventually(t, "the node says: "+x.cause, func() bool { err := n.Ready(); return err != nil && strings.Contains(err.Error(), x.cause) })
+			eventually(t, "the others say: "+x.cause, func() bool {
+				return slices.ContainsFunc(nodes[0].management.Problems(t.Context()), func(p api.Problem) bool {
+					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) && strings.Contains(p.Remedy, "members remove 3")
+				})
+			})
+			stop(t, n)
+		}
+		ready(t, nodes[:2]...)
+		send(t, dial(t, nodes[0]), "work", "after")
+	})
 }
 
 func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
-	t.Parallel()
-	from, _ := pair(t)
-	o := options(t, from)
-	fenced := make(chan struct{})
-	o.Gauges = func() alarm.Reading {
-		select {
-		case <-fenced:
-			return alarm.Reading{} // another alarm state, which cannot be recorded behind the fence
-		default:
-			return well
+	simulate(t, func(t *testing.T) {
+		from, _ := pair(t)
+		o := options(t, from)
+		fenced := make(chan struct{})
+		o.Gauges = func() alarm.Reading {
+			select {
+			case <-fenced:
+				return alarm.Reading{} // another alarm state, which cannot be recorded behind the fence
+			default:
+				return well
+			}
 		}
-	}
-	n := startWith(t, o)
-	ready(t, n)
-	ch, err := dial(t, n).Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ch.QueueDeclare("expiring", true, false, false, false, map[string]any{"x-expires": int32(1500)}); err != nil {
-		t.Fatal(err)
-	}
-	if a, err := n.site.Switch().Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced {
-		t.Fatalf("%+v, %v", a, err)
-	}
-	close(fenced)
-	if err := n.groups.Propose(groups.System, entry.Append(nil, &entry.LevelRaise{Level: entry.Level})); err == nil {
-		t.Error("a control command is proposed behind the fence")
-	}
-	due, last, since := time.Now().Add(1500*time.Millisecond), uint64(0), time.Now()
-	eventually(t, "the log stands still after the queue was due", func() bool {
-		var sum uint64
-		for _, s := range n.groups.Statuses() {
-			sum += s.LastIndex
+		n := startWith(t, o)
+		ready(t, n)
+		ch, err := dial(t, n).Channel()
+		if err != nil {
+			t.Fatal(err)
 		}
-		if sum != last || time.Now().Before(due) {
-			last, since = sum, time.Now()
+		if _, err := ch.QueueDeclare("expiring", true, false, false, false, map[string]any{"x-expires": int32(1500)}); err != nil {
+			t.Fatal(err)
 		}
-		return time.Since(since) > 2*levelLook
+		if a, err := n.site.Switch().Fence(t.Context(), fenceAt(t, n)); err != nil || !a.Fenced {
+			t.Fatalf("%+v, %v", a, err)
+		}
+		close(fenced)
+		if err := n.groups.Propose(groups.System, entry.Append(nil, &entry.LevelRaise{Level: entry.Level})); err == nil {
+			t.Error("a control command is proposed behind the fence")
+		}
+		due, last, since := time.Now().Add(1500*time.Millisecond), uint64(0), time.Now()
+		eventually(t, "the log stands still after the queue was due", func() bool {
+			var sum uint64
+			for _, s := range n.groups.Statuses() {
+				sum += s.LastIndex
+			}
+			if sum != last || time.Now().Before(due) {
+				last, since = sum, time.Now()
+			}
+			return time.Since(since) > 2*levelLook
+		})
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -86,6 +87,7 @@ func numbering(t *testing.T, n *Node) (advances func()) {
 				return
 			}
 			_ = d.Ack(false)
+			time.Sleep(20 * time.Millisecond) // limits the rate
 			publish(received.Add(1) + 7)
 		}
 		fault.Store(new(fmt.Sprint("the connection has ended: ", <-closed)))
@@ -101,32 +103,33 @@ func numbering(t *testing.T, n *Node) (advances func()) {
 }
 
 func TestClientsNoticeNothingWhileTheirNodeGainsAndLosesTheReplica(t *testing.T) {
-	t.Parallel()
-	var nodes []*Node
-	for _, c := range nodetest.Together(t, 3) {
-		nodes = append(nodes, start(t, c))
-	}
-	ready(t, nodes...)
-	nodes = append(nodes, joinWithoutReplicas(t, nodes[0], 4))
-	group := nodetest.VhostOf(t, nodes[0], "/").Group
-	var clients []func()
-	for _, n := range nodes {
-		clients = append(clients, numbering(t, n))
-	}
-	for i := range 6 {
+	simulate(t, func(t *testing.T) {
+		var nodes []*Node
+		for _, c := range nodetest.Together(t, 3) {
+			nodes = append(nodes, start(t, c))
+		}
+		ready(t, nodes...)
+		nodes = append(nodes, joinWithoutReplicas(t, nodes[0], 4))
+		group := nodetest.VhostOf(t, nodes[0], "/").Group
+		var clients []func()
+		for _, n := range nodes {
+			clients = append(clients, numbering(t, n))
+		}
+		for i := range 6 {
+			for _, advances := range clients {
+				advances()
+			}
+			from, to := nodes[i%4], nodes[(i+3)%4]
+			if _, local := to.groups.Local(group); local {
+				t.Fatalf("%s has a replica before move %d", to.Name(), i)
+			}
+			moveReplica(t, group, from, to)
+			if voters := to.groups.Status(group).Voters; len(voters) != 3 || slices.Contains(voters, from.cfg.NodeID) {
+				t.Fatalf("after move %d the voters are %v", i, voters)
+			}
+		}
 		for _, advances := range clients {
 			advances()
 		}
-		from, to := nodes[i%4], nodes[(i+3)%4]
-		if _, local := to.groups.Local(group); local {
-			t.Fatalf("%s has a replica before move %d", to.Name(), i)
-		}
-		moveReplica(t, group, from, to)
-		if voters := to.groups.Status(group).Voters; len(voters) != 3 || slices.Contains(voters, from.cfg.NodeID) {
-			t.Fatalf("after move %d the voters are %v", i, voters)
-		}
-	}
-	for _, advances := range clients {
-		advances()
-	}
+	})
 }

@@ -3,10 +3,11 @@ package node
 import (
 	"context"
 	"log/slog"
-	"net/http/httptest"
+	"net/http"
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -36,11 +37,14 @@ func (l canned) Committed(context.Context) (uint64, error) { return l.applied, n
 // serveLogs serves logs as a source's node does and answers where.
 func serveLogs(t *testing.T, logs map[uint64]source.Log, identity func() source.Identity) string {
 	t.Helper()
-	s := httptest.NewServer(source.New(source.Options{
+	l, err := nodetest.Host().Listen("tcp", "127.0.0.1:0")
+	succeed(t, err)
+	s := &http.Server{Handler: source.New(source.Options{
 		Node: 1, Logs: logs, Notes: noNotes{}, Open: true, Identity: identity, Logger: slog.New(slog.DiscardHandler),
-	}))
-	t.Cleanup(s.Close)
-	return strings.TrimPrefix(s.URL, "http://")
+	})}
+	go func() { _ = s.Serve(l) }() // until Close
+	t.Cleanup(func() { _ = s.Close() })
+	return l.Addr().String()
 }
 
 type noNotes struct{}
@@ -53,21 +57,23 @@ func (noNotes) Held(string) *wire.Hold                       { return nil }
 
 // A group that is handed what it cannot read ends its node: the link must not hand it over.
 func TestAStandbyOutlivesAnEntryOfANewerFormat(t *testing.T) {
-	_, to := pair(t)
-	data := append([]byte{entry.Version + 1}, "what nobody knows yet"...)
-	newer := canned{applied: 2, entries: []replication.LinkEntry{{Index: 2, Term: 1, Data: data, Hash: entry.Origin().Next(1, data).Hash}}}
-	logs := map[uint64]source.Log{}
-	for g := range uint64(to.Groups) + 1 {
-		logs[g] = newer
-	}
-	to.LinkSource = serveLogs(t, logs, func() source.Identity { return source.Identity{Cluster: "the-source", Role: "primary"} })
-	standby := start(t, to)
-	eventually(t, "all groups wait and say why", func() bool {
-		for _, g := range standby.site.Link().Groups {
-			if g.State != "waiting" || g.Error == nil || !strings.Contains(*g.Error, "upgrade all nodes of this standby") || g.Position.Index != 1 {
-				return false
-			}
+	simulate(t, func(t *testing.T) {
+		_, to := pair(t)
+		data := append([]byte{entry.Version + 1}, "what nobody knows yet"...)
+		newer := canned{applied: 2, entries: []replication.LinkEntry{{Index: 2, Term: 1, Data: data, Hash: entry.Origin().Next(1, data).Hash}}}
+		logs := map[uint64]source.Log{}
+		for g := range uint64(to.Groups) + 1 {
+			logs[g] = newer
 		}
-		return true
+		to.LinkSource = serveLogs(t, logs, func() source.Identity { return source.Identity{Cluster: "the-source", Role: "primary"} })
+		standby := start(t, to)
+		eventually(t, "all groups wait and say why", func() bool {
+			for _, g := range standby.site.Link().Groups {
+				if g.State != "waiting" || g.Error == nil || !strings.Contains(*g.Error, "upgrade all nodes of this standby") || g.Position.Index != 1 {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }

@@ -26,6 +26,7 @@ import (
 func options(t *testing.T, c config.Config) Options {
 	return Options{
 		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
+		Network: nodetest.Host().Network, FS: nodetest.Host().FS,
 		Fatal:  func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
 		Gauges: func() alarm.Reading { return well }, // whatever memory and disk the machine has
 	}
@@ -151,44 +152,46 @@ func TestAPortInUseStopsTheStartAndGivesTheFolderBack(t *testing.T) {
 }
 
 func TestANodeThatIsStillFormingIsNotReady(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c := settings(t, 1)
-	c.Cluster = fmt.Sprintf("1=%s,2=%s", c.Peer, loopback.Addresses(t, 1)[0]) // node 2 never comes: no majority
-	n := start(t, c)
-	status, body := ask(t, n, "/health/ready")
-	if status != http.StatusServiceUnavailable || !strings.Contains(body, "no quorum") {
-		t.Errorf("%d %s, want 503", status, body)
-	}
-	if status, _ := ask(t, n, "/health/live"); status != http.StatusOK {
-		t.Errorf("live: %d, want 200", status)
-	}
+	simulate(t, func(t *testing.T) {
+		c := settings(t, 1)
+		c.Cluster = fmt.Sprintf("1=%s,2=%s", c.Peer, loopback.Addresses(t, 1)[0]) // node 2 never comes: no majority
+		n := start(t, c)
+		status, body := ask(t, n, "/health/ready")
+		if status != http.StatusServiceUnavailable || !strings.Contains(body, "no quorum") {
+			t.Errorf("%d %s, want 503", status, body)
+		}
+		if status, _ := ask(t, n, "/health/live"); status != http.StatusOK {
+			t.Errorf("live: %d, want 200", status)
+		}
+	})
 }
 
 func TestANodeJoinsARunningClusterAndIsPromoted(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	send(t, dial(t, first), "q", "before")
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		send(t, dial(t, first), "q", "before")
 
-	c := settings(t, 2)
-	c.Groups, c.Join = 7, "http://"+address(first, protocolHTTP) // the cluster has two groups; it decides
-	second := start(t, c)
-	ready(t, second)
-	if second.ClusterID() != first.ClusterID() || len(second.groups.All()) != len(first.groups.All()) {
-		t.Errorf("it is in cluster %s with %d groups, want %s with %d", second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
-	}
-	eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(context.Background(), "", 2) == nil })
-	eventually(t, "node 2 knows that it is a voter", func() bool {
-		members := second.management.Cluster().Members
-		return len(members) == 2 && members[1].Role == "voter" && members[1].Address == c.Peer
+		c := settings(t, 2)
+		c.Groups, c.Join = 7, "http://"+address(first, protocolHTTP) // the cluster has two groups; it decides
+		second := start(t, c)
+		ready(t, second)
+		if second.ClusterID() != first.ClusterID() || len(second.groups.All()) != len(first.groups.All()) {
+			t.Errorf("it is in cluster %s with %d groups, want %s with %d", second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
+		}
+		eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(context.Background(), "", 2) == nil })
+		eventually(t, "node 2 knows that it is a voter", func() bool {
+			members := second.management.Cluster().Members
+			return len(members) == 2 && members[1].Role == "voter" && members[1].Address == c.Peer
+		})
+		if got := take(t, dial(t, second), "q"); got != "before" {
+			t.Errorf("got %q through node 2, want before", got)
+		}
+		stop(t, second)
+		second = start(t, c) // --join and --groups are ignored now
+		ready(t, second)
+		stop(t, second)
 	})
-	if got := take(t, dial(t, second), "q"); got != "before" {
-		t.Errorf("got %q through node 2, want before", got)
-	}
-	stop(t, second)
-	second = start(t, c) // --join and --groups are ignored now
-	ready(t, second)
-	stop(t, second)
 }
 
 func TestAPeerAddressThatIsTakenIsNamedWithItsFlag(t *testing.T) {
@@ -204,49 +207,52 @@ func TestAPeerAddressThatIsTakenIsNamedWithItsFlag(t *testing.T) {
 }
 
 func TestANodeIDThatTheClusterHasIsRefusedToJoin(t *testing.T) {
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	c := settings(t, 1)
-	c.Join = "http://" + address(first, protocolHTTP)
-	_, err := Start(context.Background(), options(t, c))
-	wantError(t, err, "has a node 1 already", "choose another --node-id")
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		c := settings(t, 1)
+		c.Join = "http://" + address(first, protocolHTTP)
+		_, err := Start(context.Background(), options(t, c))
+		wantError(t, err, "has a node 1 already", "choose another --node-id")
+	})
 }
 
 func TestASurvivorBecomesAClusterOfItsOwn(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	settingsOf := []config.Config{settings(t, 1), settings(t, 2)}
-	cluster := fmt.Sprintf("1=%s,2=%s", settingsOf[0].Peer, settingsOf[1].Peer)
-	var nodes []*Node
-	for i := range settingsOf {
-		settingsOf[i].Cluster = cluster
-		nodes = append(nodes, start(t, settingsOf[i]))
-	}
-	ready(t, nodes...)
-	former := nodes[0].ClusterID()
-	send(t, dial(t, nodes[0]), "q", "kept")
-	_, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]), false)
-	wantError(t, err, "in use by another process")
-	stop(t, nodes[0])
-	stop(t, nodes[1])
+	simulate(t, func(t *testing.T) {
+		settingsOf := []config.Config{settings(t, 1), settings(t, 2)}
+		cluster := fmt.Sprintf("1=%s,2=%s", settingsOf[0].Peer, settingsOf[1].Peer)
+		var nodes []*Node
+		for i := range settingsOf {
+			settingsOf[i].Cluster = cluster
+			nodes = append(nodes, start(t, settingsOf[i]))
+		}
+		ready(t, nodes...)
+		former := nodes[0].ClusterID()
+		send(t, dial(t, nodes[0]), "q", "kept")
+		_, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]), false)
+		wantError(t, err, "in use by another process")
+		stop(t, nodes[0])
+		stop(t, nodes[1])
 
-	r, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Former != former || r.ClusterID == former || len(r.Groups) != 3 {
-		t.Errorf("recovered %+v, former id %s", r, former)
-	}
-	n := start(t, settingsOf[1])
-	ready(t, n)
-	if n.ClusterID() != r.ClusterID || len(n.management.Cluster().Members) != 1 {
-		t.Errorf("cluster %s with members %v, want %s and one", n.ClusterID(), n.management.Cluster().Members, r.ClusterID)
-	}
-	if got := take(t, dial(t, n), "q"); got != "kept" {
-		t.Errorf("got %q, want kept", got)
-	}
-	third := settings(t, 3) // the log that it gets still has the former id in it
-	third.Join = "http://" + address(n, protocolHTTP)
-	ready(t, start(t, third))
+		r, err := ForceNewCluster(context.Background(), options(t, settingsOf[1]), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Former != former || r.ClusterID == former || len(r.Groups) != 3 {
+			t.Errorf("recovered %+v, former id %s", r, former)
+		}
+		n := start(t, settingsOf[1])
+		ready(t, n)
+		if n.ClusterID() != r.ClusterID || len(n.management.Cluster().Members) != 1 {
+			t.Errorf("cluster %s with members %v, want %s and one", n.ClusterID(), n.management.Cluster().Members, r.ClusterID)
+		}
+		if got := take(t, dial(t, n), "q"); got != "kept" {
+			t.Errorf("got %q, want kept", got)
+		}
+		third := settings(t, 3) // the log that it gets still has the former id in it
+		third.Join = "http://" + address(n, protocolHTTP)
+		ready(t, start(t, third))
+	})
 }
 
 func TestRecoveryOfAnEmptyFolderIsRefused(t *testing.T) {
@@ -269,31 +275,33 @@ func TestAStopEndsWithItsTime(t *testing.T) {
 }
 
 func TestClientsAndNodesSpeakTLS(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	authority := certstest.New(t)
-	files, _ := authority.Issue("node")
-	both := []config.Config{settings(t, 1), settings(t, 2)}
-	var nodes []*Node
-	for _, c := range both {
-		c.Cluster = fmt.Sprintf("1=%s,2=%s", both[0].Peer, both[1].Peer)
-		c.AMQPS, c.TLSCert, c.TLSKey = "127.0.0.1:0", files.Cert, files.Key
-		c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA = files.Cert, files.Key, files.CA
-		nodes = append(nodes, start(t, c))
-	}
-	ready(t, nodes...)
-	client, err := amqp.DialTLS("amqps://guest:guest@"+address(nodes[0], protocolAMQPS)+"/",
-		&tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	send(t, client, "q", "secret")
-	if got := nodes[0].management.Connections(t.Context()); len(got) != 1 || !got[0].SSL {
-		t.Errorf("connections %+v, want one with TLS", got)
-	}
-	if _, err := tls.Dial("tcp", both[0].Peer, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}); err == nil {
-		t.Error("a peer with an old TLS was let in")
-	}
+	simulate(t, func(t *testing.T) {
+		authority := certstest.New(t)
+		files, _ := authority.Issue("node")
+		both := []config.Config{settings(t, 1), settings(t, 2)}
+		var nodes []*Node
+		for _, c := range both {
+			c.Cluster = fmt.Sprintf("1=%s,2=%s", both[0].Peer, both[1].Peer)
+			c.AMQPS, c.TLSCert, c.TLSKey = "127.0.0.1:0", files.Cert, files.Key
+			c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA = files.Cert, files.Key, files.CA
+			nodes = append(nodes, start(t, c))
+		}
+		ready(t, nodes...)
+		client, err := nodetest.DialConfig("amqps://guest:guest@"+address(nodes[0], protocolAMQPS)+"/",
+			amqp.Config{TLSClientConfig: &tls.Config{RootCAs: authority.Pool(), ServerName: "localhost"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		send(t, client, "q", "secret")
+		if got := nodes[0].management.Connections(t.Context()); len(got) != 1 || !got[0].SSL {
+			t.Errorf("connections %+v, want one with TLS", got)
+		}
+		old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}
+		if _, err := nodetest.Host().DialTLS(t.Context(), both[0].Peer, old); err == nil {
+			t.Error("a peer with an old TLS was let in")
+		}
+	})
 }
 
 func TestUnusableCertificatesStopTheStart(t *testing.T) {
@@ -314,35 +322,36 @@ func queuesOf(n *Node, vhost string) (rows []api.Queue) {
 }
 
 func TestADrainMovesLeadershipBeforeClientsAreClosed(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	nodes := trio(t)
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	for _, group := range nodes[0].groups.All() {
-		if err := nodes[0].raft.TransferLeader(ctx, group, 1); err != nil {
-			t.Fatal(err)
-		}
-	}
-	leads := func() (groups []uint64) {
-		for _, group := range nodes[1].groups.All() {
-			if nodes[1].groups.Status(group).Leader == 1 {
-				groups = append(groups, group)
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		for _, group := range nodes[0].groups.All() {
+			if err := nodes[0].raft.TransferLeader(ctx, group, 1); err != nil {
+				t.Fatal(err)
 			}
 		}
-		return groups
-	}
-	eventually(t, "node 1 leads all groups", func() bool { return len(leads()) == len(nodes[1].groups.All()) })
-	closed := dial(t, nodes[0]).NotifyClose(make(chan *amqp.Error, 1))
-	stopped := make(chan struct{})
-	go func() {
-		stop(t, nodes[0])
-		close(stopped)
-	}()
-	wantClosed(t, closed, "node is being stopped")
-	if led := leads(); len(led) > 0 {
-		t.Errorf("node 1 still leads groups %v when its client is closed", led)
-	}
-	<-stopped
+		leads := func() (groups []uint64) {
+			for _, group := range nodes[1].groups.All() {
+				if nodes[1].groups.Status(group).Leader == 1 {
+					groups = append(groups, group)
+				}
+			}
+			return groups
+		}
+		eventually(t, "node 1 leads all groups", func() bool { return len(leads()) == len(nodes[1].groups.All()) })
+		closed := dial(t, nodes[0]).NotifyClose(make(chan *amqp.Error, 1))
+		stopped := make(chan struct{})
+		go func() {
+			stop(t, nodes[0])
+			close(stopped)
+		}()
+		wantClosed(t, closed, "node is being stopped")
+		if led := leads(); len(led) > 0 {
+			t.Errorf("node 1 still leads groups %v when its client is closed", led)
+		}
+		<-stopped
+	})
 }
 
 // trio is a cluster of three.

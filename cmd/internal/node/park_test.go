@@ -34,7 +34,7 @@ type dialed struct {
 func knock(n *Node) <-chan dialed {
 	answer := make(chan dialed, 1)
 	go func() {
-		c, err := amqp.Dial("amqp://guest:guest@" + address(n, protocolAMQP) + "/")
+		c, err := dialAs(n, "guest", "guest")
 		answer <- dialed{c, err}
 	}()
 	return answer
@@ -58,67 +58,71 @@ func wantRefused(t *testing.T, answer chan error) {
 }
 
 func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	standby := parking(t)
-	answer := knock(standby)
-	eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
-	if _, err := standby.site.Promote(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	got := <-answer
-	if got.err != nil {
-		t.Fatal(got.err)
-	}
-	defer got.conn.Close()
-	send(t, got.conn, "work", "after")
-	if n := standby.site.Parked(); n != 0 {
-		t.Errorf("%d clients wait still", n)
-	}
+	simulate(t, func(t *testing.T) {
+		standby := parking(t)
+		answer := knock(standby)
+		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
+		if _, err := standby.site.Promote(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		got := <-answer
+		if got.err != nil {
+			t.Fatal(got.err)
+		}
+		defer got.conn.Close()
+		send(t, got.conn, "work", "after")
+		if n := standby.site.Parked(); n != 0 {
+			t.Errorf("%d clients wait still", n)
+		}
+	})
 }
 
 func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	standby := parking(t)
-	for range parkedMax - 1 {
-		seeks(t.Context(), standby)
-	}
-	ctx, leave := context.WithCancel(t.Context())
-	last := seeks(ctx, standby)
-	eventually(t, "the limit is reached", func() bool { return standby.site.Parked() == parkedMax })
-	wantRefused(t, seeks(context.Background(), standby))
-	leave()
-	wantRefused(t, last)
-	answer := knock(standby)
-	eventually(t, "the client waits", func() bool { return standby.site.Parked() == parkedMax })
-	if _, err := standby.site.Promote(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if got := <-answer; got.err != nil {
-		t.Error(got.err)
-	} else {
-		_ = got.conn.Close()
-	}
+	simulate(t, func(t *testing.T) {
+		standby := parking(t)
+		for range parkedMax - 1 {
+			seeks(t.Context(), standby)
+		}
+		ctx, leave := context.WithCancel(t.Context())
+		last := seeks(ctx, standby)
+		eventually(t, "the limit is reached", func() bool { return standby.site.Parked() == parkedMax })
+		wantRefused(t, seeks(context.Background(), standby))
+		leave()
+		wantRefused(t, last)
+		answer := knock(standby)
+		eventually(t, "the client waits", func() bool { return standby.site.Parked() == parkedMax })
+		if _, err := standby.site.Promote(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-answer; got.err != nil {
+			t.Error(got.err)
+		} else {
+			_ = got.conn.Close()
+		}
+	})
 }
 
 // A client that has waited for as long as a handshake may take is told what it would have been told at once.
 func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	standby := parking(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	answer := seeks(ctx, standby)
-	eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
-	cancel()
-	wantRefused(t, answer)
+	simulate(t, func(t *testing.T) {
+		standby := parking(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		answer := seeks(ctx, standby)
+		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
+		cancel()
+		wantRefused(t, answer)
+	})
 }
 
 func TestAStandbyThatIsStoppedLetsItsParkedClientsGo(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	standby := parking(t)
-	answer := seeks(context.Background(), standby)
-	eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
-	stop(t, standby)
-	wantRefused(t, answer)
+	simulate(t, func(t *testing.T) {
+		standby := parking(t)
+		answer := seeks(context.Background(), standby)
+		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
+		stop(t, standby)
+		wantRefused(t, answer)
+	})
 }
 
 // takenOver starts a node that was promoted and serves.
@@ -135,43 +139,45 @@ func takenOver(t *testing.T) *Node {
 // Between its promotion and its registration a node hears of no changes, and there are none: who comes then waits until it is
 // registered in every group.
 func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	n := takenOver(t)
-	for _, g := range n.groups.All() {
-		n.groups.SetRegistered(g, false)
-	}
-	n.served.Store(false)
-	go n.serveAsPromoted(t.Context())
-	answer := knock(n)
-	eventually(t, "its login is judged", func() bool { return n.logins.Attempts()[0].Succeeded > 0 })
-	for i, g := range n.groups.All() {
-		if n.served.Load() || len(answer) > 0 {
-			t.Errorf("it serves with %d of %d groups", i, len(n.groups.All()))
+	simulate(t, func(t *testing.T) {
+		n := takenOver(t)
+		for _, g := range n.groups.All() {
+			n.groups.SetRegistered(g, false)
 		}
-		n.groups.SetRegistered(g, true)
-	}
-	if got := <-answer; got.err != nil {
-		t.Error(got.err)
-	} else {
-		_ = got.conn.Close()
-	}
+		n.served.Store(false)
+		go n.serveAsPromoted(t.Context())
+		answer := knock(n)
+		eventually(t, "its login is judged", func() bool { return n.logins.Attempts()[0].Succeeded > 0 })
+		for i, g := range n.groups.All() {
+			if n.served.Load() || len(answer) > 0 {
+				t.Errorf("it serves with %d of %d groups", i, len(n.groups.All()))
+			}
+			n.groups.SetRegistered(g, true)
+		}
+		if got := <-answer; got.err != nil {
+			t.Error(got.err)
+		} else {
+			_ = got.conn.Close()
+		}
+	})
 }
 
 // One of whose groups has lost its leader: who is to be told so, or wants another group's vhost, must not wait as in a promotion.
 func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	n := takenOver(t)
-	observer := n.observer()
-	observer.Unregistered(1, "no leader")
-	if n.Ready() == nil {
-		t.Fatal("it is ready without a group")
-	}
-	now, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := n.site.Admit(now); err != nil {
-		t.Errorf("a client is not let in: %v", err)
-	}
-	observer.Unregistered(groups.System, "no leader")
-	got := <-knock(n)
-	wantReply(t, "open", got.err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
+	simulate(t, func(t *testing.T) {
+		n := takenOver(t)
+		observer := n.observer()
+		observer.Unregistered(1, "no leader")
+		if n.Ready() == nil {
+			t.Fatal("it is ready without a group")
+		}
+		now, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := n.site.Admit(now); err != nil {
+			t.Errorf("a client is not let in: %v", err)
+		}
+		observer.Unregistered(groups.System, "no leader")
+		got := <-knock(n)
+		wantReply(t, "open", got.err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
+	})
 }

@@ -17,45 +17,47 @@ import (
 )
 
 func TestAFirstStartNeedsAPasswordForAnotherUserThanGuest(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c := settings(t, 1)
-	c.DefaultUser = "admin"
-	_, err := Start(context.Background(), options(t, c))
-	wantError(t, err, "--default-user: admin needs a password", "--default-pass-file")
-	if !errors.As(err, new(config.Faults)) {
-		t.Errorf("%T is no fault of the settings", err)
-	}
+	simulate(t, func(t *testing.T) {
+		c := settings(t, 1)
+		c.DefaultUser = "admin"
+		_, err := Start(context.Background(), options(t, c))
+		wantError(t, err, "--default-user: admin needs a password", "--default-pass-file")
+		if !errors.As(err, new(config.Faults)) {
+			t.Errorf("%T is no fault of the settings", err)
+		}
 
-	c.DefaultPassFile = filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(c.DefaultPassFile, []byte("secret\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	welcome := []exchange{{"GET", "/api/whoami", "", 200, "admin"}}
-	n := start(t, c)
-	ready(t, n)
-	talkAs(t, n, "admin:secret", welcome)
-	talkAs(t, n, "admin:guest", []exchange{{"GET", "/api/whoami", "", 401, ""}})
-	stop(t, n)
+		c.DefaultPassFile = filepath.Join(t.TempDir(), "password")
+		if err := os.WriteFile(c.DefaultPassFile, []byte("secret\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		welcome := []exchange{{"GET", "/api/whoami", "", 200, "admin"}}
+		n := start(t, c)
+		ready(t, n)
+		talkAs(t, n, "admin:secret", welcome)
+		talkAs(t, n, "admin:guest", []exchange{{"GET", "/api/whoami", "", 401, ""}})
+		stop(t, n)
 
-	if err := os.Remove(c.DefaultPassFile); err != nil {
-		t.Fatal(err)
-	}
-	n = start(t, c) // with a password that cannot be read any more
-	ready(t, n)
-	stop(t, n)
-	c.DefaultPassFile = ""
-	n = start(t, c) // and without one
-	ready(t, n)
-	talkAs(t, n, "admin:secret", welcome)
+		if err := os.Remove(c.DefaultPassFile); err != nil {
+			t.Fatal(err)
+		}
+		n = start(t, c) // with a password that cannot be read any more
+		ready(t, n)
+		stop(t, n)
+		c.DefaultPassFile = ""
+		n = start(t, c) // and without one
+		ready(t, n)
+		talkAs(t, n, "admin:secret", welcome)
+	})
 }
 
 func TestAStandbyNeedsNoPassword(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	to.DefaultUser = "admin"
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	follows(t, source, standby)
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		to.DefaultUser = "admin"
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		follows(t, source, standby)
+	})
 }
 
 func TestAnAdministratorOfTheDefinitionsMakesAPasswordNeedless(t *testing.T) {
@@ -73,30 +75,31 @@ func TestAnAdministratorOfTheDefinitionsMakesAPasswordNeedless(t *testing.T) {
 
 // TestNoUserIsMadeWithoutAPassword: each of two nodes was started with one, and stopped before the cluster had a user.
 func TestNoUserIsMadeWithoutAPassword(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	both := nodetest.Together(t, 2)
-	for i := range both {
-		both[i].DefaultUser, both[i].DefaultPass = "admin", "secret"
-		stop(t, start(t, both[i]))
-		both[i].DefaultPass = ""
-	}
-	fatal := make(chan error, 1)
-	for _, c := range both {
-		o := options(t, c)
-		o.Fatal = func(err error) {
-			select {
-			case fatal <- err:
-			default:
-			}
+	simulate(t, func(t *testing.T) {
+		both := nodetest.Together(t, 2)
+		for i := range both {
+			both[i].DefaultUser, both[i].DefaultPass = "admin", "secret"
+			stop(t, start(t, both[i]))
+			both[i].DefaultPass = ""
 		}
-		startWith(t, o)
-	}
-	select {
-	case err := <-fatal:
-		wantError(t, err, "the cluster has no user yet", "admin needs a password")
-	case <-time.After(timeout):
-		t.Error("nobody asks for a password")
-	}
+		fatal := make(chan error, 1)
+		for _, c := range both {
+			o := options(t, c)
+			o.Fatal = func(err error) {
+				select {
+				case fatal <- err:
+				default:
+				}
+			}
+			startWith(t, o)
+		}
+		select {
+		case err := <-fatal:
+			wantError(t, err, "the cluster has no user yet", "admin needs a password")
+		case <-time.After(timeout):
+			t.Error("nobody asks for a password")
+		}
+	})
 }
 
 // TestGivenServeWithoutFlags: guest comes from this machine alone, and everybody may ask whether the node is ready.

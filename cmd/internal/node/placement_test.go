@@ -49,22 +49,23 @@ func memberRow(n *Node, id uint64) api.Member {
 }
 
 func TestAProxyServesClientsAndNeverGetsAReplicaOrAVote(t *testing.T) {
-	t.Parallel()
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	proxy, m, ctx := joined(t, first, 2, config.RoleProxy), first.management, t.Context()
-	numbering(t, proxy)()
-	isRefused(t, m.PromoteMember(ctx, "", 2), "is a proxy")
-	isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
-	isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
-	isRefused(t, m.RemoveMember(ctx, "", 1, true), "last voter")
-	succeeds(t, proxy.management.AddGroups(ctx, "", api.NewGroups{Total: 3}))
-	if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 || len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
-		t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
-	}
-	if p := m.Placement(ctx); len(p.Moves)+len(p.Plan) > 0 {
-		t.Errorf("the placement is %+v", p)
-	}
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		proxy, m, ctx := joined(t, first, 2, config.RoleProxy), first.management, t.Context()
+		numbering(t, proxy)()
+		isRefused(t, m.PromoteMember(ctx, "", 2), "is a proxy")
+		isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
+		isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
+		isRefused(t, m.RemoveMember(ctx, "", 1, true), "last voter")
+		succeeds(t, proxy.management.AddGroups(ctx, "", api.NewGroups{Total: 3}))
+		if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 || len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
+			t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
+		}
+		if p := m.Placement(ctx); len(p.Moves)+len(p.Plan) > 0 {
+			t.Errorf("the placement is %+v", p)
+		}
+	})
 }
 
 func TestRulesPlaceNewVhostsAndAddedGroupsSurviveARestart(t *testing.T) {
@@ -104,137 +105,143 @@ func TestRulesPlaceNewVhostsAndAddedGroupsSurviveARestart(t *testing.T) {
 }
 
 func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T) {
-	t.Parallel()
-	nodes, ctx := three(t), t.Context()
-	m := nodes[0].management
-	isRefused(t, m.SetDraining(ctx, "", 2, true), "add a node")
-	fourth := joinWithoutReplicas(t, nodes[0], 4)
-	advances := numbering(t, nodes[0])
-	group := nodetest.VhostOf(t, nodes[0], "/").Group
-	move := api.NewMove{Group: group, From: 1, To: 4}
-	eventually(t, "the move begins", func() bool { return m.StartMove(ctx, "", move) == nil })
-	nodetest.Stop(t, fourth)
-	fourth = start(t, fourth.cfg)
-	eventually(t, "the move ends", func() bool { return len(nodes[0].mover.Moves()) == 0 && nodes[0].groups.Status(group).Remote })
-	succeeds(t, m.StartMove(ctx, "", move))
-	if s := fourth.groups.Status(group); !slices.Equal(s.Voters, []uint64{2, 3, 4}) || len(nodes[0].mover.Moves()) > 0 {
-		t.Errorf("the voters are %v, and the moves %v", s.Voters, nodes[0].mover.Moves())
-	}
-	advances()
+	simulate(t, func(t *testing.T) {
+		nodes, ctx := three(t), t.Context()
+		m := nodes[0].management
+		isRefused(t, m.SetDraining(ctx, "", 2, true), "add a node")
+		fourth := joinWithoutReplicas(t, nodes[0], 4)
+		advances := numbering(t, nodes[0])
+		group := nodetest.VhostOf(t, nodes[0], "/").Group
+		move := api.NewMove{Group: group, From: 1, To: 4}
+		eventually(t, "the move begins", func() bool { return m.StartMove(ctx, "", move) == nil })
+		nodetest.Stop(t, fourth)
+		fourth = start(t, fourth.cfg)
+		eventually(t, "the move ends", func() bool { return len(nodes[0].mover.Moves()) == 0 && nodes[0].groups.Status(group).Remote })
+		succeeds(t, m.StartMove(ctx, "", move))
+		if s := fourth.groups.Status(group); !slices.Equal(s.Voters, []uint64{2, 3, 4}) || len(nodes[0].mover.Moves()) > 0 {
+			t.Errorf("the voters are %v, and the moves %v", s.Voters, nodes[0].mover.Moves())
+		}
+		advances()
 
-	closed := dial(t, nodes[1]).NotifyClose(make(chan *amqp.Error, 1))
-	eventually(t, "the drain begins", func() bool { return m.SetDraining(ctx, "", 2, true) == nil })
-	eventually(t, "node 2 is empty", func() bool { d, _ := m.Drain(ctx, 2); return d.Done })
-	if reason := <-closed; reason == nil || !strings.Contains(reason.Reason, "node is drained") {
-		t.Errorf("the client was closed with %v", reason)
-	}
-	eventually(t, "node 2 discards its replicas", func() bool { return len(nodes[1].groups.Locals()) == 1 })
-	if nodes[1].Ready() == nil {
-		t.Error("the drained node is ready")
-	}
-	advances()
-	succeeds(t, m.SetDraining(ctx, "", 2, false))
-	eventually(t, "node 2 is ready again", func() bool { return nodes[1].Ready() == nil })
-	numbering(t, nodes[1])()
+		closed := dial(t, nodes[1]).NotifyClose(make(chan *amqp.Error, 1))
+		eventually(t, "the drain begins", func() bool { return m.SetDraining(ctx, "", 2, true) == nil })
+		eventually(t, "node 2 is empty", func() bool { d, _ := m.Drain(ctx, 2); return d.Done })
+		if reason := <-closed; reason == nil || !strings.Contains(reason.Reason, "node is drained") {
+			t.Errorf("the client was closed with %v", reason)
+		}
+		eventually(t, "node 2 discards its replicas", func() bool { return len(nodes[1].groups.Locals()) == 1 })
+		if nodes[1].Ready() == nil {
+			t.Error("the drained node is ready")
+		}
+		advances()
+		succeeds(t, m.SetDraining(ctx, "", 2, false))
+		eventually(t, "node 2 is ready again", func() bool { return nodes[1].Ready() == nil })
+		numbering(t, nodes[1])()
+	})
 }
 
 func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
-	t.Parallel()
-	first, ctx := start(t, settings(t, 1)), t.Context()
-	ready(t, first)
-	second := joinWithoutReplicas(t, first, 2)
-	kept := nodetest.VhostOf(t, first, "/").Group
-	send(t, dial(t, first), "q", "kept")
-	moves := func(m api.NewMove) {
-		eventually(t, "the move begins", func() bool { return first.management.StartMove(ctx, "", m) == nil })
-		eventually(t, "the move ends", func() bool { return len(first.mover.Moves()) == 0 })
-	}
-	moves(api.NewMove{Group: kept, To: 2})
-	stop(t, second)
-	eventually(t, "node 2 is down", func() bool { return first.management.Down(2) > 0 })
-	isRefused(t, first.management.RemoveMember(ctx, "", 2, false), "no quorum")
-	stop(t, first)
+	simulate(t, func(t *testing.T) {
+		first, ctx := start(t, settings(t, 1)), t.Context()
+		ready(t, first)
+		second := joinWithoutReplicas(t, first, 2)
+		kept := nodetest.VhostOf(t, first, "/").Group
+		send(t, dial(t, first), "q", "kept")
+		moves := func(m api.NewMove) {
+			eventually(t, "the move begins", func() bool { return first.management.StartMove(ctx, "", m) == nil })
+			eventually(t, "the move ends", func() bool { return len(first.mover.Moves()) == 0 })
+		}
+		moves(api.NewMove{Group: kept, To: 2})
+		stop(t, second)
+		eventually(t, "node 2 is down", func() bool { return first.management.Down(2) > 0 })
+		isRefused(t, first.management.RemoveMember(ctx, "", 2, false), "no quorum")
+		stop(t, first)
 
-	_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept)
-	isRefused(t, err, "no replica")
-	others, err := RecoverGroup(ctx, options(t, first.cfg), kept)
-	if err != nil || !slices.Equal(others, []uint64{2}) {
-		t.Fatalf("the other members are %v: %v", others, err)
-	}
-	again := start(t, first.cfg)
-	ready(t, again)
-	send(t, dial(t, again), "q", "later")
-	succeeds(t, again.management.RemoveMember(ctx, "", 2, false))
-	if again.ClusterID() != first.ClusterID() {
-		t.Error("the cluster has another id")
-	}
+		_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept)
+		isRefused(t, err, "no replica")
+		others, err := RecoverGroup(ctx, options(t, first.cfg), kept)
+		if err != nil || !slices.Equal(others, []uint64{2}) {
+			t.Fatalf("the other members are %v: %v", others, err)
+		}
+		again := start(t, first.cfg)
+		ready(t, again)
+		send(t, dial(t, again), "q", "later")
+		succeeds(t, again.management.RemoveMember(ctx, "", 2, false))
+		if again.ClusterID() != first.ClusterID() {
+			t.Error("the cluster has another id")
+		}
 
-	_, err = ForceNewCluster(ctx, options(t, second.cfg), false)
-	isRefused(t, err, "--discard-missing")
-	r, err := ForceNewCluster(ctx, options(t, second.cfg), true)
-	if err != nil || !slices.Equal(r.Discarded, []uint64{3 - kept}) {
-		t.Fatalf("the groups %v were discarded: %v", r.Discarded, err)
-	}
-	c := second.cfg
-	c.Join = ""
-	alone := start(t, c)
-	ready(t, alone)
-	_, err = alone.management.PutVhost(ctx, "", "new", api.NewVhost{})
-	succeeds(t, err)
-	if q, _ := alone.management.Queue("/", "q", api.Ranges{}); q.Messages != 1 || nodetest.VhostOf(t, alone, "new").Group == kept {
-		t.Errorf("the queue has %d messages, or the new vhost is not in the empty group", q.Messages)
-	}
+		_, err = ForceNewCluster(ctx, options(t, second.cfg), false)
+		isRefused(t, err, "--discard-missing")
+		r, err := ForceNewCluster(ctx, options(t, second.cfg), true)
+		if err != nil || !slices.Equal(r.Discarded, []uint64{3 - kept}) {
+			t.Fatalf("the groups %v were discarded: %v", r.Discarded, err)
+		}
+		c := second.cfg
+		c.Join = ""
+		alone := start(t, c)
+		ready(t, alone)
+		_, err = alone.management.PutVhost(ctx, "", "new", api.NewVhost{})
+		succeeds(t, err)
+		if q, _ := alone.management.Queue("/", "q", api.Ranges{}); q.Messages != 1 || nodetest.VhostOf(t, alone, "new").Group == kept {
+			t.Errorf("the queue has %d messages, or the new vhost is not in the empty group", q.Messages)
+		}
+	})
 }
 
 func TestChangesOfMembersAreAudited(t *testing.T) {
-	t.Parallel()
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	joined(t, first, 2, config.RoleReplica)
-	eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(t.Context(), "guest", 2) == nil })
-	nodetest.Call(t, first, "POST", "/api/cluster/transfer-leader", `{"group":1,"id":1}`, 204)
-	nodetest.Call(t, first, "DELETE", "/api/cluster/members/2", "", 204)
-	lines := first.management.Audit(t.Context(), api.AuditAsk{Count: 100, Changes: true})
-	for _, event := range []string{"member_added", "member_promoted", "leader_transferred", "member_removed"} {
-		if !slices.ContainsFunc(lines, func(l api.AuditLine) bool { return l.Event == event && l.By == "guest" }) {
-			t.Errorf("%s is missing from %+v", event, lines)
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		joined(t, first, 2, config.RoleReplica)
+		eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(t.Context(), "guest", 2) == nil })
+		nodetest.Call(t, first, "POST", "/api/cluster/transfer-leader", `{"group":1,"id":1}`, 204)
+		nodetest.Call(t, first, "DELETE", "/api/cluster/members/2", "", 204)
+		lines := first.management.Audit(t.Context(), api.AuditAsk{Count: 100, Changes: true})
+		for _, event := range []string{"member_added", "member_promoted", "leader_transferred", "member_removed"} {
+			if !slices.ContainsFunc(lines, func(l api.AuditLine) bool { return l.Event == event && l.By == "guest" }) {
+				t.Errorf("%s is missing from %+v", event, lines)
+			}
 		}
-	}
+	})
 }
 
 func TestThePlannerKnowsTheSizeOfARemoteGroup(t *testing.T) {
-	t.Parallel()
-	replica, other := withProxy(t, settings(t, 1))
-	send(t, dial(t, replica), "work", strings.Repeat("x", 100_000))
-	eventually(t, "the size is known", func() bool {
-		other.management.Placement(t.Context())
-		return other.mover.Cluster().Groups[home(other)].Bytes >= 100_000
+	simulate(t, func(t *testing.T) {
+		replica, other := withProxy(t, settings(t, 1))
+		send(t, dial(t, replica), "work", strings.Repeat("x", 100_000))
+		eventually(t, "the size is known", func() bool {
+			other.management.Placement(t.Context())
+			return other.mover.Cluster().Groups[home(other)].Bytes >= 100_000
+		})
 	})
 }
 
 // A paired standby adds all its nodes at once, while its first node is the only voter.
 func TestOnlyTheFirstThreeNodesOfABalancedClusterGetEveryGroup(t *testing.T) {
-	t.Parallel()
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	eventually(t, "balancing is on", first.mover.Balancing)
-	for id := uint64(2); id <= 5; id++ {
-		succeeds(t, first.mover.AddMember(t.Context(), id, settings(t, id).Peer, false))
-	}
-	eventually(t, "nodes 2 and 3 are the learners", func() bool { return slices.Equal(first.groups.Status(1).Learners, []uint64{2, 3}) })
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		eventually(t, "balancing is on", first.mover.Balancing)
+		for id := uint64(2); id <= 5; id++ {
+			succeeds(t, first.mover.AddMember(t.Context(), id, settings(t, id).Peer, false))
+		}
+		eventually(t, "nodes 2 and 3 are the learners", func() bool { return slices.Equal(first.groups.Status(1).Learners, []uint64{2, 3}) })
+	})
 }
 
 // The planner promotes a node group by group. It must not become idle after the system group.
 func TestThePlannerGivesEachOfThreeVotersItsVoteInEveryGroup(t *testing.T) {
-	t.Parallel()
-	n := three(t)[0]
-	eventually(t, "balancing is on", n.mover.Planned)
-	ctx, raft := t.Context(), n.groups.Node()
-	for _, group := range []uint64{1, groups.System} {
-		eventually(t, "node 3 has lost its vote", func() bool {
-			return errors.Join(raft.TransferLeader(ctx, group, 1), raft.Change(ctx, group, replication.Demote, 3, "")) == nil
-		})
-		eventually(t, "node 3 votes again", func() bool { return len(n.groups.Status(group).Voters) == 3 })
-	}
-	eventually(t, "the planner is idle again", func() bool { return n.mover.Cluster().Manual })
+	simulate(t, func(t *testing.T) {
+		n := three(t)[0]
+		eventually(t, "balancing is on", n.mover.Planned)
+		ctx, raft := t.Context(), n.groups.Node()
+		for _, group := range []uint64{1, groups.System} {
+			eventually(t, "node 3 has lost its vote", func() bool {
+				return errors.Join(raft.TransferLeader(ctx, group, 1), raft.Change(ctx, group, replication.Demote, 3, "")) == nil
+			})
+			eventually(t, "node 3 votes again", func() bool { return len(n.groups.Status(group).Voters) == 3 })
+		}
+		eventually(t, "the planner is idle again", func() bool { return n.mover.Cluster().Manual })
+	})
 }

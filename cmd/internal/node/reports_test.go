@@ -140,29 +140,30 @@ func TestEventsDescribeChangesWithoutSecrets(t *testing.T) {
 }
 
 func TestEachEventIsPublishedOncePerCluster(t *testing.T) {
-	t.Parallel()
-	nodes := trio(t)
-	adminCall(t, nodes[0], "PUT", "/api/vhosts/other", "", 201)
-	if vhostOf(t, nodes[0], "other").Group == vhostOf(t, nodes[0], "/").Group {
-		t.Fatal("both vhosts are in one group")
-	}
-	l := listenTo(t, dial(t, nodes[0]), core.ExchangeEvent, "queue.*")
-	for _, n := range nodes {
-		eventually(t, "the node knows the binding and the vhost", func() bool { return n.reports.WantsEvents() && n.accounts.MayEnter("guest", "other") })
-	}
-	// A node's events keep their order, so its duplicates would arrive before its event of the
-	// second round.
-	for round := range 2 {
-		var wanted []string
-		for i, n := range nodes {
-			for _, vhost := range []string{"/", "other"} {
-				name := fmt.Sprintf("q%d.%d", round, i)
-				declareDurable(t, channelOf(t, inVhost(t, n, vhost)), name, amqp.Table{"x-expires": 1})
-				wanted = append(wanted, "queue.created name="+name+" vhost="+vhost, "queue.deleted name="+name+" vhost="+vhost)
-			}
+	simulate(t, func(t *testing.T) {
+		nodes := trio(t)
+		adminCall(t, nodes[0], "PUT", "/api/vhosts/other", "", 201)
+		if vhostOf(t, nodes[0], "other").Group == vhostOf(t, nodes[0], "/").Group {
+			t.Fatal("both vhosts are in one group")
 		}
-		l.expect(wanted...)
-	}
+		l := listenTo(t, dial(t, nodes[0]), core.ExchangeEvent, "queue.*")
+		for _, n := range nodes {
+			eventually(t, "the node knows the binding and the vhost", func() bool { return n.reports.WantsEvents() && n.accounts.MayEnter("guest", "other") })
+		}
+		// A node's events keep their order, so its duplicates would arrive before its event of the
+		// second round.
+		for round := range 2 {
+			var wanted []string
+			for i, n := range nodes {
+				for _, vhost := range []string{"/", "other"} {
+					name := fmt.Sprintf("q%d.%d", round, i)
+					declareDurable(t, channelOf(t, inVhost(t, n, vhost)), name, amqp.Table{"x-expires": 1})
+					wanted = append(wanted, "queue.created name="+name+" vhost="+vhost, "queue.deleted name="+name+" vhost="+vhost)
+				}
+			}
+			l.expect(wanted...)
+		}
+	})
 }
 
 func TestTheFirehoseReportsPublishesAndDeliveries(t *testing.T) {
@@ -214,37 +215,38 @@ func TestTheFirehoseReportsPublishesAndDeliveries(t *testing.T) {
 }
 
 func TestReportsContinueAfterARestartAndAPromotionWithoutRepeats(t *testing.T) {
-	t.Parallel()
-	from, to := pair(t)
-	primary, standby := start(t, from), start(t, to)
-	ready(t, primary, standby)
-	adminCall(t, primary, "PUT", "/api/vhosts/%2F", `{"tracing":true}`, 204)
-	l := listenTo(t, dial(t, primary), core.ExchangeEvent, "queue.created")
-	succeeds(t, l.QueueBind("reports", "publish.#", core.ExchangeTrace, false, nil))
-	act := func(n *Node, name string) {
-		eventually(t, "the node knows the binding", n.reports.WantsEvents)
-		declareDurable(t, l.Channel, name, nil)
-		succeeds(t, l.Publish("", name, false, false, amqp.Publishing{}))
-		l.expect("queue.created name="+name, "publish. routed_queues=["+name+"]")
-		succeeds(t, l.Close()) // returns once the acknowledgements are applied
-	}
-	act(primary, "first")
-	stop(t, primary)
-	primary = start(t, from)
-	ready(t, primary)
-	l = listenTo(t, dial(t, primary), "")
-	act(primary, "restarted")
-	follows(t, primary, standby)
-	for _, exchange := range []string{core.ExchangeEvent, core.ExchangeTrace} {
-		if published, dropped := standby.reports.Counts(exchange); published+dropped > 0 {
-			t.Errorf("the standby has published %d and dropped %d reports to %s", published, dropped, exchange)
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		primary, standby := start(t, from), start(t, to)
+		ready(t, primary, standby)
+		adminCall(t, primary, "PUT", "/api/vhosts/%2F", `{"tracing":true}`, 204)
+		l := listenTo(t, dial(t, primary), core.ExchangeEvent, "queue.created")
+		succeeds(t, l.QueueBind("reports", "publish.#", core.ExchangeTrace, false, nil))
+		act := func(n *Node, name string) {
+			eventually(t, "the node knows the binding", n.reports.WantsEvents)
+			declareDurable(t, l.Channel, name, nil)
+			succeeds(t, l.Publish("", name, false, false, amqp.Publishing{}))
+			l.expect("queue.created name="+name, "publish. routed_queues=["+name+"]")
+			succeeds(t, l.Close()) // returns once the acknowledgements are applied
 		}
-	}
-	stop(t, primary)
-	_, err := standby.site.Promote(t.Context())
-	succeeds(t, err)
-	l = listenTo(t, dial(t, standby), "")
-	act(standby, "promoted")
+		act(primary, "first")
+		stop(t, primary)
+		primary = start(t, from)
+		ready(t, primary)
+		l = listenTo(t, dial(t, primary), "")
+		act(primary, "restarted")
+		follows(t, primary, standby)
+		for _, exchange := range []string{core.ExchangeEvent, core.ExchangeTrace} {
+			if published, dropped := standby.reports.Counts(exchange); published+dropped > 0 {
+				t.Errorf("the standby has published %d and dropped %d reports to %s", published, dropped, exchange)
+			}
+		}
+		stop(t, primary)
+		_, err := standby.site.Promote(t.Context())
+		succeeds(t, err)
+		l = listenTo(t, dial(t, standby), "")
+		act(standby, "promoted")
+	})
 }
 
 func TestTheLogExchangeNeedsItsSettingAndReadPermission(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/cmd/internal/standby"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core"
@@ -37,7 +38,8 @@ func back(a, b config.Config) config.Config {
 
 func rewindOptions(dir *datadir.Dir, a, b config.Config) standby.RewindOptions {
 	return standby.RewindOptions{
-		Dir: dir, Sources: []string{b.Link}, Token: a.LinkServeTokenFile, To: a.Data + ".next", Logger: slog.New(slog.DiscardHandler),
+		Host: nodetest.Host(),
+		Dir:  dir, Sources: []string{b.Link}, Token: a.LinkServeTokenFile, To: a.Data + ".next", Logger: slog.New(slog.DiscardHandler),
 	}
 }
 
@@ -101,83 +103,85 @@ func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 }
 
 func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	a, b, former, promoted := crashed(t)
-	eventually(t, "the log is kept for the former source", func() bool {
-		h := promoted.site.Link().Holds
-		return len(h) == 1 && h[0].Name == formerName(former) && h[0].Holding
-	})
-	r, err := windBack(t, a, b)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(r.Groups) != 3 || r.LinkBytes == 0 || r.LinkBytes > 2000 || r.Bytes == 0 {
-		t.Errorf("%+v", r)
-	}
-	if h := promoted.site.Link().Holds; len(h) != 1 || !strings.HasPrefix(h[0].Name, "standby-") {
-		t.Errorf("holds %+v", h)
-	}
-	standby := start(t, back(a, b))
-	ready(t, standby)
-	follows(t, promoted, standby)
-	if _, err := os.Stat(filepath.Join(promoted.cfg.Data, seedsDir)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a seed was made: %v", err)
-	}
-	if l := standby.site.Link(); l.Role != "standby" || l.Source != promoted.ClusterID() {
-		t.Errorf("%+v", l)
-	}
-	send(t, dial(t, promoted), "work", "6")
-	follows(t, promoted, standby)
-	stop(t, standby)
-	standby = start(t, back(a, b))
-	follows(t, promoted, standby)
-	imaged(t, promoted)
-	if p, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil || p.Kind != "planned" || p.Generation != 2 {
-		t.Fatalf("%+v, %v", p, err)
-	}
-	c := dial(t, standby)
-	for _, want := range []string{"1", "2", "3", "4", "5", "6"} {
-		if got := take(t, c, "work"); got != want {
-			t.Errorf("got %q, want %q", got, want)
+	simulate(t, func(t *testing.T) {
+		a, b, former, promoted := crashed(t)
+		eventually(t, "the log is kept for the former source", func() bool {
+			h := promoted.site.Link().Holds
+			return len(h) == 1 && h[0].Name == formerName(former) && h[0].Holding
+		})
+		r, err := windBack(t, a, b)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
+		if len(r.Groups) != 3 || r.LinkBytes == 0 || r.LinkBytes > 2000 || r.Bytes == 0 {
+			t.Errorf("%+v", r)
+		}
+		if h := promoted.site.Link().Holds; len(h) != 1 || !strings.HasPrefix(h[0].Name, "standby-") {
+			t.Errorf("holds %+v", h)
+		}
+		standby := start(t, back(a, b))
+		ready(t, standby)
+		follows(t, promoted, standby)
+		if _, err := os.Stat(filepath.Join(promoted.cfg.Data, seedsDir)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("a seed was made: %v", err)
+		}
+		if l := standby.site.Link(); l.Role != "standby" || l.Source != promoted.ClusterID() {
+			t.Errorf("%+v", l)
+		}
+		send(t, dial(t, promoted), "work", "6")
+		follows(t, promoted, standby)
+		stop(t, standby)
+		standby = start(t, back(a, b))
+		follows(t, promoted, standby)
+		imaged(t, promoted)
+		if p, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil || p.Kind != "planned" || p.Generation != 2 {
+			t.Fatalf("%+v, %v", p, err)
+		}
+		c := dial(t, standby)
+		for _, want := range []string{"1", "2", "3", "4", "5", "6"} {
+			if got := take(t, c, "work"); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
 
-	// And the one that had been promoted comes back in the same way: its log has its own promotion in it.
-	stop(t, promoted)
-	send(t, c, "work", "7")
-	if _, err := windBack(t, b, a); err != nil {
-		t.Fatal(err)
-	}
-	again := start(t, back(b, a))
-	ready(t, again)
-	follows(t, standby, again)
+		// And the one that had been promoted comes back in the same way: its log has its own promotion in it.
+		stop(t, promoted)
+		send(t, c, "work", "7")
+		if _, err := windBack(t, b, a); err != nil {
+			t.Fatal(err)
+		}
+		again := start(t, back(b, a))
+		ready(t, again)
+		follows(t, standby, again)
+	})
 }
 
 func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	a, b := both(t)
-	source, standby := start(t, a), start(t, b)
-	ready(t, source, standby)
-	c := dial(t, source)
-	send(t, c, "work", "1")
-	imaged(t, source)
-	send(t, c, "work", "2")
-	follows(t, source, standby)
-	if _, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the fence for good is there", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
-	stop(t, source)
-	source = start(t, a) // an hour later it would have no standby any more
-	eventually(t, "it has its fence", source.groups.Fenced)
-	stop(t, source)
-	send(t, dial(t, standby), "work", "3")
-	if _, err := windBack(t, a, b); err != nil {
-		t.Fatal(err)
-	}
-	again := start(t, back(a, b))
-	ready(t, again)
-	follows(t, standby, again)
+	simulate(t, func(t *testing.T) {
+		a, b := both(t)
+		source, standby := start(t, a), start(t, b)
+		ready(t, source, standby)
+		c := dial(t, source)
+		send(t, c, "work", "1")
+		imaged(t, source)
+		send(t, c, "work", "2")
+		follows(t, source, standby)
+		if _, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the fence for good is there", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
+		stop(t, source)
+		source = start(t, a) // an hour later it would have no standby any more
+		eventually(t, "it has its fence", source.groups.Fenced)
+		stop(t, source)
+		send(t, dial(t, standby), "work", "3")
+		if _, err := windBack(t, a, b); err != nil {
+			t.Fatal(err)
+		}
+		again := start(t, back(a, b))
+		ready(t, again)
+		follows(t, standby, again)
+	})
 }
 
 // TestWhatDoesNotFitIsNotWoundBack: each leaves the former node's folder as it was, and nothing of a new one.
@@ -246,124 +250,127 @@ func damage(t *testing.T, images string) {
 
 // TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew: at any moment there is the former folder or a whole new one.
 func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	a, b, _, promoted := crashed(t)
-	dir, err := datadir.Open(nil, a.Data, tested)
-	if err != nil {
-		t.Fatal(err)
-	}
-	o := rewindOptions(dir, a, b)
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := rewind(ctx, o); err == nil {
-		t.Fatal("it goes on without end")
-	}
-	if _, err := os.Stat(o.To); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("there is a new folder: %v", err)
-	}
-	for _, half := range []string{o.To, o.To + ".part"} { // as a process leaves it that is killed
-		if err := errors.Join(os.MkdirAll(filepath.Join(half, rewindDir, "0"), 0o700),
-			os.WriteFile(filepath.Join(half, rewindDir, "0", "MANIFEST-000001"), []byte("half"), 0o600)); err != nil {
+	simulate(t, func(t *testing.T) {
+		a, b, _, promoted := crashed(t)
+		dir, err := datadir.Open(nil, a.Data, tested)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := dir.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := windBack(t, a, b); err != nil {
-		t.Fatal(err)
-	}
-	// The node that begins with it may break off too: what it has taken it does not take again.
-	c := back(a, b)
-	c.LinkSource = loopback.Addresses(t, 1)[0] // nobody there: it does not need to be asked
-	standby := start(t, c)
-	eventually(t, "the groups stand on it", func() bool { at, _ := local(standby, 1).State.Applied(); return at > 0 })
-	stop(t, standby)
-	standby = start(t, back(a, b))
-	ready(t, standby)
-	follows(t, promoted, standby)
+		o := rewindOptions(dir, a, b)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := rewind(ctx, o); err == nil {
+			t.Fatal("it goes on without end")
+		}
+		if _, err := os.Stat(o.To); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("there is a new folder: %v", err)
+		}
+		for _, half := range []string{o.To, o.To + ".part"} { // as a process leaves it that is killed
+			if err := errors.Join(os.MkdirAll(filepath.Join(half, rewindDir, "0"), 0o700),
+				os.WriteFile(filepath.Join(half, rewindDir, "0", "MANIFEST-000001"), []byte("half"), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := dir.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := windBack(t, a, b); err != nil {
+			t.Fatal(err)
+		}
+		// The node that begins with it may break off too: what it has taken it does not take again.
+		c := back(a, b)
+		c.LinkSource = loopback.Addresses(t, 1)[0] // nobody there: it does not need to be asked
+		standby := start(t, c)
+		eventually(t, "the groups stand on it", func() bool { at, _ := local(standby, 1).State.Applied(); return at > 0 })
+		stop(t, standby)
+		standby = start(t, back(a, b))
+		ready(t, standby)
+		follows(t, promoted, standby)
+	})
 }
 
 func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	a, b := both(t)
-	source, standby := start(t, a), start(t, b)
-	ready(t, source, standby)
-	follows(t, source, standby)
-	for what, n := range map[string]*Node{"a source": source, "a standby": standby} {
-		if cuts, err := n.site.Cuts(source.ClusterID()); err == nil {
-			t.Errorf("%s tells cuts: %+v", what, cuts)
+	simulate(t, func(t *testing.T) {
+		a, b := both(t)
+		source, standby := start(t, a), start(t, b)
+		ready(t, source, standby)
+		follows(t, source, standby)
+		for what, n := range map[string]*Node{"a source": source, "a standby": standby} {
+			if cuts, err := n.site.Cuts(source.ClusterID()); err == nil {
+				t.Errorf("%s tells cuts: %+v", what, cuts)
+			}
 		}
-	}
-	if _, err := standby.site.Promote(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if cuts, err := standby.site.Cuts("another"); err == nil {
-		t.Errorf("another cluster is told %+v", cuts)
-	}
-	cuts, err := standby.site.Cuts(source.ClusterID())
-	if err != nil || len(cuts) != 3 {
-		t.Fatalf("%+v, %v", cuts, err)
-	}
-	for i, c := range cuts {
-		var l core.Link
-		standby.groups.View(uint64(i), func(m *core.Machine) { l = m.Link() })
-		if c.Here.Index != l.Since-1 || c.Former.Position != l.Position || c.Fingerprint != l.Print {
-			t.Errorf("%+v of %+v", c, l)
+		if _, err := standby.site.Promote(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	stop(t, source)
-	other := settings(t, 1)
-	n := start(t, other)
-	ready(t, n)
-	stop(t, n)
-	other.LinkServeTokenFile = a.LinkServeTokenFile
-	if _, err := windBack(t, other, b); !errors.Is(err, errNoRewind) {
-		t.Errorf("a node of another cluster: %v", err)
-	}
-	stop(t, standby)
-	if _, err := windBack(t, a, b); err == nil || errors.Is(err, errNoRewind) {
-		t.Errorf("nobody answers: %v", err)
-	}
+		if cuts, err := standby.site.Cuts("another"); err == nil {
+			t.Errorf("another cluster is told %+v", cuts)
+		}
+		cuts, err := standby.site.Cuts(source.ClusterID())
+		if err != nil || len(cuts) != 3 {
+			t.Fatalf("%+v, %v", cuts, err)
+		}
+		for i, c := range cuts {
+			var l core.Link
+			standby.groups.View(uint64(i), func(m *core.Machine) { l = m.Link() })
+			if c.Here.Index != l.Since-1 || c.Former.Position != l.Position || c.Fingerprint != l.Print {
+				t.Errorf("%+v of %+v", c, l)
+			}
+		}
+		stop(t, source)
+		other := settings(t, 1)
+		n := start(t, other)
+		ready(t, n)
+		stop(t, n)
+		other.LinkServeTokenFile = a.LinkServeTokenFile
+		if _, err := windBack(t, other, b); !errors.Is(err, errNoRewind) {
+			t.Errorf("a node of another cluster: %v", err)
+		}
+		stop(t, standby)
+		if _, err := windBack(t, a, b); err == nil || errors.Is(err, errNoRewind) {
+			t.Errorf("nobody answers: %v", err)
+		}
+	})
 }
 
 var switchoverNow = api.Switchover{DrainSeconds: 0.1}
 
 func TestASourceWithADamagedImageIsWoundBackFromAnother(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	a, b, _, promoted := crashed(t)
-	images, err := filepath.Glob(filepath.Join(a.Data, datadir.ImagesDir, "*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	damaged := 0
-	for _, image := range images {
-		tables, _ := filepath.Glob(filepath.Join(image, "*.sst"))
-		if len(tables) == 0 {
-			continue
-		}
-		if err := os.CopyFS(image+".whole", os.DirFS(image)); err != nil {
+	simulate(t, func(t *testing.T) {
+		a, b, _, promoted := crashed(t)
+		images, err := filepath.Glob(filepath.Join(a.Data, datadir.ImagesDir, "*"))
+		if err != nil {
 			t.Fatal(err)
 		}
-		for _, table := range tables {
-			bytes, err := os.ReadFile(table)
-			if err != nil {
+		damaged := 0
+		for _, image := range images {
+			tables, _ := filepath.Glob(filepath.Join(image, "*.sst"))
+			if len(tables) == 0 {
+				continue
+			}
+			if err := os.CopyFS(image+".whole", os.DirFS(image)); err != nil {
 				t.Fatal(err)
 			}
-			bytes[len(bytes)/3] ^= 1
-			if err := os.WriteFile(table, bytes, 0o600); err != nil {
-				t.Fatal(err)
+			for _, table := range tables {
+				bytes, err := os.ReadFile(table)
+				if err != nil {
+					t.Fatal(err)
+				}
+				bytes[len(bytes)/3] ^= 1
+				if err := os.WriteFile(table, bytes, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				damaged++
 			}
-			damaged++
 		}
-	}
-	if damaged == 0 {
-		t.Fatalf("no tables in %v", images)
-	}
-	if _, err := windBack(t, a, b); err != nil {
-		t.Fatal(err)
-	}
-	standby := start(t, back(a, b))
-	ready(t, standby)
-	follows(t, promoted, standby)
+		if damaged == 0 {
+			t.Fatalf("no tables in %v", images)
+		}
+		if _, err := windBack(t, a, b); err != nil {
+			t.Fatal(err)
+		}
+		standby := start(t, back(a, b))
+		ready(t, standby)
+		follows(t, promoted, standby)
+	})
 }

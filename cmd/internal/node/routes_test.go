@@ -111,7 +111,7 @@ var changes = [][3]string{
 func populate(t *testing.T, n *Node, vhost string) (responses []string) {
 	t.Helper()
 	connect := func(id string) *amqp.Channel {
-		c, err := amqp.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{Vhost: vhost, Properties: amqp.Table{"x-session-id": id}})
+		c, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{Vhost: vhost, Properties: amqp.Table{"x-session-id": id}})
 		succeed(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		h, err := c.Channel()
@@ -227,59 +227,60 @@ var needsGroup = regexp.MustCompile(`^/api/(queues|exchanges|bindings|consumers|
 	`federation-links|definitions|all-configuration|aliveness-test|channels$|vhosts/\{vhost\}/channels|health/checks/(virtual-hosts|quorum-queues))`).MatchString
 
 func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
-	t.Parallel()
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	second := joinWithoutReplicas(t, first, 2)
-	want, got := populate(t, first, "near"), populate(t, second, "far")
-	for i, x := range changes {
-		if got[i] != want[i] {
-			t.Errorf("%s %s without a replica: %s\nwith one: %s", x[0], x[1], got[i], want[i])
-		}
-	}
-	compareRoutes(t, first, second, "far")
-
-	far, near := nodetest.VhostOf(t, first, "far").Group, nodetest.VhostOf(t, first, "near").Group
-	if far == near {
-		t.Fatalf("both vhosts are in group %d", far)
-	}
-	finder := first.newBridgeFinder()
-	var before, after map[bridge.Bridge]bool
-	eventually(t, "both shovels are known", func() bool { before = finder.knownBridges(); return len(before) == 2 })
-	moveByRequest(t, far, first, second)
-	eventually(t, "the node knows its bridges", func() bool { after = finder.knownBridges(); return after != nil })
-	if len(after) != 2 {
-		t.Errorf("a shovel whose replica has left counts as deleted: %v, then %v", before, after)
-	}
-	compareRoutes(t, second, first, "far")
-
-	// The only replica of far is down: nothing of it looks empty, and near works.
-	nodetest.Stop(t, second)
-	for _, route := range recordedRoutes(t, "GET") {
-		for i, path := range requestsOf(route, "far") {
-			if status, body := nodetest.Ask(t, first, path); needsGroup(route) && (status != http.StatusServiceUnavailable || !strings.Contains(body, "Raft group")) {
-				t.Errorf("GET %s while the group is down: %d %.200s", path, status, body)
-			}
-			path = requestsOf(route, "near")[i]
-			if !strings.Contains(route, "{vhost}") || !needsGroup(route) || strings.Contains(path, "missing") {
-				continue
-			}
-			if status, body := nodetest.Ask(t, first, path); status != http.StatusOK {
-				t.Errorf("GET %s while another group is down: %d %.200s", path, status, body)
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		second := joinWithoutReplicas(t, first, 2)
+		want, got := populate(t, first, "near"), populate(t, second, "far")
+		for i, x := range changes {
+			if got[i] != want[i] {
+				t.Errorf("%s %s without a replica: %s\nwith one: %s", x[0], x[1], got[i], want[i])
 			}
 		}
-	}
-	nodetest.Talk(t, first, []nodetest.Exchange{
-		{Method: "GET", Path: "/api/overview", Status: 200, Says: `"unavailable_vhosts":[`},
-		{Method: "GET", Path: "/api/vhosts/far", Status: 200, Says: `"stopped"`},
-		{Method: "GET", Path: "/health/ready", Status: 200},
-		{Method: "DELETE", Path: "/api/policies/far/it", Status: 503, Says: "no replica of Raft group"},
-		{Method: "POST", Path: "/api/definitions/far", Body: `{"queues":[{"name":"new"}]}`, Status: 503},
-		{Method: "PUT", Path: "/api/queues/near/new", Body: `{}`, Status: 201},
-		{Method: "DELETE", Path: "/api/vhosts/near", Status: 204},
-	})
-	nodetest.Talk(t, joinWithoutReplicas(t, first, 3), []nodetest.Exchange{ // it becomes ready without having heard of the group
-		{Method: "GET", Path: "/api/queues/far", Status: 503},
+		compareRoutes(t, first, second, "far")
+
+		far, near := nodetest.VhostOf(t, first, "far").Group, nodetest.VhostOf(t, first, "near").Group
+		if far == near {
+			t.Fatalf("both vhosts are in group %d", far)
+		}
+		finder := first.newBridgeFinder()
+		var before, after map[bridge.Bridge]bool
+		eventually(t, "both shovels are known", func() bool { before = finder.knownBridges(); return len(before) == 2 })
+		moveByRequest(t, far, first, second)
+		eventually(t, "the node knows its bridges", func() bool { after = finder.knownBridges(); return after != nil })
+		if len(after) != 2 {
+			t.Errorf("a shovel whose replica has left counts as deleted: %v, then %v", before, after)
+		}
+		compareRoutes(t, second, first, "far")
+
+		// The only replica of far is down: nothing of it looks empty, and near works.
+		nodetest.Stop(t, second)
+		for _, route := range recordedRoutes(t, "GET") {
+			for i, path := range requestsOf(route, "far") {
+				if status, body := nodetest.Ask(t, first, path); needsGroup(route) && (status != http.StatusServiceUnavailable || !strings.Contains(body, "Raft group")) {
+					t.Errorf("GET %s while the group is down: %d %.200s", path, status, body)
+				}
+				path = requestsOf(route, "near")[i]
+				if !strings.Contains(route, "{vhost}") || !needsGroup(route) || strings.Contains(path, "missing") {
+					continue
+				}
+				if status, body := nodetest.Ask(t, first, path); status != http.StatusOK {
+					t.Errorf("GET %s while another group is down: %d %.200s", path, status, body)
+				}
+			}
+		}
+		nodetest.Talk(t, first, []nodetest.Exchange{
+			{Method: "GET", Path: "/api/overview", Status: 200, Says: `"unavailable_vhosts":[`},
+			{Method: "GET", Path: "/api/vhosts/far", Status: 200, Says: `"stopped"`},
+			{Method: "GET", Path: "/health/ready", Status: 200},
+			{Method: "DELETE", Path: "/api/policies/far/it", Status: 503, Says: "no replica of Raft group"},
+			{Method: "POST", Path: "/api/definitions/far", Body: `{"queues":[{"name":"new"}]}`, Status: 503},
+			{Method: "PUT", Path: "/api/queues/near/new", Body: `{}`, Status: 201},
+			{Method: "DELETE", Path: "/api/vhosts/near", Status: 204},
+		})
+		nodetest.Talk(t, joinWithoutReplicas(t, first, 3), []nodetest.Exchange{ // it becomes ready without having heard of the group
+			{Method: "GET", Path: "/api/queues/far", Status: 503},
+		})
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 )
@@ -29,7 +30,7 @@ type relay struct {
 
 func newRelay(t *testing.T, to string) *relay {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := nodetest.Host().Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +55,7 @@ func newRelay(t *testing.T, to string) *relay {
 
 func (r *relay) carry(near net.Conn) {
 	defer near.Close()
-	far, err := net.Dial("tcp", r.to)
+	far, err := nodetest.Connect("tcp", r.to)
 	if err != nil {
 		return
 	}
@@ -150,54 +151,55 @@ func waitsFor(n *Node, vhost string) string {
 }
 
 func TestPublishersWaitWhileTheStandbyIsFurtherBehindThanTheirPolicyHasIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	link := newRelay(t, from.Link)
-	to.LinkSource = link.Addr().String()
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	other := elsewhere(t, source)
-	confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "bounded"}, message.Field{Key: "link-max-lag", Value: "300ms"})
-	eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
-	c, ch, heard := publisher(t, source, firstVhost)
-	send(t, c, "more", "what the standby has")
-	mustConfirm(t, publish(t, ch))
-	deliveries, more := consuming(t, ch, "q"), consuming(t, ch, "more")
-	d := next(t, deliveries)
-	t.Cleanup(func() { link.set(false) }) // a client that closes waits for what it published
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		link := newRelay(t, from.Link)
+		to.LinkSource = link.Addr().String()
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		other := elsewhere(t, source)
+		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "bounded"}, message.Field{Key: "link-max-lag", Value: "300ms"})
+		eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
+		c, ch, heard := publisher(t, source, firstVhost)
+		send(t, c, "more", "what the standby has")
+		mustConfirm(t, publish(t, ch))
+		deliveries, more := consuming(t, ch, "q"), consuming(t, ch, "more")
+		d := next(t, deliveries)
+		t.Cleanup(func() { link.set(false) }) // a client that closes waits for what it published
 
-	link.set(true)
-	ack(t, next(t, more))
-	eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
-	held := publish(t, ch)
-	wantBlocking(t, heard, true, "standby-"+standby.ClusterID()+" is more than 300ms behind (link-max-lag)")
-	ack(t, d)
-	eventually(t, "the acknowledgement counts, and nothing was published", func() bool { return messagesIn(source, "q") == 0 })
-	late, err := dial(t, source).Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	consuming(t, late, "more")
-	if reason := waitsFor(source, other); reason != "" {
-		t.Fatalf("publishers of another group have to wait: %s", reason)
-	}
-	send(t, inVhost(t, source, other), "q", "of another group")
-	if _, metrics := ask(t, source, "/metrics"); !strings.Contains(metrics, "understudy_link_publishers_wait 1\n") {
-		t.Error("the metrics do not show that a vhost's publishers wait")
-	}
-	adminCall(t, source, "POST", "/api/exchanges/%2F/amq.default/publish",
-		`{"properties":{},"routing_key":"q","payload":"x","payload_encoding":"string"}`, 503)
-	if held.Acked() {
-		t.Error("what is held back was confirmed")
-	}
+		link.set(true)
+		ack(t, next(t, more))
+		eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
+		held := publish(t, ch)
+		wantBlocking(t, heard, true, "standby-"+standby.ClusterID()+" is more than 300ms behind (link-max-lag)")
+		ack(t, d)
+		eventually(t, "the acknowledgement counts, and nothing was published", func() bool { return messagesIn(source, "q") == 0 })
+		late, err := dial(t, source).Channel()
+		if err != nil {
+			t.Fatal(err)
+		}
+		consuming(t, late, "more")
+		if reason := waitsFor(source, other); reason != "" {
+			t.Fatalf("publishers of another group have to wait: %s", reason)
+		}
+		send(t, inVhost(t, source, other), "q", "of another group")
+		if _, metrics := ask(t, source, "/metrics"); !strings.Contains(metrics, "understudy_link_publishers_wait 1\n") {
+			t.Error("the metrics do not show that a vhost's publishers wait")
+		}
+		adminCall(t, source, "POST", "/api/exchanges/%2F/amq.default/publish",
+			`{"properties":{},"routing_key":"q","payload":"x","payload_encoding":"string"}`, 503)
+		if held.Acked() {
+			t.Error("what is held back was confirmed")
+		}
 
-	link.set(false)
-	wantBlocking(t, heard, false, "")
-	mustConfirm(t, held)
-	if d := next(t, deliveries); string(d.Body) != "body" {
-		t.Errorf("delivered %q", d.Body)
-	}
-	follows(t, source, standby)
+		link.set(false)
+		wantBlocking(t, heard, false, "")
+		mustConfirm(t, held)
+		if d := next(t, deliveries); string(d.Body) != "body" {
+			t.Errorf("delivered %q", d.Body)
+		}
+		follows(t, source, standby)
+	})
 }
 
 // messagesIn counts what a queue of the first vhost has.
@@ -227,67 +229,69 @@ func unsettled(t *testing.T, n *Node) (settle func()) {
 }
 
 func TestWhatIsPublishedDuringADrainWaitsAndIsPublishedAgainAtTheStandby(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	settle := unsettled(t, source)
-	c, ch, heard := publisher(t, source, firstVhost)
-	closed := c.NotifyClose(make(chan *amqp.Error, 1))
-	follows(t, source, standby)
-	switched := make(chan error, 1)
-	go func() {
-		_, err := standby.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 60})
-		switched <- err
-	}()
-	eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
-	held := publish(t, ch)
-	wantBlocking(t, heard, true, handingOver)
-	settle()
-	if err := <-switched; err != nil {
-		t.Fatal(err)
-	}
-	wantClosed(t, closed, "switched over")
-	if held.Acked() {
-		t.Fatal("what was held back was confirmed by the source")
-	}
-	if reason := source.site.SlowPublishers(nil)[firstVhost]; reason != handingOver {
-		t.Errorf("behind the fence publishers wait for %q: what is held back could be let go, and dropped", reason)
-	}
-	if n := messagesIn(standby, "q") + messagesIn(standby, "work"); n != 0 {
-		t.Errorf("the standby has %d messages, want none: the one was acknowledged, the other not published", n)
-	}
-	send(t, dial(t, standby), "q", "again")
-	if body := take(t, dial(t, standby), "q"); body != "again" {
-		t.Errorf("got %q", body)
-	}
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		settle := unsettled(t, source)
+		c, ch, heard := publisher(t, source, firstVhost)
+		closed := c.NotifyClose(make(chan *amqp.Error, 1))
+		follows(t, source, standby)
+		switched := make(chan error, 1)
+		go func() {
+			_, err := standby.site.Switchover(t.Context(), api.Switchover{DrainSeconds: 60})
+			switched <- err
+		}()
+		eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
+		held := publish(t, ch)
+		wantBlocking(t, heard, true, handingOver)
+		settle()
+		if err := <-switched; err != nil {
+			t.Fatal(err)
+		}
+		wantClosed(t, closed, "switched over")
+		if held.Acked() {
+			t.Fatal("what was held back was confirmed by the source")
+		}
+		if reason := source.site.SlowPublishers(nil)[firstVhost]; reason != handingOver {
+			t.Errorf("behind the fence publishers wait for %q: what is held back could be let go, and dropped", reason)
+		}
+		if n := messagesIn(standby, "q") + messagesIn(standby, "work"); n != 0 {
+			t.Errorf("the standby has %d messages, want none: the one was acknowledged, the other not published", n)
+		}
+		send(t, dial(t, standby), "q", "again")
+		if body := take(t, dial(t, standby), "q"); body != "again" {
+			t.Errorf("got %q", body)
+		}
+	})
 }
 
 func TestWhatIsPublishedDuringADrainThatIsCancelledIsTakenThen(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	from, to := pair(t)
-	source, standby := start(t, from), start(t, to)
-	ready(t, source, standby)
-	unsettled(t, source)
-	_, ch, heard := publisher(t, source, firstVhost)
-	follows(t, source, standby)
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	switched := make(chan error, 1)
-	go func() {
-		_, err := standby.site.Switchover(ctx, api.Switchover{DrainSeconds: 60})
-		switched <- err
-	}()
-	eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
-	held := publish(t, ch)
-	wantBlocking(t, heard, true, handingOver)
-	cancel()
-	if err := <-switched; err == nil || !strings.Contains(err.Error(), "cancel") {
-		t.Fatalf("the switch: %v", err)
-	}
-	wantBlocking(t, heard, false, "")
-	mustConfirm(t, held)
-	if n := messagesIn(source, "q"); n != 1 {
-		t.Errorf("the queue has %d messages", n)
-	}
+	simulate(t, func(t *testing.T) {
+		from, to := pair(t)
+		source, standby := start(t, from), start(t, to)
+		ready(t, source, standby)
+		unsettled(t, source)
+		_, ch, heard := publisher(t, source, firstVhost)
+		follows(t, source, standby)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		switched := make(chan error, 1)
+		go func() {
+			_, err := standby.site.Switchover(ctx, api.Switchover{DrainSeconds: 60})
+			switched <- err
+		}()
+		eventually(t, "publishers have to wait", func() bool { return waitsFor(source, firstVhost) != "" })
+		held := publish(t, ch)
+		wantBlocking(t, heard, true, handingOver)
+		cancel()
+		if err := <-switched; err == nil || !strings.Contains(err.Error(), "cancel") {
+			t.Fatalf("the switch: %v", err)
+		}
+		wantBlocking(t, heard, false, "")
+		mustConfirm(t, held)
+		if n := messagesIn(source, "q"); n != 1 {
+			t.Errorf("the queue has %d messages", n)
+		}
+	})
 }

@@ -159,133 +159,136 @@ func TestTheLastOfAStreamAndAQueueSettlesBoth(t *testing.T) {
 }
 
 func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	first := start(t, settings(t, 1))
-	ready(t, first)
-	client := dial(t, first)
-	fillStream(t, client, "s", 0, 1000)
-	ch, err := client.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := ch.Confirm(false); err != nil {
-		t.Fatal(err)
-	}
-	// As much as it takes for the log to let go of its beginning.
-	big := make([]byte, 256<<10)
-	snapshots := func() bool {
-		for _, g := range first.groups.All() {
-			if first.groups.Status(g).FirstIndex > 2 {
-				return true
-			}
-		}
-		return false
-	}
-	for end := time.Now().Add(time.Minute); !snapshots(); {
-		if time.Now().After(end) {
-			t.Fatal("the log is kept whole")
-		}
-		confirmed, err := ch.PublishWithDeferredConfirm("", "nowhere", false, false, amqp.Publishing{Body: big})
+	simulate(t, func(t *testing.T) {
+		first := start(t, settings(t, 1))
+		ready(t, first)
+		client := dial(t, first)
+		fillStream(t, client, "s", 0, 1000)
+		ch, err := client.Channel()
 		if err != nil {
 			t.Fatal(err)
 		}
-		confirmed.Wait()
-	}
-
-	c := settings(t, 2)
-	c.Join = "http://" + address(first, protocolHTTP)
-	second := start(t, c)
-	ready(t, second)
-	readStream(t, dial(t, second), "s", int32(400), 400, 600)
-	fillStream(t, client, "s", 1000, 1010)
-	readStream(t, dial(t, second), "s", "first", 0, 1010)
-
-	stop(t, second) // and loses all that it has
-	if err := os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)); err != nil {
-		t.Fatal(err)
-	}
-	second = start(t, c)
-	ready(t, second)
-	readStream(t, dial(t, second), "s", "first", 0, 1010)
-	eventually(t, "it has all files again", func() bool {
-		for _, g := range second.groups.All() {
-			if len(local(second, g).State.Files().Lacking()) > 0 {
-				return false
-			}
+		if err := ch.Confirm(false); err != nil {
+			t.Fatal(err)
 		}
-		return true
+		// As much as it takes for the log to let go of its beginning.
+		big := make([]byte, 256<<10)
+		snapshots := func() bool {
+			for _, g := range first.groups.All() {
+				if first.groups.Status(g).FirstIndex > 2 {
+					return true
+				}
+			}
+			return false
+		}
+		for end := time.Now().Add(time.Minute); !snapshots(); {
+			if time.Now().After(end) {
+				t.Fatal("the log is kept whole")
+			}
+			confirmed, err := ch.PublishWithDeferredConfirm("", "nowhere", false, false, amqp.Publishing{Body: big})
+			if err != nil {
+				t.Fatal(err)
+			}
+			confirmed.Wait()
+		}
+
+		c := settings(t, 2)
+		c.Join = "http://" + address(first, protocolHTTP)
+		second := start(t, c)
+		ready(t, second)
+		readStream(t, dial(t, second), "s", int32(400), 400, 600)
+		fillStream(t, client, "s", 1000, 1010)
+		readStream(t, dial(t, second), "s", "first", 0, 1010)
+
+		stop(t, second) // and loses all that it has
+		if err := os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)); err != nil {
+			t.Fatal(err)
+		}
+		second = start(t, c)
+		ready(t, second)
+		readStream(t, dial(t, second), "s", "first", 0, 1010)
+		eventually(t, "it has all files again", func() bool {
+			for _, g := range second.groups.All() {
+				if len(local(second, g).State.Files().Lacking()) > 0 {
+					return false
+				}
+			}
+			return true
+		})
 	})
 }
 
 func TestStreamCase2ReadingBeginsWhereItIsAskedTo(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	n := start(t, settings(t, 1))
-	ready(t, n)
-	client := dial(t, n)
-	const half = 50_000
-	fillStream(t, client, "s", 0, half)
-	time.Sleep(1100 * time.Millisecond) // AMQP's timestamps are seconds
-	between := time.Now()
-	time.Sleep(1100 * time.Millisecond)
-	fillStream(t, client, "s", half, 2*half)
-	for _, x := range []struct {
-		offset      any
-		from, until int // the first message is one of these
-	}{
-		{"first", 0, 0}, {"last", half + 1, 2*half - 1}, {int64(54321), 54321, 54321}, {int32(-100), 2*half - 100, 2*half - 100},
-		{between, half, half}, {"1h", 0, 0}, {time.Unix(0, 0), 0, 0}, {"next", 2 * half, 2 * half}, {int64(3 * half), 2 * half, 2 * half},
-	} {
-		ch, err := client.Channel()
-		if err == nil {
-			err = ch.Qos(1, 0, false)
+	simulate(t, func(t *testing.T) {
+		n := start(t, settings(t, 1))
+		ready(t, n)
+		client := dial(t, n)
+		const half = 50_000
+		fillStream(t, client, "s", 0, half)
+		time.Sleep(1100 * time.Millisecond) // AMQP's timestamps are seconds
+		between := time.Now()
+		time.Sleep(1100 * time.Millisecond)
+		fillStream(t, client, "s", half, 2*half)
+		for _, x := range []struct {
+			offset      any
+			from, until int // the first message is one of these
+		}{
+			{"first", 0, 0}, {"last", half + 1, 2*half - 1}, {int64(54321), 54321, 54321}, {int32(-100), 2*half - 100, 2*half - 100},
+			{between, half, half}, {"1h", 0, 0}, {time.Unix(0, 0), 0, 0}, {"next", 2 * half, 2 * half}, {int64(3 * half), 2 * half, 2 * half},
+		} {
+			ch, err := client.Channel()
+			if err == nil {
+				err = ch.Qos(1, 0, false)
+			}
+			var deliveries <-chan amqp.Delivery
+			if err == nil {
+				deliveries, err = ch.Consume("s", "", false, false, false, false, amqp.Table{"x-stream-offset": x.offset})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if x.from == 2*half {
+				fillStream(t, client, "s", 2*half, 2*half+1)
+			}
+			select {
+			case d := <-deliveries:
+				if at := d.Headers["x-stream-offset"].(int64); at < int64(x.from) || x.from != 2*half && at > int64(x.until) {
+					t.Errorf("from %v: got %d, want %d to %d", x.offset, at, x.from, x.until)
+				}
+			case <-time.After(time.Minute):
+				t.Errorf("from %v: nothing comes", x.offset)
+			}
+			if err := ch.Close(); err != nil {
+				t.Fatal(err)
+			}
 		}
-		var deliveries <-chan amqp.Delivery
+	})
+}
+
+func TestStreamCase4AStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := start(t, settings(t, 1))
+		ready(t, n)
+		ch, err := dial(t, n).Channel()
 		if err == nil {
-			deliveries, err = ch.Consume("s", "", false, false, false, false, amqp.Table{"x-stream-offset": x.offset})
+			_, err = ch.QueueDeclare("s", true, false, false, false, amqp.Table{"x-queue-type": "stream", "x-max-age": "1s"})
+		}
+		if err == nil {
+			err = ch.Publish("", "s", false, false, amqp.Publishing{Body: []byte("old")})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if x.from == 2*half {
-			fillStream(t, client, "s", 2*half, 2*half+1)
+		count := func() uint64 {
+			q, _ := n.management.Queue("/", "s", api.Ranges{})
+			return q.MessagesReady
 		}
-		select {
-		case d := <-deliveries:
-			if at := d.Headers["x-stream-offset"].(int64); at < int64(x.from) || x.from != 2*half && at > int64(x.until) {
-				t.Errorf("from %v: got %d, want %d to %d", x.offset, at, x.from, x.until)
-			}
-		case <-time.After(time.Minute):
-			t.Errorf("from %v: nothing comes", x.offset)
+		eventually(t, "the message is there", func() bool { return count() == 1 })
+		eventually(t, "the message is gone", func() bool { return count() == 0 })
+		if q, _ := n.management.Queue("/", "s", api.Ranges{}); q.Type != "stream" || q.Stream == nil || q.FirstOffset != 1 || q.NextOffset != 1 || q.Leader == "" {
+			t.Errorf("it is listed as %+v", q)
 		}
-		if err := ch.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func TestStreamCase4AStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	n := start(t, settings(t, 1))
-	ready(t, n)
-	ch, err := dial(t, n).Channel()
-	if err == nil {
-		_, err = ch.QueueDeclare("s", true, false, false, false, amqp.Table{"x-queue-type": "stream", "x-max-age": "1s"})
-	}
-	if err == nil {
-		err = ch.Publish("", "s", false, false, amqp.Publishing{Body: []byte("old")})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	count := func() uint64 {
-		q, _ := n.management.Queue("/", "s", api.Ranges{})
-		return q.MessagesReady
-	}
-	eventually(t, "the message is there", func() bool { return count() == 1 })
-	eventually(t, "the message is gone", func() bool { return count() == 0 })
-	if q, _ := n.management.Queue("/", "s", api.Ranges{}); q.Type != "stream" || q.Stream == nil || q.FirstOffset != 1 || q.NextOffset != 1 || q.Leader == "" {
-		t.Errorf("it is listed as %+v", q)
-	}
+	})
 }
 
 func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {

@@ -77,59 +77,62 @@ func keptTheRest(t *testing.T, n *Node) {
 }
 
 func TestAPanicInApplyStopsOneGroupUntilTheCommandIsSkipped(t *testing.T) {
-	t.Parallel()
-	c, follower := pair(t)
-	n, standby := startPoisoned(t, c, explode), startPoisoned(t, follower, explode)
-	nodetest.Ready(t, n, standby)
-	poison(t, n)
-	servesTheRest(t, n, "group-stopped", "/api/queues")
-	nodetest.Stop(t, n)
+	simulate(t, func(t *testing.T) {
+		c, follower := pair(t)
+		n, standby := startPoisoned(t, c, explode), startPoisoned(t, follower, explode)
+		nodetest.Ready(t, n, standby)
+		poison(t, n)
+		servesTheRest(t, n, "group-stopped", "/api/queues")
+		nodetest.Stop(t, n)
 
-	n = startPoisoned(t, c, explode)
-	nodetest.Ready(t, n)
-	problems := servesTheRest(t, n, "group-stopped", "/api/queues")
-	if _, err := nodetest.DialVhost(n, "/"); err == nil {
-		t.Error("a client of the stopped group was let in")
-	}
-	nodetest.Stop(t, n)
-	nodetest.Stop(t, standby)
+		n = startPoisoned(t, c, explode)
+		nodetest.Ready(t, n)
+		problems := servesTheRest(t, n, "group-stopped", "/api/queues")
+		if _, err := nodetest.DialVhost(n, "/"); err == nil {
+			t.Error("a client of the stopped group was let in")
+		}
+		nodetest.Stop(t, n)
+		nodetest.Stop(t, standby)
 
-	skip(t, problems, c, follower)
-	n, standby = startPoisoned(t, c, explode), startPoisoned(t, follower, explode)
-	nodetest.Ready(t, n, standby)
-	keptTheRest(t, n)
-	follows(t, n, standby)
+		skip(t, problems, c, follower)
+		n, standby = startPoisoned(t, c, explode), startPoisoned(t, follower, explode)
+		nodetest.Ready(t, n, standby)
+		keptTheRest(t, n)
+		follows(t, n, standby)
+	})
 }
 
 func TestReplicasAreEqualAfterSkippingACommand(t *testing.T) {
-	t.Parallel()
-	settings := nodetest.Together(t, 3)
-	startAll := func() (nodes []*Node) {
-		for _, c := range settings {
-			nodes = append(nodes, startPoisoned(t, c, explode))
+	simulate(t, func(t *testing.T) {
+		settings := nodetest.Together(t, 3)
+		startAll := func() (nodes []*Node) {
+			for _, c := range settings {
+				nodes = append(nodes, startPoisoned(t, c, explode))
+			}
+			nodetest.Ready(t, nodes...)
+			return nodes
 		}
-		nodetest.Ready(t, nodes...)
-		return nodes
-	}
-	nodes := startAll()
-	poison(t, nodes[0])
-	var problems string
-	nodetest.Eventually(t, "the group stops", func() bool {
-		_, problems = nodetest.Ask(t, nodes[0], "/api/problems")
-		return strings.Contains(problems, "group-stopped")
-	})
-	skip(t, problems, settings...)
-	for _, n := range nodes {
-		nodetest.Stop(t, n)
-	}
-	nodes = startAll()
-	keptTheRest(t, nodes[1])
-	nodetest.Eventually(t, "the replicas are equal", func() bool {
-		g := nodetest.VhostOf(t, nodes[0], "/").Group
-		return local(nodes[0], g).State.Fingerprint() == local(nodes[1], g).State.Fingerprint() && local(nodes[1], g).State.Fingerprint() == local(nodes[2], g).State.Fingerprint()
+		nodes := startAll()
+		poison(t, nodes[0])
+		var problems string
+		nodetest.Eventually(t, "the group stops", func() bool {
+			_, problems = nodetest.Ask(t, nodes[0], "/api/problems")
+			return strings.Contains(problems, "group-stopped")
+		})
+		skip(t, problems, settings...)
+		for _, n := range nodes {
+			nodetest.Stop(t, n)
+		}
+		nodes = startAll()
+		keptTheRest(t, nodes[1])
+		nodetest.Eventually(t, "the replicas are equal", func() bool {
+			g := nodetest.VhostOf(t, nodes[0], "/").Group
+			return local(nodes[0], g).State.Fingerprint() == local(nodes[1], g).State.Fingerprint() && local(nodes[1], g).State.Fingerprint() == local(nodes[2], g).State.Fingerprint()
+		})
 	})
 }
 
+// The stuck group holds a mutex, which would stop simulated time.
 func TestAStuckGroupIsNotReadyAndHoldsUpNothingElse(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)

@@ -1,8 +1,11 @@
 package node
 
 import (
+	"context"
 	"strings"
 	"testing"
+
+	amqp10 "github.com/Azure/go-amqp"
 
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -23,10 +26,20 @@ var (
 	adminCall, newUser, permit    = nodetest.Call, nodetest.NewUser, nodetest.Permit
 	vhostPath, vhostOf, urlPath   = nodetest.VhostPath, nodetest.VhostOf, nodetest.URLPath
 	dial, dialAs                  = nodetest.Dial, nodetest.DialAs
+	simulate                      = nodetest.Simulate
 	inVhost                       = nodetest.InVhost
 	send, take                    = nodetest.Send, nodetest.Take
 	wantClosed, wantReply         = nodetest.WantClosed, nodetest.WantReply
 )
+
+// dial10 connects to a vhost as guest, with AMQP 1.0.
+func dial10(ctx context.Context, n *Node, vhost string) (*amqp10.Conn, error) {
+	conn, err := nodetest.Connect("tcp", address(n, protocolAMQP))
+	if err != nil {
+		return nil, err
+	}
+	return amqp10.NewConn(ctx, conn, &amqp10.ConnOptions{HostName: "vhost:" + vhost, SASLType: amqp10.SASLTypePlain("guest", "guest")})
+}
 
 // local returns a node's replica of a group.
 func local(n *Node, group uint64) *groups.Replica {

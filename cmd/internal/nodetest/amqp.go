@@ -2,6 +2,7 @@ package nodetest
 
 import (
 	"context"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -9,10 +10,22 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
+// DialConfig is amqp.DialConfig on Host.
+func DialConfig(url string, config amqp.Config) (*amqp.Connection, error) {
+	config.Dial = func(network, address string) (net.Conn, error) {
+		conn, err := Connect(network, address)
+		if err != nil {
+			return nil, err
+		}
+		return conn, conn.SetDeadline(time.Now().Add(Timeout)) // of the handshake
+	}
+	return amqp.DialConfig(url, config)
+}
+
 // Dial connects as guest.
 func Dial(t *testing.T, n Node) *amqp.Connection {
 	t.Helper()
-	c, err := amqp.Dial("amqp://guest:guest@" + Address(n, "amqp") + "/")
+	c, err := DialAs(n, "guest", "guest")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +75,7 @@ func Take(t *testing.T, c *amqp.Connection, queue string) string {
 
 // DialAs connects as a user.
 func DialAs(n Node, user, password string) (*amqp.Connection, error) {
-	return amqp.Dial("amqp://" + user + ":" + password + "@" + Address(n, "amqp") + "/")
+	return DialConfig("amqp://"+user+":"+password+"@"+Address(n, "amqp")+"/", amqp.Config{Locale: "en_US"})
 }
 
 // ChannelAs opens a channel as a user of NewUser's.
@@ -82,7 +95,7 @@ func ChannelAs(t *testing.T, n Node, user string) (*amqp.Connection, *amqp.Chann
 
 // DialVhost connects as guest to a vhost.
 func DialVhost(n Node, vhost string) (*amqp.Connection, error) {
-	return amqp.DialConfig("amqp://"+Address(n, "amqp"), amqp.Config{
+	return DialConfig("amqp://"+Address(n, "amqp"), amqp.Config{
 		Vhost: vhost, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}},
 	})
 }

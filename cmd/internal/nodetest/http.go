@@ -12,6 +12,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
+// WebClient returns an HTTP client on Host.
+func WebClient() *http.Client {
+	if host := simulated.Load(); host != nil {
+		return &http.Client{Transport: &http.Transport{DialContext: host.DialContext, DisableKeepAlives: true}}
+	}
+	return http.DefaultClient
+}
+
 // Request sends a request to a node's admin port as USER:PASSWORD.
 func Request(t *testing.T, n Node, who, method, path, body string) (status int, text string) {
 	t.Helper()
@@ -22,7 +30,7 @@ func Request(t *testing.T, n Node, who, method, path, body string) (status int, 
 	user, password, _ := strings.Cut(who, ":")
 	r.SetBasicAuth(user, password)
 	r.Header.Set("Content-Type", "application/json")
-	answer, err := http.DefaultClient.Do(r)
+	answer, err := WebClient().Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}

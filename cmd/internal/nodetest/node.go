@@ -84,11 +84,11 @@ func Address(n Node, protocol string) string {
 	return ""
 }
 
-// Eventually waits until a condition holds.
+// Eventually waits until a condition holds. It asks less often as time passes.
 func Eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	for end := time.Now().Add(Timeout); !holds(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
+	for began := time.Now(); !holds(); time.Sleep(max(10*time.Millisecond, time.Since(began)/20)) {
+		if time.Since(began) > Timeout {
 			t.Fatalf("not within %v: %s", Timeout, what)
 		}
 	}
