@@ -57,7 +57,7 @@ func (s *Session) connect(ctx context.Context) (*attachment, error) {
 			if ctx.Err() != nil {
 				return nil, fmt.Errorf("%w (last attempt: %w)", ctx.Err(), err)
 			}
-			if err := fatal(err); err != nil {
+			if err := s.final(err); err != nil {
 				return nil, err
 			}
 			last = err
@@ -117,8 +117,15 @@ func (s *Session) dial(ctx context.Context, url string) (*attachment, error) {
 		return a.tap, nil
 	}
 	if a.conn, err = amqp.DialConfig(strings.Replace(url, "amqps://", "amqp://", 1), config); err != nil {
-		if a.tap != nil {
-			_ = a.tap.Close()
+		if a.tap == nil {
+			return nil, err
+		}
+		_ = a.tap.Close()
+		switch why := a.reason(); {
+		case why == nil:
+			s.unanswered++
+		case errors.Is(why, ErrTakenOver): // the library reports every refusal as one of the vhost
+			err = why
 		}
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -17,6 +18,7 @@ type Session struct {
 	ctx         context.Context // done when the session is over
 	stop        context.CancelFunc
 	over        chan struct{} // closed when run has returned
+	unanswered  int           // attempts to attach that a node may still carry out; only Dial and run use it
 
 	mu         longlock.Mutex
 	link       *attachment   // nil while detached
@@ -84,7 +86,7 @@ func (s *Session) run(a *attachment) {
 			return
 		}
 		s.o.Events(Event{Kind: Lost, Address: a.address, Err: err})
-		if err = fatal(err); err == nil {
+		if err = s.final(err); err == nil {
 			a, err = s.connect(s.ctx)
 		}
 		if err != nil {
@@ -92,6 +94,16 @@ func (s *Session) run(a *attachment) {
 			return
 		}
 	}
+}
+
+// final is fatal, except for a takeover that one of the session's own unanswered attempts may have
+// caused. If it was another process after all, the broker refuses the next attempt.
+func (s *Session) final(err error) error {
+	if s.unanswered > 0 && errors.Is(err, ErrTakenOver) && !strings.Contains(err.Error(), "newer incarnation") {
+		s.unanswered--
+		return nil
+	}
+	return fatal(err)
 }
 
 // fatal answers err if no other connection can help.
