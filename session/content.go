@@ -110,12 +110,19 @@ func (s *Session) content(c message.Part) ([]byte, error) {
 	}
 	g.readAhead.Add(reserved)
 	defer g.readAhead.Add(-reserved)
-	list, err := g.fetcher.FetchContents(batch)
+	list, err := a.fetch(g.fetcher, batch)
 	if err != nil {
 		return nil, err
 	}
 	s.keepAhead(batch[1:len(list)], list[1:])
 	return list[0], nil
+}
+
+// fetch releases a.mu while it waits for a replica, which may take seconds.
+func (a *readAhead) fetch(from Fetcher, batch []message.Part) ([][]byte, error) {
+	a.mu.Unlock()
+	defer a.mu.Lock()
+	return from.FetchContents(batch)
 }
 
 // batch returns c and up to room bytes that are expected after it, and expects them no longer.
