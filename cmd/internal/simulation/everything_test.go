@@ -35,6 +35,7 @@ var everything = Catalog{
 		{CutPair, severalNodes},
 		{CutOneWay, severalNodes},
 		{CutOneDirectionOfNode, severalNodes},
+		{InterruptMove, severalNodesAtOneSite},
 		{DelayNode, severalNodes},
 		{ResetConnections, anyWorld},
 	},

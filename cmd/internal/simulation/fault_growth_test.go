@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
@@ -39,13 +40,59 @@ func awaitGroup(w *World, id uint64) (g api.Group) {
 func reshuffleGroup(w *World, random *rand.Rand, id uint64) {
 	g := awaitGroup(w, id)
 	commands := []command{once(request(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: id, ID: Pick(random, g.Voters)}))}
-	votes := func(n *Node) bool { return slices.Contains(g.Voters, n.Config.NodeID) }
-	if targets := slices.DeleteFunc(replicaHolders(w.Sites[0]), votes); len(targets) > 0 {
-		move := api.NewMove{Group: id, From: Pick(random, g.Voters), To: Pick(random, targets).Config.NodeID}
+	if move, possible := anyMove(w, random, g); possible {
 		commands = append(commands, once(request(http.MethodPost, "/api/cluster/moves", move)))
 	}
 	operate(w, random, fmt.Sprint("reshuffle group ", id), w.Nodes()[:1], commands...)()
 	awaitGroup(w, id)
+}
+
+// anyMove returns a move of one of the group's replicas, if some node has none.
+func anyMove(w *World, random *rand.Rand, g api.Group) (move api.NewMove, possible bool) {
+	votes := func(n *Node) bool { return slices.Contains(g.Voters, n.Config.NodeID) }
+	targets := slices.DeleteFunc(replicaHolders(w.Sites[0]), votes)
+	if len(targets) == 0 || len(g.Voters) == 0 {
+		return move, false
+	}
+	return api.NewMove{Group: g.Group, From: Pick(random, g.Voters), To: Pick(random, targets).Config.NodeID}, true
+}
+
+// InterruptMove is the fault in which a node of a busy group fails, if possible during a move. The
+// site's network is slow until then: otherwise the steps of moves, pulls and feeds are so short
+// that a failure seldom falls between two of them.
+func InterruptMove(w *World, random *rand.Rand) (end func()) {
+	views := w.Sites[0].views()
+	if len(views) == 0 {
+		return nothing
+	}
+	v, clients := Pick(random, views), Pick(random, w.workloads)
+	g := Pick(random, slices.DeleteFunc(v.groups, func(g api.Group) bool { return !needs(clients, g.Group) }))
+	delay := Between(random, 10*time.Millisecond, 50*time.Millisecond)
+	setDelayWithin(w.Sites[0], delay)
+	defer setDelayWithin(w.Sites[0], localDelay)
+	move, possible := anyMove(w, random, g)
+	if possible {
+		err := request(http.MethodPost, "/api/cluster/moves", move)(v.node)
+		w.Eventf("the operator has asked for the move %+v (error: %v)", move, err)
+	}
+	time.Sleep(Between(random, 0, 40*delay))
+	uninvolved := func(n *Node) bool { return !slices.Contains([]uint64{g.Leader, move.From, move.To}, n.Config.NodeID) }
+	victims := slices.DeleteFunc(soundNodes(w), uninvolved)
+	if len(victims) == 0 {
+		return nothing
+	}
+	n := Pick(random, victims)
+	Pick(random, []func(){n.Kill, n.PowerOff})()
+	return n.Start
+}
+
+func setDelayWithin(s *Site, delay time.Duration) {
+	s.world.Eventf("data within site %s takes %v", s.Name, delay)
+	for _, n := range s.Nodes {
+		for _, peer := range peersOf(n) {
+			s.world.Network.SetDelay(n.Name, peer, delay)
+		}
+	}
 }
 
 // LoseNodeForGood is the operation that removes a node which has lost its power and never returns.
