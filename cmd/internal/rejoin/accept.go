@@ -88,7 +88,8 @@ func (s *Service) mayLeave(o *offer) bool {
 		return false
 	}
 	if own == o.Former { // a node that returns late has missed the fence, and finds no leader
-		return s.superseded() || system.Leader == 0 && o.Generation.Over(s.groups.Link(groups.System).Generation)
+		leaderless := system.Leader == 0 || !s.groups.Node().Reachable(system.Leader) // a learner never forgets its leader
+		return s.superseded() || leaderless && o.Generation.Over(s.groups.Link(groups.System).Generation)
 	}
 	// The standby of a plan may be replaced until it has two voters.
 	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&
