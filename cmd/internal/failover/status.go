@@ -12,6 +12,8 @@ func Unprotected(s *Site, n *Node, now Time) string {
 		return obstacle(s, r)
 	case s.Standby && !n.reaches(s, now):
 		return "this standby cannot use the witness"
+	case s.Standby && !s.sound(now):
+		return "a Raft group of this standby has no quorum"
 	case s.Standby && within(n.PeerAt, set.Timeout(), now) && !n.Peer.Witness:
 		return "the primary cannot use the witness"
 	case s.Standby:
@@ -41,6 +43,8 @@ func (n *Node) threatened(s *Site, now Time) string {
 		return "the standby is unreachable"
 	case !within(n.PeerAt, 2*set.Timeout(), now): // longer than an election
 		return "the standby has no leader"
+	case !n.Peer.Sound:
+		return "a Raft group of the standby has no quorum"
 	case !n.Peer.Witness:
 		return "the standby cannot use the witness"
 	case !n.reaches(s, now):

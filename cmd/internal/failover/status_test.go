@@ -13,12 +13,13 @@ func TestAPrimaryIsProtectedOnlyWhileItKnowsThatItsStandbyCanTakeOver(t *testing
 		"has no leader":           func(_ *Site, n *Node) { n.PeerAt = 1 },
 		"primary cannot use":      func(_ *Site, n *Node) { n.Fault = Unreachable },
 		"standby cannot use":      func(_ *Site, n *Node) { n.Peer.Witness = false },
+		"has no quorum":           func(_ *Site, n *Node) { n.Peer.Sound = false },
 		"is paused":               func(s *Site, _ *Node) { s.State.Settings.Paused = true },
 		"is fenced":               func(_ *Site, n *Node) { n.Known.Generation++ },
 		"no standby is reachable": func(s *Site, n *Node) { s.State.Waived, n.PeerAt = 1, 0 },
 	} {
 		s, _ := (&leaseWorld{now: modelNow}).sites()
-		n := Node{Known: leaseRecord, Lease: modelNow, Heard: modelNow, PeerAt: modelNow, Contact: modelNow, Peer: Note{Witness: true}}
+		n := Node{Known: leaseRecord, Lease: modelNow, Heard: modelNow, PeerAt: modelNow, Contact: modelNow, Peer: Note{Witness: true, Sound: true}}
 		change(&s, &n)
 		if got := Unprotected(&s, &n, modelNow); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("the reason is %q, want %q", got, want)

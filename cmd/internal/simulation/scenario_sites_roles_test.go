@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
 // awaitSwitchover repeats a switchover at a node until it succeeds.
@@ -100,5 +101,38 @@ func TestAStandbyNeverGetsEntriesThatItsPrimaryCanForget(t *testing.T) {
 		b.Nodes[0].awaitSwitchover()
 		w.AwaitPair()
 		clients.Finish()
+	})
+}
+
+func TestAProxyThatMissesTheFenceRejoins(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b := w.AddSite("a", 1), w.AddSite("b", 1)
+		proxy := a.AddJoiner()
+		proxy.Config.Role = config.RoleProxy
+		ByToken(w, a, b)
+		w.AwaitReady()
+		heal := partition(w, []string{proxy.Name}, peersOf(proxy))
+		b.Nodes[0].awaitSwitchover()
+		w.Must("rejoin", request(http.MethodPost, "/api/link/rejoin", nil)(b.Nodes[0]))
+		time.Sleep(statusDelay)
+		heal()
+		w.AwaitPair()
+	})
+}
+
+// The group of the single class keeps replicating on its node, but would not hear of a promotion.
+func TestAPartitionedStandbyIsNotCalledProtected(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		primary, standby, _ := busyPair(w, 1, 3)
+		group := addVhost(w, "single", placementRule{Replicas: 1}, api.NewVhost{}).Group
+		time.Sleep(noticeTime)
+		w.Check(Settled)
+		w.AwaitProtected(primary)
+		holder := standby.Nodes[standby.views()[0].groups[group].Voters[0]-1]
+		partition(w, []string{holder.Name}, peersOf(holder))
+		time.Sleep(statusDelay)
+		if slices.ContainsFunc(w.Nodes(), (*Node).saysProtected) {
+			w.Errorf("the pair is called protected")
+		}
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/failover"
@@ -141,6 +140,7 @@ func (d *Driver) Run(ctx context.Context) {
 		{d.poll, readInterval, true},
 		{d.probe, readInterval, true},
 		{d.prove, shareInterval, false},
+		{d.proveStandby, time.Second, false},
 		{d.share, shareInterval, false},
 		{d.borrow, shareInterval, false},
 		{d.readPolicies, time.Second, false},
@@ -258,39 +258,4 @@ func (d *Driver) has(reader string, applied []uint64) bool {
 		}
 	}
 	return true
-}
-
-// prove asks for the confirmation of a quorum: of every group on a primary, and of the system group
-// on a standby, whose other groups show as lag.
-func (d *Driver) prove(ctx context.Context, s *failover.Site) {
-	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/3)
-	defer cancel()
-	set, asked, ids := d.o.Groups, d.now(), d.o.Groups.All()
-	if s.Standby {
-		ids = ids[:1]
-	}
-	var asking sync.WaitGroup // in turn, many groups would not fit into the time
-	var proven atomic.Int64
-	for _, id := range ids {
-		asking.Go(func() {
-			defer panics.Recover(d.o.Logger, panics.Link, nil)
-			g, err := set.Raft(id)
-			if err != nil {
-				return
-			}
-			index, err := g.Committed(ctx)
-			if err == nil && (!s.Standby || g.Await(ctx, func() bool { return g.Status().Applied >= index }) == nil) {
-				proven.Add(1)
-			}
-		})
-	}
-	if asking.Wait(); proven.Load() < int64(len(ids)) {
-		return
-	}
-	status := set.Status(groups.System)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.proof.proven = asked; status.Leader == set.Self() && status.Term == s.Term {
-		d.proof.term, d.proof.led = s.Term, asked
-	}
 }
