@@ -108,6 +108,7 @@ func (c *Conductor) Run(ctx context.Context) {
 	var wait sync.WaitGroup
 	delivering := map[string]bool{}
 	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.takeBack) })
+	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.finishFencing) })
 	for ctx.Err() == nil {
 		for _, a := range c.link.addresses() {
 			if !delivering[a] {
@@ -412,6 +413,23 @@ func (c *Conductor) takeBack(ctx context.Context) {
 		if c.takenBack(ctx, first) == nil {
 			told = first.Switch
 		}
+	}
+}
+
+// finishFencing continues a switchover that has fenced the primary's system group, in case the node
+// that began it has failed. A drain ends by itself, but a fence would leave neither site serving.
+func (c *Conductor) finishFencing(ctx context.Context) {
+	seen := ""
+	for ; ctx.Err() == nil; sleep(ctx, fencePause) {
+		first := c.cluster.Standing(c.cluster.Groups()[0])
+		open := first.Role == Standby && first.Fence != "" && first.Switch != first.Fence // neither accepted nor cancelled
+		if open && first.Leads && first.Fence == seen {
+			d := wire.Drain{Standby: c.cluster.ID(), Cluster: first.Source, Switch: first.Fence, Hosts: c.cluster.Hosts()}
+			if err := c.drain(ctx, d); err != nil {
+				c.logger.Warn("cannot continue the switchover: start the primary's nodes, or run understudy link cancel", "error", err)
+			}
+		}
+		seen = first.Fence
 	}
 }
 

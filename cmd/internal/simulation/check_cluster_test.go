@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -66,7 +67,8 @@ func Settled(w *World) error {
 			return err
 		}
 		for _, p := range status.Problems {
-			if !slices.Contains(explained, p.ID) {
+			relays := func(id string) bool { return strings.Contains(p.Why, "has the problem "+id+".") } // of the other site
+			if !slices.Contains(explained, p.ID) && !slices.ContainsFunc(explained, relays) {
 				return fmt.Errorf("%s reports the problem %s: %s. %s", n.Name, p.ID, p.What, p.Why)
 			}
 		}

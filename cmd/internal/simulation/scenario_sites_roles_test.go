@@ -33,16 +33,21 @@ func TestANodeThatMissesSeveralGenerationsRejoinsItsSite(t *testing.T) {
 }
 
 func TestASwitchoverWhoseNodeDiesLeavesOnePrimary(t *testing.T) {
-	Run(t, 2, func(w *World) {
+	Run(t, 1, func(w *World) {
 		a, b := w.AddSite("a", 3), w.AddSite("b", 1)
 		ByToken(w, a, b)
 		w.AwaitPair()
-		for _, peer := range peersOf(a.Nodes[0]) { // so that the groups are fenced at different times
+		// The first node carries the request out, and is the last to see the system group's fence.
+		w.Await("the second node leads", func() error {
+			return request(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{ID: 2})(a.Nodes[0])
+		})
+		for _, peer := range peersOf(a.Nodes[0]) {
 			w.Network.SetDelay(peer, a.Nodes[0].Name, 50*time.Millisecond)
 		}
 		w.Must("switch over", request(http.MethodPost, switchoverPath+"?wait=false", api.Switchover{})(b.Nodes[0]))
-		for l, end := (api.Link{}), time.Now().Add(Timeout); !l.Fenced && time.Now().Before(end); {
-			w.Must("read the state", w.Operator.Get(a.coordinator(), "/api/link", &l))
+		var l api.Link
+		for end := time.Now().Add(noticeTime); (l.Switch == nil || l.Switch.Step != "fencing") && time.Now().Before(end); {
+			w.Must("read the state", w.Operator.Get(a.Nodes[1], "/api/link", &l))
 		}
 		b.Nodes[0].Kill()
 		a.Nodes[0].Kill()

@@ -133,8 +133,8 @@ func (w *World) hasRole(n *Node, primary *Site, cluster string) error {
 		return err
 	case n.Site == primary && l.Cluster != cluster, n.Site != primary && (l.Role != api.RoleStandby || l.Source != cluster):
 		return fmt.Errorf("%s is %s in cluster %s with the primary %q, but the primary is %s", n.Name, l.Role, l.Cluster, l.Source, cluster)
-	case n.Site == primary && l.Switch != nil && l.Switch.Step == "draining":
-		return errors.New(n.Name + " drains for a switchover")
+	case n.Site == primary && l.Switch != nil && (l.Switch.Step == "draining" || l.Switch.Step == "fencing"):
+		return errors.New(n.Name + " is " + l.Switch.Step + " for a switchover")
 	case w.Witness == nil || n.Site != primary:
 		return nil
 	case l.Failover == nil:
