@@ -103,6 +103,9 @@ func cutPoints(passed [2]int64, first uint64) []cutAt {
 	}
 	random := rand.New(rand.NewPCG(first, 0))
 	random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if *cuts > 0 {
+		return all[:min(*cuts, len(all))]
+	}
 	if *long {
 		return all
 	}

@@ -20,6 +20,7 @@ import (
 // go test ./interop/faults/sessions -timeout 40m -v -args -long [-seed=S]
 var (
 	long = flag.Bool("long", false, "every cut point, and the long runs of the helper")
+	cuts = flag.Int("runs", 0, "the size of the sample of cut points")
 	seed = flag.Uint64("seed", 0, "seed of the sample of cut points and of the faults, 0 for one from the clock")
 )
 

@@ -78,7 +78,9 @@ func failoverSuites(o options) []suite {
 		{name: "transactions", shared: true, tests: []goTest{
 			{dir: "interop/faults/transactions", args: o.rounds("")},
 		}},
-		sessions("cuts", "TestACutConversation"),
+		{name: "cut-sample", group: "sessions", shared: true, tests: []goTest{
+			{dir: "interop/faults/sessions", flags: "-run=TestACutConversation", args: o.rounds("1000")},
+		}},
 		sessions("helper", "TestHelperPublishes"),
 		sessions("helper-standby", "TestHelperLoses"),
 		sessions("return", "TestHelperGoes"),
@@ -96,7 +98,7 @@ func failoverSuites(o options) []suite {
 	}
 }
 
-// singleFaults returns the parts of the suites "faults" and "standby".
+// singleFaults returns longer forms of parts of the suites "faults", "standby" and "cut-sample".
 func singleFaults(o options) []suite {
 	var suites []suite
 	add := func(name, group string, test goTest) {
@@ -117,6 +119,7 @@ func singleFaults(o options) []suite {
 	}
 	add("upgrade-nodes", "upgrade", nodeFault("upgrade"))
 	add("upgrade-sites", "upgrade", siteFault("upgrade"))
+	add("cuts", "", goTest{dir: "interop/faults/sessions", flags: "-run=TestACutConversation", args: o.rounds("")})
 	add("sync-consumers", "", goTest{dir: "interop/faults/standby", flags: "-parallel=3 -run=WithSyncACrash", args: o.rounds("")})
 	return suites
 }
