@@ -14,7 +14,7 @@ import (
 )
 
 // fakeGo stands in for `go test`. The package's name selects its behaviour.
-const fakeGo = `#!/bin/sh
+const fakeGo = `#!/bin/bash
 event() { echo "{\"Action\":\"$1\",\"Test\":\"TestIt\",\"Output\":\"text of $1\"}"; }
 case $2 in
 ./good) [ ! -e bin/broken ] && event pass ;;
@@ -23,7 +23,7 @@ case $2 in
 ./empty) echo '{"Action":"pass"}' ;;
 ./dies) event pass; kill -9 $$ ;;
 ./edits) echo edited > source; event pass ;;
-./hangs) sleep 3600 > bin/pipe 2>&1 & wait ;;
+./hangs) [ -d /proc ] && set -m; sleep 3600 > bin/pipe 2>&1 & wait ;;
 ./sends) event pass > bin/pipe; event pass ;;
 ./receives) cat bin/pipe ;;
 esac

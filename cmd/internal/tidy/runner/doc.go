@@ -4,7 +4,7 @@
 // Guarantees: it exits with 0 only if every selected suite or seed has passed. A failure does not
 // stop the others. A suite fails if one of its commands skips a test or runs none. With -resume,
 // an earlier pass counts only for the same files, commands, Go settings and binaries under test.
-// An interrupt ends the process group of every child.
+// An interrupt ends every child and its descendants.
 //
 // Not guaranteed: that -resume notices a change of the host's packages, or that interrupted tests
 // remove their temporary files.

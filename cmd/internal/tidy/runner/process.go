@@ -8,9 +8,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // stopTimeout is the time between interrupting a child and killing it.
@@ -29,23 +32,39 @@ func (p process) String() string {
 	return strings.TrimSpace(strings.Join(p.env, " ") + " " + strings.Join(p.args, " "))
 }
 
-// run runs the process in a group of its own, which ends with it. It returns the CPU time of the
-// process and of the descendants that were waited for.
+// run runs the process in a session of its own, which ends with it. It returns the CPU time of
+// the process and of the descendants that were waited for.
 func (p process) run(ctx context.Context, output io.Writer) (time.Duration, error) {
 	cmd := exec.CommandContext(ctx, p.args[0], p.args[1:]...)
 	cmd.Dir = p.dir
 	cmd.Env = append(cmd.Environ(), p.env...)
 	cmd.Stdout = output
 	cmd.Stderr = output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = stopTimeout
 	err := cmd.Run()
 	if cmd.ProcessState == nil {
 		return 0, err
 	}
-	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the group is usually empty
+	killSession(cmd.Process.Pid)
 	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
+}
+
+// killSession kills the processes that a session's leader has left. The tests give each node its
+// own process group; those are found only where /proc exists, as the tests themselves require.
+func killSession(leader int) {
+	_ = syscall.Kill(-leader, syscall.SIGKILL) // the group is usually empty
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, err := strconv.Atoi(entry.Name())
+		if err != nil {
+			continue
+		}
+		if session, err := unix.Getsid(pid); err == nil && session == leader {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended meanwhile
+		}
+	}
 }
 
 // outputOf returns the standard output of a short command.

@@ -93,7 +93,7 @@ func failoverSuites(o options) []suite {
 			{dir: "cmd/internal/placement", args: seeded},
 		}},
 		{name: "growth-faults", group: "growth", needs: "all", tests: []goTest{
-			{dir: "interop/faults/failover", flags: "-tags=interop -run=TestGrowthRounds", args: o.rounds("")},
+			{dir: "interop/faults/failover", flags: "-tags=interop -run=TestGrowthRounds", args: o.rounds("5")},
 		}},
 	}
 }
