@@ -5,7 +5,6 @@ package witness
 import (
 	"context"
 	"fmt"
-	"math"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -134,7 +133,7 @@ func (r *rig) startWorker(ch *amqp.Channel, library programs.Client, name string
 			urls = append(urls, n.URL())
 		}
 	}
-	heartbeat := fmt.Sprint(math.Ceil(seconds(2).Seconds()))
+	const heartbeat = "2"
 	return library.Start(r.t, []string{"AMQP_URLS=" + strings.Join(urls, ",")}, "worker", name, heartbeat)
 }
 
@@ -163,13 +162,13 @@ func (r *rig) finishWorker(ch *amqp.Channel, p *programs.Program, name string) {
 			r.t.Fatalf("message %d of %s is %q", n, name, d.Body)
 		}
 	}
-	check(r.t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(r.t, func(ctx context.Context) error {
 		q, err := r.node(second).Queue(ctx, name+".in")
 		if err == nil && q.Messages != 0 {
 			err = fmt.Errorf("%s left %d ready and %d unacknowledged messages", name, q.Ready, q.Unacked)
 		}
 		return err
-	}))
+	})
 	r.t.Logf("%s kept %d deliveries and %d confirmed messages", name, heldEach, confirmed)
 }
 
@@ -177,12 +176,12 @@ func (r *rig) finishWorker(ch *amqp.Channel, p *programs.Program, name string) {
 func (r *rig) observe(p party) *amqp.Channel {
 	from := r.net.address(clients, 2)
 	run(r.t, "ip", "addr", "replace", from+"/32", "dev", fmt.Sprintf("tun%d-%d", r.net.subnet, clients), "scope", "global")
-	dialer := net.Dialer{Timeout: seconds(2), LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+	dialer := net.Dialer{Timeout: 2 * time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	var c *amqp.Connection
-	check(r.t, harness.Await(harness.Patience, func(context.Context) (err error) {
+	harness.Eventually(r.t, func(context.Context) (err error) {
 		c, err = amqp.DialConfig(r.node(p).URL(), amqp.Config{Dial: dialer.Dial, Heartbeat: time.Minute})
 		return err
-	}))
+	})
 	r.t.Cleanup(func() { _ = c.CloseDeadline(time.Now().Add(time.Second)) })
 	ch, err := c.Channel()
 	check(r.t, err)
@@ -219,12 +218,12 @@ func (r *rig) ready(ch *amqp.Channel, queue string) int {
 // awaitGrowth waits for two more messages in a queue, so that its publisher has had a confirm.
 func (r *rig) awaitGrowth(ch *amqp.Channel, queue string) {
 	before := r.ready(ch, queue)
-	check(r.t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		if r.ready(ch, queue) < before+2 {
 			return fmt.Errorf("nothing is published to %s", queue)
 		}
 		return nil
-	}))
+	})
 }
 
 // connect ends the isolation between two parties.

@@ -6,8 +6,8 @@
 // and partitions drop IP packets. Consul and MinIO come from conda-forge. Every server listens on a
 // loopback address and ends with its test.
 //
-// Not guaranteed: the time bounds on a busy host; -stretch multiplies them, and the failover
-// timeout. -long needs root and /dev/net/tun. Case 4 keeps its data on a tmpfs.
+// Not guaranteed: time bounds, which cmd/internal/simulation checks along with the other faults.
+// -long needs root and /dev/net/tun.
 //
 // Concurrency: the tests run one at a time.
 //

@@ -3,7 +3,6 @@ package witness
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestAnUnattendedFailoverWithEtcdLosesNothing(t *testing.T) {
@@ -13,10 +12,9 @@ func TestAnUnattendedFailoverWithEtcdLosesNothing(t *testing.T) {
 	}
 	r.refuses(second, "--force", "link", "promote")
 	r.refuses(second, "is a standby", "link", "failover", "pause")
-	l := r.startLoad("/", "q", false)
-	r.awaitProtected()
+	l := r.startTraffic()
 	r.sites[first].KillAll()
-	r.within("clients are served again", l.awaitConfirm(second, time.Now()), 5)
+	l.awaitFailover()
 	l.verify()
 	r.awaitOutput(second, "(automatic)", "link", "promote")
 	if n := r.metric(second, "understudy_link_failovers_total"); n != 1 {

@@ -55,13 +55,13 @@ func TestAnUnattendedFailoverWithTheProviderDownAndDifferentKeysResumesEverySess
 	}
 	check(t, r.node(first).Put(t.Context(), "/api/global-parameters/oauth2", `{"value":`+provider.Rules()+`}`))
 	for _, p := range []party{first, second} {
-		check(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+		harness.Eventually(t, func(ctx context.Context) error {
 			answer, err := r.node(p).Do(ctx, "POST", "/api/auth/explain", strings.NewReader(`{"password":"`+token+`"}`))
 			if err == nil && !strings.Contains(string(answer), `"accepted":true`) {
 				err = errors.New(string(answer))
 			}
 			return err
-		}))
+		})
 	}
 	provider.Set(oidc.Down)
 	for id := range sessions {
@@ -70,7 +70,7 @@ func TestAnUnattendedFailoverWithTheProviderDownAndDifferentKeysResumesEverySess
 	}
 	r.awaitProtected()
 	r.sites[first].KillAll()
-	r.await(second, "promoted", func(s status) bool { return s.Role != "standby" && r.active(second) })
+	r.awaitActive(second)
 	for id := range sessions {
 		d, err := holdOne(r.node(second), token, id, "resume")
 		if check(t, err); d.MessageId != fmt.Sprint(id) || !d.Redelivered {

@@ -129,18 +129,13 @@ func (n *network) isCut(from, to party) bool {
 	return n.cut[[2]party{from, to}]
 }
 
-// drop loses every packet in one direction.
-func (n *network) drop(from, to party) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.cut[[2]party{from, to}] = true
-}
-
 // isolate loses every packet between a party and the others.
 func (n *network) isolate(p party, others ...party) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	for _, o := range others {
-		n.drop(p, o)
-		n.drop(o, p)
+		n.cut[[2]party{p, o}] = true
+		n.cut[[2]party{o, p}] = true
 	}
 }
 

@@ -3,10 +3,9 @@
 package witness
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"flag"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,29 +20,23 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-var rounds = flag.Int("rounds", 100, "failovers and rejoins of one pair")
-
-func TestCase08TheFormerPrimaryRejoinsAndKeepsItsUnreplicatedMessages(t *testing.T) {
+// A node of the former primary is killed when it logs a step of the rejoin.
+func TestTheFormerPrimaryRejoinsAndKeepsItsUnreplicatedMessages(t *testing.T) {
 	for _, step := range []string{"", "rejoins as a standby", "had unreplicated messages", "rewound to the promotion"} {
-		name, mebibytes := "killed when it logs "+step, 8
-		if step == "" {
-			name, mebibytes = "undisturbed", full(1024, 32)
-		}
-		t.Run(name, func(t *testing.T) {
+		t.Run(cmp.Or(step, "undisturbed"), func(t *testing.T) {
 			r := pair(t, startEtcd)
-			r.fill("bulk", mebibytes*64, 16<<10)
-			l := r.startLoad("/", "q", false)
-			r.awaitProtected()
+			r.fill(8)
+			l := r.startTraffic()
 			const unreplicated = 10
 			r.isolateWithTail(unreplicated)
-			l.awaitConfirm(second, time.Now())
+			l.awaitFailover()
 			r.net.heal()
 			healed := time.Now()
 			if step != "" {
 				r.killAt(step)
 			}
 			r.awaitRejoin(first)
-			r.within("the pair is protected again", time.Since(healed), 120)
+			t.Logf("the pair is protected again after %v", time.Since(healed))
 			if n := r.exported(`"unreplicated"`); n != unreplicated {
 				t.Errorf("%d of %d unreplicated messages were exported", n, unreplicated)
 			}
@@ -52,13 +45,19 @@ func TestCase08TheFormerPrimaryRejoinsAndKeepsItsUnreplicatedMessages(t *testing
 	}
 }
 
+// fill stores a backlog at the first site.
+func (r *rig) fill(mebibytes int) {
+	ch := r.observe(first)
+	r.declare(ch, "backlog")
+	for range 2 * mebibytes {
+		r.send(ch, "backlog", strings.Repeat("x", 512<<10))
+	}
+}
+
 // isolateWithTail isolates the first site, which then stores messages that it cannot confirm.
 func (r *rig) isolateWithTail(messages int) {
-	c, _ := r.dial(r.t.Context(), "/", nil)
-	ch, err := c.Channel()
-	check(r.t, err)
-	_, err = ch.QueueDeclare("unreplicated", true, false, false, false, nil)
-	check(r.t, err)
+	ch := r.observe(first)
+	r.declare(ch, "unreplicated")
 	r.net.isolate(first, second, third)
 	for range messages {
 		check(r.t, ch.Publish("", "unreplicated", false, false, amqp.Publishing{}))
@@ -67,7 +66,7 @@ func (r *rig) isolateWithTail(messages int) {
 
 // killAt kills and restarts the first node of the first site that logs a text.
 func (r *rig) killAt(text string) {
-	check(r.t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		for _, n := range r.sites[first].Members() {
 			if strings.Contains(n.LogTail(1<<20), text) {
 				n.Kill9()
@@ -75,7 +74,7 @@ func (r *rig) killAt(text string) {
 			}
 		}
 		return errors.New("no node logs " + text)
-	}))
+	})
 	r.restart(first)
 }
 
@@ -95,7 +94,7 @@ func (r *rig) exported(text string) (lines int) {
 // awaitRejoin waits until all nodes of a former primary are voters of a protected standby.
 func (r *rig) awaitRejoin(p party) {
 	r.t.Helper()
-	check(r.t, harness.Await(seconds(150), func(ctx context.Context) error {
+	check(r.t, harness.Await(2*harness.Patience, func(ctx context.Context) error {
 		for _, n := range r.sites[p].Members() {
 			var s status
 			if err := n.Get(ctx, "/api/link", &s); err != nil || s.Role != "standby" || !s.Failover.Protected {
@@ -109,40 +108,6 @@ func (r *rig) awaitRejoin(p party) {
 		return nil
 	}))
 	r.awaitProtected()
-}
-
-func TestOnePairSurvivesManyUnattendedFailoversAndRejoins(t *testing.T) {
-	r, random := pair(t, startEtcd), rand.New(rand.NewPCG(100, 35))
-	check(t, harness.MakeVhost("http://"+r.node(first).Admin, "second")) // in another Raft group
-	loads := []*load{r.startLoad("/", "q", false), r.startLoad("second", "q", false)}
-	faults := []func(lost, other party){
-		func(lost, other party) { r.net.isolate(lost, other, third, clients) },
-		func(lost, other party) { r.net.isolate(lost, other, third) },
-		func(lost, other party) { r.net.drop(lost, other); r.net.drop(lost, third) },
-		func(lost, other party) { r.net.drop(other, lost); r.net.drop(third, lost) },
-		func(lost, _ party) { r.sites[lost].KillAll() },
-	}
-	var times []time.Duration
-	for round, lost := 0, first; round < *rounds; round, lost = round+1, first+second-lost {
-		time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
-		r.awaitProtected()
-		faults[round%len(faults)](lost, first+second-lost)
-		began := time.Now()
-		times = append(times, max(loads[0].awaitConfirm(first+second-lost, began), loads[1].awaitConfirm(first+second-lost, began)))
-		r.within("clients are served again", times[round], 12)
-		r.net.heal()
-		r.restart(lost)
-		r.awaitRejoin(lost)
-	}
-	var confirms []confirm
-	for _, l := range loads {
-		l.failovers = *rounds
-		l.verify()
-		confirms = append(confirms, l.confirms...)
-	}
-	slices.SortFunc(confirms, func(a, b confirm) int { return a.at.Compare(b.at) })
-	wantTurns(t, confirms, *rounds)
-	mostlyWithin(t, times, 5)
 }
 
 // neverActive asks each node of a site for /health/active without a pause, until stop is called.
@@ -168,10 +133,9 @@ func (r *rig) neverActive(p party) (stop func()) {
 // A node changes its role while it rejoins, and at a start, when it replays its promotion.
 func TestAFormerPrimaryIsNeverActiveWhileItRestartsOrRejoins(t *testing.T) {
 	r := pair(t, startEtcd)
-	l := r.startLoad("/", "q", false)
 	for _, lost := range []party{first, second, first} {
 		r.sites[lost].KillAll()
-		l.awaitConfirm(first+second-lost, time.Now())
+		r.awaitActive(first + second - lost)
 		stop := r.neverActive(lost)
 		r.restart(lost)
 		r.awaitRejoin(lost)

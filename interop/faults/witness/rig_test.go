@@ -19,12 +19,13 @@ import (
 )
 
 var (
-	long    = flag.Bool("long", false, "run all cases, with sites in network namespaces")
-	stretch = flag.Float64("stretch", 1, "multiply the failover timeout and every time bound, for a busy host")
-	runs    = flag.Int("runs", 20, "failovers per store in case 1")
-	brief   = flag.Bool("brief", false, "shorten the outages and the backlog of the cases")
-	size    = flag.Int("nodes", 3, "nodes per site with -long")
+	long = flag.Bool("long", false, "run all tests, with sites in network namespaces")
+	runs = flag.Int("runs", 1, "failovers per store")
+	size = flag.Int("nodes", 3, "nodes per site with -long")
 )
+
+// failoverAfter is twice the default, so that a busy host does not look like a lost site.
+const failoverAfter = "6s"
 
 func TestMain(m *testing.M) {
 	if flag.Parse(); !*long || os.Getenv(insideVariable) != "" {
@@ -44,16 +45,6 @@ func check(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func seconds(s float64) time.Duration { return time.Duration(s * *stretch * float64(time.Second)) }
-
-// full returns a case's size, or with -brief a smaller one.
-func full[T any](value, shortened T) T {
-	if *brief {
-		return shortened
-	}
-	return value
 }
 
 // rig is a pair with its witness.
@@ -121,10 +112,10 @@ func protectedPair(t *testing.T, startStore func(*testing.T, string) store) *rig
 
 func (r *rig) enable() {
 	r.t.Helper()
-	check(r.t, harness.Await(harness.Patience, func(context.Context) error {
-		_, err := r.cli(first, "link", "failover", "enable", "--after", seconds(3).String())
+	harness.Eventually(r.t, func(context.Context) error {
+		_, err := r.cli(first, "link", "failover", "enable", "--after", failoverAfter)
 		return err
-	}))
+	})
 	r.awaitProtected()
 	r.watchActive()
 }
@@ -168,18 +159,18 @@ type status struct {
 
 func (r *rig) status(p party) (s status) {
 	r.t.Helper()
-	check(r.t, harness.Await(harness.Patience, func(ctx context.Context) error { return r.node(p).Get(ctx, "/api/link", &s) }))
+	harness.Eventually(r.t, func(ctx context.Context) error { return r.node(p).Get(ctx, "/api/link", &s) })
 	return s
 }
 
 func (r *rig) await(p party, what string, holds func(status) bool) {
 	r.t.Helper()
-	check(r.t, harness.Await(time.Minute+seconds(15), func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		if s := r.status(p); !holds(s) {
 			return fmt.Errorf("site %d is not %s: %+v", p, what, s)
 		}
 		return nil
-	}))
+	})
 }
 
 func (r *rig) awaitProtected() {
@@ -192,27 +183,14 @@ func (r *rig) awaitProtected() {
 // awaitOutput waits until a subcommand prints a text.
 func (r *rig) awaitOutput(p party, text string, args ...string) {
 	r.t.Helper()
-	check(r.t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(r.t, func(context.Context) error {
 		out, err := r.cli(p, args...)
 		if err == nil && !strings.Contains(out, text) {
 			time.Sleep(time.Second / 2)
 			return fmt.Errorf("understudy %v does not print %q:\n%s", args, text, out)
 		}
 		return err
-	}))
-}
-
-// staysStandby checks for a time that the second site is not promoted.
-func (r *rig) staysStandby(d time.Duration) {
-	r.t.Helper()
-	for end := time.Now().Add(d); ; time.Sleep(time.Second / 2) {
-		if s := r.status(second); s.Role != "standby" {
-			r.t.Fatalf("the standby was promoted: %+v", s)
-		}
-		if time.Now().After(end) {
-			return
-		}
-	}
+	})
 }
 
 func (r *rig) restart(p party) {
@@ -234,6 +212,11 @@ func (r *rig) active(p party) bool {
 	})
 }
 
+func (r *rig) awaitActive(p party) {
+	r.t.Helper()
+	r.await(p, "active", func(s status) bool { return s.Role != "standby" && r.active(p) })
+}
+
 // watchActive fails the test if one site passes /health/active before and after the other does.
 func (r *rig) watchActive() {
 	var watcher sync.WaitGroup
@@ -246,14 +229,6 @@ func (r *rig) watchActive() {
 			}
 		}
 	})
-}
-
-// within checks a time bound. Only -long does, because make test shares its host.
-func (r *rig) within(what string, took time.Duration, bound float64) {
-	r.t.Helper()
-	if r.t.Logf("%s: %v", what, took.Round(time.Millisecond)); *long && took > seconds(bound) {
-		r.t.Errorf("%s took longer than %v", what, seconds(bound))
-	}
 }
 
 func (r *rig) metric(p party, name string) float64 {

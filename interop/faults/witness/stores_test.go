@@ -2,7 +2,6 @@ package witness
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -26,8 +25,6 @@ import (
 type store struct {
 	url, token string
 	args       []string // further arguments of the nodes
-	// deleteRecord removes the pair's record; only etcd has it.
-	deleteRecord func()
 }
 
 const secret = "a-secret-of-the-tests"
@@ -89,7 +86,7 @@ var direct = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 // call repeats a request until it succeeds, and returns the answer.
 func call(t *testing.T, method, url, body string, header ...string) (answer string) {
 	t.Helper()
-	check(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		r, _ := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 		if len(header) == 2 {
 			r.Header.Set(header[0], header[1])
@@ -104,7 +101,7 @@ func call(t *testing.T, method, url, body string, header ...string) (answer stri
 			return errors.New(url + ": " + answer)
 		}
 		return err
-	}))
+	})
 	return answer
 }
 
@@ -129,12 +126,6 @@ func etcdWith(t *testing.T, host, certificate string) store {
 	for _, step := range [][2]string{{"user/add", login}, {"user/grant", `{"user":"root","role":"root"}`}, {"enable", "{}"}} {
 		call(t, "POST", url+"/v3/auth/"+step[0], step[1])
 	}
-	s.deleteRecord = func() {
-		_, token, _ := strings.Cut(call(t, "POST", url+"/v3/auth/authenticate", login), `"token":"`)
-		token, _, _ = strings.Cut(token, `"`)
-		key := base64.StdEncoding.EncodeToString([]byte("mq/record"))
-		call(t, "POST", url+"/v3/kv/deleterange", `{"key":"`+key+`"}`, "Authorization", token)
-	}
 	return s
 }
 
@@ -156,6 +147,6 @@ func startMinIO(t *testing.T, host string) store {
 	}, "server", "--quiet", "--address", address, "--console-address", "127.0.0.1:"+p[1], t.TempDir())
 	client, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4("witness", secret, ""), MaxRetries: 1, Transport: direct.Transport})
 	check(t, err)
-	check(t, harness.Await(harness.Patience, func(ctx context.Context) error { return client.MakeBucket(ctx, "bucket", minio.MakeBucketOptions{}) }))
+	harness.Eventually(t, func(ctx context.Context) error { return client.MakeBucket(ctx, "bucket", minio.MakeBucketOptions{}) })
 	return store{url: "s3+http://" + address + "/bucket/mq", token: "witness:" + secret}
 }

@@ -35,10 +35,4 @@ func selfSigned(t *testing.T, host string) string {
 	return path
 }
 
-func TestAFailoverWithEtcdOverMutualTLS(t *testing.T) {
-	r := pair(t, func(t *testing.T, host string) store { return etcdWith(t, host, selfSigned(t, host)) })
-	l := r.startLoad("/", "q", false)
-	r.net.isolate(first, second, third, clients)
-	r.within("clients are served again", l.awaitConfirm(second, time.Now()), 12)
-	l.verify()
-}
+func startEtcdWithTLS(t *testing.T, host string) store { return etcdWith(t, host, selfSigned(t, host)) }
