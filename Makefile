@@ -191,7 +191,7 @@ failover: runner ## real processes under load and faults, as root; ONLY=suites R
 	@$(if $(LIST)$(UNDERSTUDY_POWERCUT_BINARY),,$(MAKE) --no-print-directory build-powercut >&2)
 	@UNDERSTUDY_BINARY=$(or $(UNDERSTUDY_BINARY),$(CURDIR)/bin/understudy) \
 	  UNDERSTUDY_POWERCUT_BINARY=$(or $(UNDERSTUDY_POWERCUT_BINARY),$(CURDIR)/bin/understudy-powercut) \
-	  $(SUITES) -state='$(STATE)' -stretch=$(STRETCH)
+	  $(SUITES) -state='$(STATE)'
 
 .PHONY: long
 long: runner ## backlog, reclamation, catching up and member replacement at full size; ONLY=suites LIST=1 RESUME=1

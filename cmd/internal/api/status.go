@@ -104,7 +104,7 @@ const (
 	ReplicationUnknown      = "unknown"
 )
 
-// Problems that interop/faults/health provokes.
+// Problems of nodes, replication and backups.
 const (
 	ProblemNotReady           = "not-ready"
 	ProblemPartition          = "partition"

@@ -4,12 +4,12 @@
 //
 //	make failover ONLY=health                    # all states
 //	make failover ONLY=health STATE=quorum-lost  # those that match a regular expression
-//	make failover ONLY=health STRETCH=3          # 45 s instead of 15 s, on a busy host
 //
-// Guarantees: in each state, each node shows exactly the expected problem. With -long it does so
-// within 15 seconds, and the expected alerts fire.
+// Guarantees: in each state, each node shows exactly the expected problem. With -long the expected
+// alerts fire.
 //
 // Not guaranteed: what a browser draws. The web UI is checked at /api/status, which it renders.
+// cmd/internal/simulation has the time bound, and the states that need no process.
 //
 // Concurrency: groups of states run at the same time, each on clusters of its own.
 //

@@ -14,20 +14,11 @@ import (
 )
 
 var (
-	long    = flag.Bool("long", false, "run all states with Prometheus, and hold the surfaces to their 15 seconds")
-	only    = flag.String("state", "", "run the states that match this regular expression")
-	stretch = flag.Float64("stretch", 1, "with -long: multiply the 15 seconds, for a host that is busy")
+	long = flag.Bool("long", false, "run all states with Prometheus")
+	only = flag.String("state", "", "run the states that match this regular expression")
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
-
-// limit is the time within which the surfaces have to show a change.
-func limit() time.Duration {
-	if !*long { // other tests run at the same time
-		return harness.Patience
-	}
-	return time.Duration(*stretch * float64(15*time.Second))
-}
 
 func selected(s state) bool {
 	if *only != "" {
@@ -53,38 +44,22 @@ func TestEverySurfaceNamesEveryStateAndRecovers(t *testing.T) {
 }
 
 func runStates(t *testing.T, s shape, states []state) {
-	var r *rig
+	r := startRig(t, s)
+	r.await(t, green)
+	if *long {
+		r.prometheus = startPrometheus(t, r)
+	}
 	for _, state := range states {
-		passed := false
-		if state.ownRig {
-			passed = t.Run(state.name, func(t *testing.T) { healthyRig(t, s).pass(t, state) })
-		} else {
-			if r == nil {
-				r = healthyRig(t, s)
-			}
-			passed = t.Run(state.name, func(t *testing.T) { r.pass(t, state) })
-		}
-		if !passed {
+		if !t.Run(state.name, func(t *testing.T) { r.pass(t, state) }) {
 			t.Fatal("the remaining states of these clusters are not run")
 		}
 	}
 }
 
-func healthyRig(t *testing.T, s shape) *rig {
-	r := startRig(t, s)
-	if s.args == nil { // otherwise the state has to prepare it
-		r.await(t, harness.Patience, green)
-	}
-	if *long {
-		r.prometheus = startPrometheus(t, r)
-	}
-	return r
-}
-
 // pass takes the rig from health through a state and back.
 func (r *rig) pass(t *testing.T, s state) {
 	expect, repair := s.cause(t, r)
-	t.Logf("%s: shown after %v", s.name, r.await(t, limit(), expect))
+	t.Logf("%s: shown after %v", s.name, r.await(t, expect))
 	if s.noSwitchover {
 		for _, n := range live(r.standby) {
 			if ok, why := planned(t, n); ok || why == "" {
@@ -94,34 +69,22 @@ func (r *rig) pass(t *testing.T, s state) {
 	}
 	if r.prometheus != nil {
 		r.prometheus.awaitFiring(t, s.alerts)
-		r.await(t, limit(), expect)
+		r.await(t, expect)
 	}
 	repair()
-	t.Logf("%s: green after %v", s.name, r.await(t, limit(), green))
+	t.Logf("%s: green after %v", s.name, r.await(t, green))
 	if r.prometheus != nil {
 		r.prometheus.awaitQuiet(t)
 	}
 }
 
 // await waits until all surfaces show what is expected, and returns how long that took.
-func (r *rig) await(t *testing.T, limit time.Duration, expect expectation) time.Duration {
+func (r *rig) await(t *testing.T, expect expectation) time.Duration {
 	t.Helper()
 	begun := time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	var last error
-	for {
-		err := r.check(ctx, t, expect)
-		if err == nil {
-			return time.Since(begun).Round(100 * time.Millisecond)
-		}
-		if ctx.Err() != nil {
-			t.Fatalf("not within %v: %v\nin the end: %v", limit, last, err)
-		}
-		last = err
-		select {
-		case <-ctx.Done():
-		case <-time.After(500 * time.Millisecond):
-		}
-	}
+	harness.Eventually(t, func(ctx context.Context) error {
+		time.Sleep(500 * time.Millisecond) // each check goes to all nodes
+		return r.check(ctx, t, expect)
+	})
+	return time.Since(begun).Round(100 * time.Millisecond)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/load"
 )
 
 const monitoring = "../../../deploy/monitoring/"
@@ -85,14 +86,14 @@ func (p *prometheus) query(ctx context.Context, expr string) (series []map[strin
 // await waits until a query has results, or until it has none.
 func (p *prometheus) await(t *testing.T, expr string, results bool) {
 	t.Helper()
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		series, err := p.query(ctx, expr)
 		if err == nil && len(series) > 0 == results {
 			return nil
 		}
 		time.Sleep(500 * time.Millisecond) // Await alone would keep a processor busy
 		return errors.Join(fmt.Errorf("%s returns %v", expr, series), err)
-	}))
+	})
 }
 
 func (p *prometheus) awaitFiring(t *testing.T, alerts string) {
@@ -111,8 +112,10 @@ func (p *prometheus) awaitQuiet(t *testing.T) {
 // and every panel of the dashboard has to have data.
 func healthyPair(t *testing.T, r *rig) (expectation, func()) {
 	if p := r.prometheus; p != nil {
-		traffic(t, r.primary.Node(1))
-		p.await(t, `min(count_over_time(understudy_health[80s])) >= 35 and count(up == 1) == 6`, true)
+		clients, err := load.Start(t.Context(), load.Options{URLs: r.primary.URLs(), Queues: []load.Queue{{Name: "work", Producers: 1}}, Rate: 1})
+		must(t, err)
+		defer clients.Stop()
+		p.await(t, `min(count_over_time(understudy_health[10m])) >= 35 and count(up == 1) == 6`, true)
 		if series, err := p.query(t.Context(), `count_over_time(ALERTS{alertstate="firing"}[10m])`); err != nil || len(series) > 0 {
 			t.Errorf("alerts on a healthy pair: %v, %v", series, err)
 		}

@@ -34,7 +34,6 @@ func onTerminal(t *testing.T, line string, args ...string) (string, error) {
 	return stderr.String(), err
 }
 
-// The states split-brain and fenced-with-unreplicated-messages promote without a terminal.
 func TestPromoteOnATerminalAsksForTheNameOfALivePrimary(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, shape{primary: 1, standby: 1})

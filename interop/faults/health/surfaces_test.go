@@ -35,7 +35,6 @@ type want struct {
 	// no clients.
 	down    []*harness.Node
 	noUsers bool // the node knows no user, so it has to name the problem in its refusals
-	anyDown bool // down cannot be predicted
 }
 
 // expectation returns what a live node has to show.
@@ -96,9 +95,9 @@ func checkStatus(ctx context.Context, n *harness.Node, w want, s *status) error 
 	}
 	for _, m := range s.Nodes {
 		down := slices.ContainsFunc(w.down, func(d *harness.Node) bool { return name(d) == m.Name })
-		right = right && (w.anyDown || down == (m.State != "running"))
+		right = right && down == (m.State != "running")
 	}
-	if !right || !w.anyDown && s.Active != (s.Role == "primary" && !slices.Contains(w.down, n)) {
+	if !right || s.Active != (s.Role == "primary" && !slices.Contains(w.down, n)) {
 		return fmt.Errorf("want %q with %q and %d nodes down; /api/status is %+v", w.problem, w.says, len(w.down), *s)
 	}
 	return nil
@@ -141,7 +140,7 @@ func checkRoutes(ctx context.Context, n *harness.Node, s *status) error {
 	for i, m := range s.Nodes {
 		if m.Name == name(n) {
 			errs = append(errs, route(ctx, n, "/health/ready", m.State == "running"))
-			errs = append(errs, route(ctx, n, "/api/health/checks/alarms", m.State == "running" && id != "read-only"))
+			errs = append(errs, route(ctx, n, "/api/health/checks/alarms", m.State == "running"))
 		}
 		if i >= len(members) || m.State == "unreachable" && members[i].Running || m.State == "running" && !members[i].Running {
 			errs = append(errs, fmt.Errorf("%s is %s, but the members are %+v", m.Name, m.State, members))
@@ -172,7 +171,7 @@ func route(ctx context.Context, n *harness.Node, path string, ok bool, texts ...
 // awaitRoute waits until a route answers with a text.
 func awaitRoute(t *testing.T, n *harness.Node, path, text string) {
 	t.Helper()
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error { return route(ctx, n, path, true, text) }))
+	harness.Eventually(t, func(ctx context.Context) error { return route(ctx, n, path, true, text) })
 }
 
 func containsAll(text string, parts []string) bool {

@@ -37,7 +37,6 @@ func newBatch(s *settings, flags *flag.FlagSet) *batch {
 	flags.StringVar(&b.options.runs, "runs", "", "the number of rounds, for suites that have rounds")
 	flags.StringVar(&b.options.seed, "seed", "", "the first seed, for suites that have seeds")
 	flags.StringVar(&b.options.state, "state", "", "a regular expression for the states of the suite health")
-	flags.StringVar(&b.options.stretch, "stretch", "", "a factor for the timeouts of the suites health and witness")
 	return b
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // options are passed on to the suites that have them. An empty one leaves the suite's default.
-type options struct{ runs, seed, state, stretch string }
+type options struct{ runs, seed, state string }
 
 // rounds returns the arguments of a long test with rounds. runs is their default number.
 func (o options) rounds(runs string, more ...string) []string {
@@ -43,9 +43,7 @@ func failoverSuites(o options) []suite {
 		{name: "witness", needs: "witness pika java", shared: true, tests: []goTest{
 			// The long form has no route to the package registries.
 			{dir: "interop/faults/witness", flags: "-tags=interop -run=TestTheClientLibrariesInstall"},
-			{dir: "interop/faults/witness", flags: "-tags=interop", args: []string{
-				"-long", "-runs=" + cmp.Or(o.runs, "1"), "-rounds=" + cmp.Or(o.runs, "2"), "-stretch=" + o.stretch,
-			}},
+			{dir: "interop/faults/witness", flags: "-tags=interop", args: []string{"-long", "-runs=" + o.runs}},
 		}},
 		{name: "faults", needs: "all", shared: true, tests: []goTest{
 			{dir: "interop/faults/failover", args: o.rounds("14")},
@@ -57,7 +55,7 @@ func failoverSuites(o options) []suite {
 			{dir: "interop/product/identity", flags: "-tags=interop -parallel=1 -run=Case0[2-7]", args: long},
 		}},
 		{name: "health", needs: "all", shared: true, tests: []goTest{
-			{dir: "interop/faults/health", args: []string{"-long", "-state=" + o.state, "-stretch=" + o.stretch}},
+			{dir: "interop/faults/health", args: []string{"-long", "-state=" + o.state}},
 		}},
 		{name: "growth", needs: "all", shared: true, tests: []goTest{
 			{dir: "interop/faults/growth", flags: "-tags=interop -parallel=1", args: o.rounds("1")},
