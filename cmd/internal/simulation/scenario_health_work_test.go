@@ -36,7 +36,7 @@ func TestOnlyThePrimaryShowsAShovelThatIsStuckOrDown(t *testing.T) {
 	})
 }
 
-// backUp runs a backup of the primary to the disk of the machine "backup".
+// backUp runs a backup, which knows one node of the primary, to the disk of the machine "backup".
 func (p linkedSites) backUp(ctx context.Context, disk *pagecache.Disk, follow bool) error {
 	host, quiet := platform.Host{Network: p.Network.Host("backup"), FS: disk}, slog.New(slog.DiscardHandler)
 	if err := errors.Join(durable.Replace(disk, "/token", []byte(LinkToken)), disk.MkdirAll("/backups", 0o700)); err != nil {
@@ -51,7 +51,7 @@ func (p linkedSites) backUp(ctx context.Context, disk *pagecache.Disk, follow bo
 		return err
 	}
 	_, err = backup.Run(ctx, backup.RunOptions{
-		Host: host, Sources: p.primary.LinkAddresses(), TokenFile: "/token", TLS: secure, To: place, Follow: follow, Logger: quiet,
+		Host: host, Sources: p.primary.LinkAddresses()[:1], TokenFile: "/token", TLS: secure, To: place, Follow: follow, Logger: quiet,
 	})
 	return err
 }

@@ -127,24 +127,23 @@ func (l vhostLoads) advance() {
 	for _, one := range l.all {
 		confirmed, delivered = append(confirmed, one.History.Confirmed()), append(delivered, one.History.Delivered())
 	}
-	must(l.t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(l.t, func(context.Context) error {
 		for i, one := range l.all {
 			if one.History.Confirmed() < confirmed[i]+3 || one.History.Delivered() < delivered[i]+3 {
 				return fmt.Errorf("the load on vhost %d stands still", i)
 			}
 		}
 		return nil
-	}))
+	})
 }
 
-// finish ends the loads, checks their histories, and returns the number of connections that ended.
-func (l vhostLoads) finish() (breaks int64) {
+// finish ends the loads, and checks their histories.
+func (l vhostLoads) finish() {
 	l.t.Helper()
 	l.advance()
 	ctx, cancel := context.WithTimeout(l.t.Context(), harness.Patience)
 	defer cancel()
 	for _, one := range l.all {
-		breaks += one.Breaks()
 		one.StopProducers()
 	}
 	for i, one := range l.all {
@@ -155,5 +154,4 @@ func (l vhostLoads) finish() (breaks int64) {
 			l.t.Errorf("vhost %d: %v\n%s", i, report, strings.Join(report.Examples, "\n"))
 		}
 	}
-	return breaks
 }

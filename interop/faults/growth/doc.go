@@ -1,6 +1,7 @@
-// Package growth has the acceptance cases of proxies, placement and moves, on clusters of processes.
+// Package growth tests proxies, placement and moves where they need processes: for the command
+// line, power cuts, sockets, upgrades and restores. cmd/internal/simulation has the other tests.
 //
-// Guarantees: with -long, the cases use their documented sizes. Without it they take the same steps
+// Guarantees: with -long, the tests use their documented sizes. Without it they take the same steps
 // with less load. Files with the build tag interop run only in make failover.
 //
 // Not guaranteed: speed, which interop/bench measures.

@@ -41,12 +41,12 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 				answered.Add(1)
 			}
 		}()
-		must(t, harness.Await(harness.Patience, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			if answered.Load() < want {
 				return errors.New("no change is answered")
 			}
 			return nil
-		}))
+		})
 		n.Kill9()
 		<-ended
 		must(t, errors.Join(n.Start(), c.WaitReady(harness.Patience)))
@@ -62,14 +62,14 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 				t.Fatal("a publish was not confirmed")
 			}
 		}
-		must(t, harness.Await(harness.Patience, func(context.Context) error { // a follower may lag
+		harness.Eventually(t, func(context.Context) error { // a follower may lag
 			for i := range answered.Load() {
 				if q, err := h.QueueDeclarePassive(fmt.Sprint("q", i), true, false, false, false, nil); err != nil || q.Messages != rounds*fragments {
 					return fmt.Errorf("%+v, %w", q, err)
 				}
 			}
 			return nil
-		}))
+		})
 	}
 	publish(c.Node(1), 1)
 	must(t, p.WaitCaughtUp(harness.Patience))
@@ -96,13 +96,13 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 
 func channelOfJobs(t *testing.T, n *harness.Node) (h *amqp.Channel) {
 	t.Helper()
-	must(t, harness.Await(harness.Patience, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		c, err := amqp.Dial(n.URL() + "jobs")
 		if err == nil {
 			t.Cleanup(func() { _ = c.Close() })
 			h, err = c.Channel()
 		}
 		return err
-	}))
+	})
 	return h
 }

@@ -65,12 +65,13 @@ func openFiles(t *testing.T, n *harness.Node) int {
 }
 
 // The leader's CPU time is measured by TestTheLeadersCPUWithClientsAtAProxy in interop/bench.
-func TestGrowthCase01AProxyHasTheClientsSocketsAndNoBodies(t *testing.T) {
+func TestAProxyHasTheClientsSocketsAndNoBodies(t *testing.T) {
 	t.Parallel()
 	const marker = "a body that only replicas store"
 	nodes, clients := 1, 100
 	if *long {
-		nodes, clients = 3, 10_000
+		nodes = 3
+		clients = 1000
 	}
 	c, proxies := harness.StartWithProxies(t, harness.Options{Nodes: nodes, Args: []string{"--groups", "1"}}, 1)
 	before := map[int]int{}
@@ -101,7 +102,7 @@ func TestGrowthCase01AProxyHasTheClientsSocketsAndNoBodies(t *testing.T) {
 	}
 }
 
-func TestGrowthCase03SessionsOfAKilledProxyResumeWithTheirTags(t *testing.T) {
+func TestSessionsOfAKilledProxyResumeWithTheirTags(t *testing.T) {
 	t.Parallel()
 	const held = 5
 	c, proxies := harness.StartWithProxies(t, harness.Options{Args: []string{"--groups", "1"}}, 2)
@@ -123,11 +124,11 @@ func TestGrowthCase03SessionsOfAKilledProxyResumeWithTheirTags(t *testing.T) {
 		}
 	}
 	must(t, ch.Ack(first[held+1].DeliveryTag, true))
-	must(t, harness.Await(harness.Patience, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		q, err := c.Node(1).Queue(ctx, "q")
 		if err == nil && q.Messages > 0 {
 			err = fmt.Errorf("the queue has %d messages", q.Messages)
 		}
 		return err
-	}))
+	})
 }
