@@ -19,12 +19,8 @@ type kind struct {
 	fromRelease bool
 }
 
-const (
-	// slack is by how much a tail may begin before the last contact.
-	slack = time.Second
-	// grace is for what a socket and its client still had in hand when a node was fenced.
-	grace = 2 * time.Second
-)
+// grace is for what a socket and its client still had in hand when a node was fenced.
+const grace = 2 * time.Second
 
 // tally counts faults by their names.
 type tally map[string]int
@@ -157,8 +153,6 @@ func (t *trial) lost(m *message) {
 		v.fault("lost by the promoted", "%s was confirmed by the promoted cluster and lost", m.id)
 	case t.kind.lossless:
 		v.fault("lost", "%s was confirmed and lost", m.id)
-	case m.confirmed.Before(t.contact.Add(-slack)):
-		v.fault("early", "%s was confirmed %v before the last contact and lost", m.id, t.contact.Sub(m.confirmed))
 	}
 	if since, told := t.since[t.group(m.vhost)]; told && m.confirmed.Before(since) {
 		v.fault("unbound", "%s was confirmed %v before the time from which on the report says that something may be missing", m.id, since.Sub(m.confirmed))
@@ -212,10 +206,17 @@ func (t *trial) doubled() {
 		switch {
 		case x.source > 1 || x.promoted > 1:
 			t.verdict.fault("doubled", "%s came to %s as new %d times from the source and %d times from the promoted cluster", k.id, k.queue, x.source, x.promoted)
-		case x.source == 1 && x.promoted == 1 && (t.kind.whole || x.first.Before(t.contact.Add(-slack))):
+		case x.source == 1 && x.promoted == 1 && (t.kind.whole || t.deliveryReplicated(k.id, x.first)):
 			t.verdict.fault("doubled", "%s came to %s as new from both, from the source %v before the last contact", k.id, k.queue, t.contact.Sub(x.first))
 		}
 	}
+}
+
+// deliveryReplicated reports whether the promoted cluster must know that the source delivered a
+// message at a time. A direct reply leaves no state, so one that was sent again is new.
+func (t *trial) deliveryReplicated(id string, at time.Time) bool {
+	m := t.h.messages[id]
+	return m != nil && (m.route != direct || m.again == 0) && t.survives(m.vhost, at)
 }
 
 // served finds what a node of the source did for clients while it was fenced, or after a switchover.

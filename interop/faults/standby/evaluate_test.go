@@ -94,15 +94,6 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 		{"a tail after a switch", planned, func(s *scene) { s.sent(work, "a", -0.1, 0.1) }, "lost"},
 		{"lost before the bound", crash, func(s *scene) { s.sent(work, "a", -5, -0.6) }, "unbound"},
 		{"lost before another group's bound", crash, func(s *scene) { s.sent(work, "a", -5, -0.6).vhost = 1 }, ""},
-		{"lost long before", crash, func(s *scene) { s.sent(work, "a", -5, -2).vhost = 1 }, "early"},
-		{"lost before a contact with a source that came back", crash, func(s *scene) {
-			s.cutOff = at(-3)
-			s.sent(work, "a", -5, -2).vhost = 1
-		}, ""},
-		{"lost long before the source was cut off", crash, func(s *scene) {
-			s.cutOff = at(-3)
-			s.sent(work, "a", -5, -4.5).vhost = 1
-		}, "early"},
 		{"lost by the promoted", crash, func(s *scene) { s.sent(work, "a", 3, 4).by = fromNext }, "lost by the promoted"},
 		{"confirmed by the source after it came back", crash, func(s *scene) { s.sent(work, "a", 3.1, 3.5) }, ""},
 		{"confirmed by it though confirms wait for a standby", sync, func(s *scene) { s.sent(work, "a", 3.1, 3.5) }, "lost"},

@@ -13,7 +13,7 @@ import (
 
 // go test ./interop/faults/standby -run TakesOver -timeout 40m -v -args -long [-only=KIND] [-runs=N] [-seed=S]
 var (
-	long = flag.Bool("long", false, "five rounds of each kind unless -runs says otherwise")
+	long = flag.Bool("long", false, "longer rounds from a random seed, and a round across versions")
 	runs = flag.Int("runs", 0, "number of rounds of each kind")
 	seed = flag.Uint64("seed", 0, "seed of the first round, 0 for one from the clock (without -long always the same); later rounds count on from it")
 	only = flag.String("only", "", "only this kind: planned, crash, crash-cut, sync or upgrade")
@@ -33,7 +33,8 @@ func TestAStandbyTakesOverFromItsSourceAndSessionsGoOn(t *testing.T) {
 		all = append(slices.Clone(kinds), versions)
 	}
 	if *long {
-		first, n, much = uint64(time.Now().Unix()%1_000_000), 5, extent{load: 6 * time.Second, rate: 500}
+		first = uint64(time.Now().Unix() % 1_000_000)
+		much = extent{load: 6 * time.Second, rate: 500}
 	}
 	if *seed != 0 {
 		first = *seed

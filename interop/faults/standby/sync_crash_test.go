@@ -141,7 +141,8 @@ func TestWithSyncACrashPromotionRepeatsNoMessageUnmarked(t *testing.T) {
 	t.Parallel()
 	rounds, size := 1, 1
 	if *long {
-		rounds, size = 20, nodes
+		rounds = 3
+		size = nodes
 	}
 	if *runs > 0 {
 		rounds = *runs

@@ -8,60 +8,38 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/interop/checker"
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// ledger is what publishers know of their messages: whether they were confirmed, by id.
-type ledger struct {
-	mu        sync.Mutex
-	confirmed map[string]bool
-	count     int
-}
+// ahead is the number of unconfirmed messages that a publisher may have.
+const ahead = 100
 
-func (l *ledger) sent(id string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.confirmed[id] = false
-}
-
-func (l *ledger) settled(id string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.confirmed[id] = true
-	l.count++
-}
-
-// await waits for n more confirms.
-func (l *ledger) await(t *testing.T, n int) {
+// awaitConfirms waits for n more confirms.
+func awaitConfirms(t *testing.T, h *checker.History, n int64) {
 	t.Helper()
-	confirms := func() int {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.count
-	}
-	before := confirms()
-	err := harness.Await(harness.Patience, func(context.Context) error {
-		if more := confirms() - before; more < n {
-			return fmt.Errorf("%d of %d more confirms", more, n)
+	want := h.Confirmed() + n
+	until(t, "messages are confirmed", func(context.Context) error {
+		if got := h.Confirmed(); got < want {
+			return fmt.Errorf("%d of %d are", got, want)
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
+func messageID(a checker.Attempt) string { return fmt.Sprintf("%d-%d", a.Producer, a.Seq) }
+
 // publishUntilLost publishes to the queue, some hundred messages ahead of their confirms, until its connection is lost.
-func publishUntilLost(ch *amqp.Channel, name string, l *ledger) {
-	const ahead = 100
+func publishUntilLost(ch *amqp.Channel, h *checker.History) {
 	if ch.Confirm(false) != nil {
 		return
 	}
 	answers := ch.NotifyPublish(make(chan amqp.Confirmation, 2*ahead))
-	id := func(tag uint64) string { return fmt.Sprintf("%s-%d", name, tag) }
+	record, producer := h.Producer()
 	for tag, open := uint64(1), uint64(0); ; tag++ {
-		l.sent(id(tag))
-		if ch.Publish("", "tail", false, false, amqp.Publishing{MessageId: id(tag), Body: []byte("x")}) != nil {
+		attempt := checker.Attempt{Producer: producer, Seq: tag}
+		record.Publish(attempt)
+		if ch.Publish("", "tail", false, false, amqp.Publishing{MessageId: messageID(attempt), Body: []byte("x")}) != nil {
 			return
 		}
 		for open++; open >= ahead || len(answers) > 0; open-- {
@@ -70,7 +48,7 @@ func publishUntilLost(ch *amqp.Channel, name string, l *ledger) {
 				return
 			}
 			if a.Ack {
-				l.settled(id(a.DeliveryTag))
+				record.Settle(int(a.DeliveryTag)-1, checker.Confirmed, h.Now())
 			}
 		}
 	}
@@ -80,21 +58,21 @@ func publishUntilLost(ch *amqp.Channel, name string, l *ledger) {
 // confirmed and is lost, nothing that is there, and nothing that nobody sent.
 func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "2"}})
-	l := &ledger{confirmed: map[string]bool{}}
+	h := checker.NewHistory()
 	if _, err := channelTo(t, p.Source.Node(1), "/").QueueDeclare("tail", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	var publishing sync.WaitGroup
 	for _, n := range p.Source.Members() {
 		ch := channelTo(t, n, "/")
-		publishing.Go(func() { publishUntilLost(ch, fmt.Sprint("p", n.ID), l) })
+		publishing.Go(func() { publishUntilLost(ch, h) })
 	}
-	l.await(t, 500)
+	awaitConfirms(t, h, 500)
 	if err := p.WaitCaughtUpWithin(1000, harness.Patience); err != nil {
 		t.Fatal(err)
 	}
 	p.CutLinks()
-	l.await(t, 500)
+	awaitConfirms(t, h, 500+nodes*ahead) // the standby may have those that were under way
 	p.Source.KillAll()
 	publishing.Wait()
 	next := p.Standby.Node(1)
@@ -112,9 +90,15 @@ func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T)
 			told[id] = true
 		}
 	}
+	outcomes := map[string]checker.Fate{}
+	for _, record := range h.Producers {
+		for _, a := range record.Attempts {
+			outcomes[messageID(a)] = a.Fate
+		}
+	}
 	lost := 0
-	for id, confirmed := range l.confirmed {
-		if confirmed && !present[id] {
+	for id, outcome := range outcomes {
+		if outcome == checker.Confirmed && !present[id] {
 			lost++
 			if !told[id] {
 				t.Errorf("%s was confirmed and is lost, and no node's tail tells of it", id)
@@ -122,11 +106,11 @@ func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T)
 		}
 	}
 	for id := range told {
-		if _, sent := l.confirmed[id]; !sent || present[id] {
+		if _, sent := outcomes[id]; !sent || present[id] {
 			t.Errorf("the tail tells of %s: sent %v, at the promoted cluster %v", id, sent, present[id])
 		}
 	}
-	t.Logf("confirmed %d, at the promoted cluster %d, lost %d, told of %d", l.count, len(present), lost, len(told))
+	t.Logf("confirmed %d, at the promoted cluster %d, lost %d, told of %d", h.Confirmed(), len(present), lost, len(told))
 	if lost < 500 {
 		t.Errorf("%d are lost: what was confirmed while the link was cut are 500 at least", lost)
 	}
