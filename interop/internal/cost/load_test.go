@@ -13,7 +13,7 @@ import (
 const (
 	queue     = "cost"
 	bodyBytes = 256
-	fullBatch = 32
+	fullBatch = 100
 	dataGroup = 1
 )
 
