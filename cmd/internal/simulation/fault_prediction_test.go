@@ -51,9 +51,10 @@ func LoseNodeThatIsTolerated(w *World, random *rand.Rand) (end func()) {
 // loseHarmlessly ends a node's process, and waits for the progress of the workloads. Both
 // predictions leave out groups of the single class, so their clients need a quorum as usual.
 func loseHarmlessly(n *Node, how func(*Node), workloads []Clients) (end func()) {
-	w := n.world
 	var groups []api.Group
-	w.Must("list the groups", w.Operator.Get(n, "/api/groups", &groups))
+	for _, v := range n.Site.views() { // a node that is still joining has no view
+		groups = append(groups, v.groups...)
+	}
 	how(n)
 	for _, clients := range workloads {
 		single := func(g api.Group) bool { return g.Class == string(placement.Single) && needs(clients, g.Group) }

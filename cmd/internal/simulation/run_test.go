@@ -27,6 +27,9 @@ const (
 	stallTimeout = 5 * time.Minute
 )
 
+// secondsMax is the simulated time that a run may take.
+const secondsMax = 3600
+
 // The states of goroutines, as their stacks show them.
 var (
 	waitsForMutex = regexp.MustCompile(`(?m)^goroutine [^[]*\[sync\.(RW)?Mutex\.`)
@@ -106,12 +109,13 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 	return every(time.Second, func() { seconds.Add(1) })
 }
 
-// watchClock ends the process with a report if simulated time stops. Call it outside the bubble.
+// watchClock ends the process with a report if simulated time stops or runs out. Call it outside
+// the bubble.
 func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 	last, moved := int64(-1), time.Now()
 	used := processorTime()
 	return every(time.Second, func() {
-		if now := seconds.Load(); now != last {
+		if now := seconds.Load(); now != last && now < secondsMax {
 			last = now
 			moved = time.Now()
 			used = processorTime()
@@ -120,6 +124,8 @@ func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 		stacks := bubbleStacks()
 		var cause string
 		switch {
+		case seconds.Load() >= secondsMax:
+			cause = "a wait has no timeout"
 		case waitsForMutex.MatchString(stacks) && !canRun.MatchString(stacks):
 			cause = "a goroutine waits for a mutex whose holder waits too"
 		case processorTime()-used > spinTimeout, time.Since(moved) > stallTimeout:
@@ -128,7 +134,7 @@ func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 			return
 		}
 		fmt.Fprintf(os.Stderr, "%v\n\n%s\n\n", j, stacks)
-		panic("simulated time has stopped: " + cause + "; see DESIGN.md")
+		panic("the run cannot finish: " + cause + "; see DESIGN.md")
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
@@ -63,7 +62,6 @@ type linkedSites struct {
 
 // addLinkedSites adds a primary and its standby, which share LinkToken. It starts no node.
 func addLinkedSites(w *World, primaryNodes, standbyNodes, groups int) linkedSites {
-	w.Cleanup(func() { time.Sleep(time.Minute) }) // net/http lets a dial across a cut outlast its node
 	p := linkedSites{w, w.addSiteOfGroups("a", primaryNodes, groups), w.addSiteOfGroups("b", standbyNodes, groups)}
 	for _, n := range w.Nodes() {
 		n.ServeLink()

@@ -25,6 +25,10 @@ const (
 	remoteDelay  = 10 * time.Millisecond  // between sites
 	pollInterval = 250 * time.Millisecond
 
+	// lingerTime is how long a goroutine may outlast its node. net/http finishes dials and handlers
+	// after their client or server is closed.
+	lingerTime = 15 * time.Second
+
 	// Timeout is the simulated time within which a system without faults must reach a goal.
 	Timeout = 2 * time.Minute
 )
@@ -144,8 +148,12 @@ func (w *World) Cleanup(f func()) { w.cleanups = append(w.cleanups, f) }
 
 func (w *World) close() {
 	w.Eventf("the run ends")
+	if w.t.Failed() {
+		w.Clients.Crash() // they may wait for ever for a reply
+	}
 	for _, f := range slices.Backward(w.cleanups) {
 		f()
 	}
 	w.running.Wait()
+	time.Sleep(lingerTime)
 }
