@@ -107,7 +107,7 @@ installs: clients
 
 .PHONY: unit
 unit:
-	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
+	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/simulation ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
 	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
 	@if unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag >/dev/null; then \
 	  $(MAKE) --no-print-directory device; \

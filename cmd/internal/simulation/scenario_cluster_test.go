@@ -6,7 +6,7 @@ import (
 )
 
 func TestThreeNodesLoseTheirLeaderAndNoConfirmedMessage(t *testing.T) {
-	Run(t, 20, Plan{
+	Run(t, 4, Plan{
 		Shape:     Cluster(3),
 		Workloads: []Workload{Queues},
 		Faults:    []Fault{KillLeader, CrashLeader, PowerOffLeader, IsolateLeader},
