@@ -107,7 +107,7 @@ type fetched struct {
 	err  error
 }
 
-// askInTurn goes on to the next voter when one has failed or is silent. It still takes a late
+// askInTurn asks the next voter when one has failed or is unresponsive. It still accepts a late
 // response, so a slow network delays a request but cannot starve it.
 func (r *Replica) askInTurn(ctx context.Context, voters []uint64, q Request) ([]byte, error) {
 	var running sync.WaitGroup

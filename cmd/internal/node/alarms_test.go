@@ -184,7 +184,7 @@ func TestAnAlarmStopsTheNodesOwnPublishersAndAllOfThemWhereTheRestIsNoMajority(t
 		gauges[2].now.Store(&lowOnDisk)
 		eventually(t, "node 1's publishers wait too", func() bool { return blocked(nodes[0]) == "low on disk" })
 		gauges[1].now.Store(&well)
-		eventually(t, "node 1's publishers go on", func() bool { return blocked(nodes[0]) == "" && blocked(nodes[1]) == "" })
+		eventually(t, "node 1's publishers continue", func() bool { return blocked(nodes[0]) == "" && blocked(nodes[1]) == "" })
 		knows(nodes[0], 2, "")
 	})
 }

@@ -139,7 +139,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 		second = startNewer(t, all[1])
 		awaits(t, first, second)
 		if again := first.levels.rise(); again.From <= before.From {
-			t.Errorf("the day that began at %d goes on with %d", before.From, again.From)
+			t.Errorf("the day that began at %d continues with %d", before.From, again.From)
 		}
 		if first.levels.due(newest) || second.levels.due(newest) || first.levels.written() != entry.Level {
 			t.Fatal("the feature level is raised while nodes may go back")

@@ -457,7 +457,7 @@ func TestALinkCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
 		to.LinkTLSCert, to.LinkTLSKey, to.LinkTLSCA = foreign.Cert, foreign.Key, server.CA // it has the token, and the right source
 		source, standby := start(t, from), start(t, to)
 		ready(t, source)
-		eventually(t, "the standby is told why it is not let in", func() bool {
+		eventually(t, "the standby reports why it is refused", func() bool {
 			nodes := standby.site.Link().Sources
 			return len(nodes) == 1 && strings.Contains(nodes[0].Error, "certificate")
 		})

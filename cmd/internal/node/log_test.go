@@ -78,8 +78,8 @@ func TestALogSaysAPlannedChangeOfLeadersOnceAndTheEndOfAnOutage(t *testing.T) {
 			}
 		}
 		stop(t, nodes[1])
-		eventually(t, "the outage is told", func() bool { return slices.Contains(log.said(t, slog.LevelWarn), "out of service") })
+		eventually(t, "the outage is logged", func() bool { return slices.Contains(log.said(t, slog.LevelWarn), "out of service") })
 		ready(t, startLogged(t, both[1], log))
-		eventually(t, "its end is told", func() bool { return slices.Contains(log.said(t, slog.LevelInfo), "in service") })
+		eventually(t, "the end of the outage is logged", func() bool { return slices.Contains(log.said(t, slog.LevelInfo), "in service") })
 	})
 }

@@ -169,7 +169,7 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 		if _, err := standby.site.Switchover(t.Context(), switchoverNow); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the fence for good is there", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
+		eventually(t, "the fence is permanent", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
 		stop(t, source)
 		source = start(t, a) // an hour later it would have no standby any more
 		eventually(t, "it has its fence", source.groups.Fenced)
@@ -260,7 +260,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := rewind(ctx, o); err == nil {
-			t.Fatal("it goes on without end")
+			t.Fatal("the rewind succeeds although it was cancelled")
 		}
 		if _, err := os.Stat(o.To); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("there is a new folder: %v", err)
@@ -304,7 +304,7 @@ func TestOnlyTheFormerSourceIsToldWhereItWasCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if cuts, err := standby.site.Cuts("another"); err == nil {
-			t.Errorf("another cluster is told %+v", cuts)
+			t.Errorf("another cluster receives the cuts %+v", cuts)
 		}
 		cuts, err := standby.site.Cuts(source.ClusterID())
 		if err != nil || len(cuts) != 3 {
