@@ -1,13 +1,18 @@
 package main
 
 import (
+	"encoding/json"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
 // ctlOn runs a command on the node's socket, and expects the exit code.
@@ -65,6 +70,30 @@ func TestStopAppClosesClientsAndKeepsTheDataUntilStartApp(t *testing.T) {
 	ctlOn(t, s, 0, "stop_app")
 	if s.signal(syscall.SIGTERM); s.exit() != 0 {
 		t.Errorf("a stopped node fails at SIGTERM:\n%s", s.log)
+	}
+}
+
+func TestCtlChecksTheNameOfAStartingNodeOnceTheNodeReportsIt(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"start_app", "await_startup", "wait missing.pid", "ping", "set_cluster_name shop"} {
+		for name, want := range map[string]int{"understudy@1": 0, "understudy@2": 69} {
+			var asked atomic.Int32
+			starting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/api/cluster" {
+					asked.Add(1)
+				}
+				if asked.Load() <= 2 || r.URL.Path == api.StopPath {
+					w.WriteHeader(http.StatusServiceUnavailable)
+					return
+				}
+				_ = json.NewEncoder(w).Encode(api.Cluster{Node: 1, Ready: true})
+			}))
+			env := map[string]string{"UNDERSTUDY_ADMIN_URL": starting.URL}
+			if out, code := ctlWith(t, env, strings.Fields("-n "+name+" "+command)...); code != want {
+				t.Errorf("-n %s %s: exit %d, want %d: %s", name, command, code, want, out)
+			}
+			starting.Close()
+		}
 	}
 }
 

@@ -65,7 +65,8 @@ func TestCtlPrintsTheTranscriptThatWasRecordedFromRabbitMQ(t *testing.T) {
 		"UNDERSTUDY_DATA=" + s.data, "NODE=understudy@1", "PORT=" + address.Port(),
 	}
 	if difference, err := script.CombinedOutput(); err != nil {
-		t.Errorf("%v:\n%s", err, difference)
+		messages, _ := os.ReadFile(filepath.Join(script.Dir, "errors"))
+		t.Errorf("%v:\n%s\nstandard error ends with:\n%s", err, difference, messages[max(len(messages)-1000, 0):])
 	}
 }
 

@@ -114,7 +114,7 @@ func (c *call) connect() error {
 		if errors.As(err, new(notReady)) {
 			return c.command.needs == needsProcess, err
 		}
-		return true, err
+		return !errors.Is(err, errNameUnknown), err
 	})
 	if errors.As(err, new(notReady)) && c.command.needs == needsProcess {
 		return nil
@@ -127,22 +127,29 @@ type notReady string
 
 func (e notReady) Error() string { return "the node is not ready: " + string(e) }
 
+// errNameUnknown is the error for a value of -n that cannot be checked yet.
+var errNameUnknown = errors.New("the node is starting, and cannot confirm the name given with -n yet: try again, or omit -n")
+
 // identify sets the node's name, and returns nil if it is the intended node and is ready.
 func (c *call) identify() error {
 	var cluster api.Cluster
+	named := true
 	err := c.get(path("cluster"), &cluster)
 	switch {
 	case err == nil:
 		c.node = api.NodeName(cluster.Node)
 	case hasStatus(err, http.StatusServiceUnavailable): // it is joining, loading a snapshot, or stopped
 		c.node, cluster.Reason = api.NodePrefix+"localhost", err.Error()
-		_ = c.get(api.StopPath, &c.node) // only a stopped node tells its name
+		named = c.get(api.StopPath, &c.node) == nil // only a stopped node tells its name
 	case hasStatus(err, http.StatusUnauthorized) || hasStatus(err, http.StatusForbidden):
 		return fmt.Errorf("%w: set %s to an administrator's USER:PASSWORD", err, userVariable)
 	default:
 		return err
 	}
 	if name := c.flags["node"]; name != "" && !c.isThisNode(name) {
+		if !named {
+			return errNameUnknown
+		}
 		return fmt.Errorf("unable to perform an operation on node '%s', because this is node '%s': "+
 			"omit -n, run the command on that node's host, or set %s to its admin port", name, c.node, urlVariable)
 	}

@@ -80,7 +80,7 @@ func (c *call) await(condition, alive func() error) error {
 			}
 			return false, err
 		}
-		return !errors.As(err, new(notReady)), err
+		return !errors.As(err, new(notReady)) && !errors.Is(err, errNameUnknown), err
 	})
 	if !done {
 		return c.timedOut(err.Error())
