@@ -202,7 +202,13 @@ func (s *Service) carryOut(ctx context.Context, m intent) error {
 // undo retires the learner that a cancelled move has added. If the target has become a voter, the
 // origin keeps its replica: the target is lost, or the planner removes the learner later.
 func (s *Service) undo(ctx context.Context, m intent) error {
-	if m.Group == groups.System || m.Kind == placement.Leader || m.To == 0 || slices.Contains(s.set.Status(m.Group).Voters, m.To) {
+	if m.Group == groups.System || m.Kind == placement.Leader || m.To == 0 {
+		return nil
+	}
+	if !pause(ctx, retryPause) { // the target asks for its replica until it sees the cancellation
+		return ctx.Err()
+	}
+	if slices.Contains(s.set.Status(m.Group).Voters, m.To) {
 		return nil
 	}
 	return s.set.Node().RetireReplica(ctx, m.Group, m.To)

@@ -147,7 +147,6 @@ func TestAMoveEndsOrIsCancelledWhicheverNodeIsKilled(t *testing.T) {
 			clients.AwaitProgress()
 			victim.Start()
 			w.AwaitReady()
-			awaitNoticeOfReturn()
 			if g := n.awaitLayout()[0]; victim == s.Nodes[to-1] && slices.Contains(g.Voters, to) && slices.Contains(g.Learners, from) {
 				// The old replica was kept while the new voter was lost.
 				n.awaitSubmit(http.MethodPost, "/api/cluster/moves", fmt.Sprintf(`{"group":1,"from":%d}`, from))
@@ -158,10 +157,6 @@ func TestAMoveEndsOrIsCancelledWhicheverNodeIsKilled(t *testing.T) {
 		w.Check(EqualReplicas)
 	})
 }
-
-// awaitNoticeOfReturn excludes a known fault. A move to a node that has just returned can be
-// cancelled while that node becomes a learner. Without balancing, the learner then stays.
-func awaitNoticeOfReturn() { time.Sleep(2 * time.Second) }
 
 // onlyIn returns the ids that are not among the others.
 func onlyIn(ids, others []uint64) []uint64 {
