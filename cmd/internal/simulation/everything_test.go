@@ -38,6 +38,7 @@ var everything = Catalog{
 		{InterruptMove, severalNodesAtOneSite},
 		{DelayNode, severalNodes},
 		{ResetConnections, anyWorld},
+		{FlapPeerConnections, severalNodes},
 	},
 	PairFaults: []Part[Fault]{
 		{LoseSite, twoSites},
@@ -77,6 +78,7 @@ var everything = Catalog{
 		{LoseNodeThatIsTolerated, severalNodesAtOneSite},
 		{StopNodeOfPairThatMayStop, twoSites},
 		{LosePrimaryThatIsProtected, withWitness},
+		{FadePrimaryThatIsProtected, withWitness},
 		{IsolatePrimaryThatIsProtected, withWitness},
 		{LoseQuorumThatIsProtected, withWitness},
 		{LosePrimaryAndPromote, lossCanBeChecked},
@@ -98,4 +100,4 @@ func oneSiteWithLink(w *World) bool { return oneSite(w) && w.Nodes()[0].Config.L
 
 func severalNodesAtOneSite(w *World) bool { return oneSite(w) && severalNodes(w) }
 
-func TestEverything(t *testing.T) { Search(t, 10, everything.Run) }
+func TestEverything(t *testing.T) { Search(t, 10, everythingOrTheme) }

@@ -83,7 +83,31 @@ func InterruptMove(w *World, random *rand.Rand) (end func()) {
 	}
 	n := Pick(random, victims)
 	Pick(random, []func(){n.Kill, n.PowerOff})()
+	if possible && n.Config.NodeID == move.To {
+		err := request(http.MethodDelete, fmt.Sprint("/api/cluster/moves/", g.Group), nil)(Pick(random, views).node)
+		w.Eventf("the operator has cancelled the move (error: %v)", err)
+	}
 	return n.Start
+}
+
+// awaitEndOfCancelledMoves waits until a site has no cancelled move, which needs no particular
+// node. It returns as soon as the sound nodes are not one connected quorum of every group.
+func awaitEndOfCancelledMoves(s *Site) {
+	w := s.world
+	w.Await("no cancelled move is left", func() error {
+		views := s.views()
+		if !w.connected(views) || !majorityFor(nil, views) {
+			return nil
+		}
+		for _, v := range views {
+			for _, g := range v.groups {
+				if g.Move != nil && g.Move.Step == "cancelling" {
+					return fmt.Errorf("%s reports the move %+v", v.node.Name, g.Move)
+				}
+			}
+		}
+		return nil
+	})
 }
 
 func setDelayWithin(s *Site, delay time.Duration) {

@@ -100,3 +100,20 @@ func ResetConnections(w *World, random *rand.Rand) (end func()) {
 		return nothing
 	})
 }
+
+// FlapPeerConnections is the fault in which the connections within a site break several times while
+// they carry data. Clients keep their connections, so no reconnect repairs a lost frame.
+func FlapPeerConnections(w *World, random *rand.Rand) (end func()) {
+	s := w.Target()
+	setDelayWithin(s, Between(random, 20*time.Millisecond, 60*time.Millisecond))
+	defer setDelayWithin(s, localDelay)
+	for range 5 {
+		time.Sleep(Between(random, 100*time.Millisecond, 600*time.Millisecond))
+		n := Pick(random, s.Nodes)
+		w.Eventf("the connections between %s and its peers are reset", n.Name)
+		for _, peer := range peersOf(n) {
+			w.Network.Reset(n.Name, peer)
+		}
+	}
+	return nothing
+}

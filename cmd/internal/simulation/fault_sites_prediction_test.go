@@ -23,8 +23,13 @@ const (
 // LosePrimaryThatIsProtected is the fault in which the primary is lost if any node says that the
 // pair is protected. The standby must then take over in time.
 func LosePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
+	return ifProtected(w, random, takeoverTime, func(primary *Site) func() { return primary.lose(random) })
+}
+
+// FadePrimaryThatIsProtected is the same after the standby's nodes have lost the primary in turn.
+func FadePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, func(primary *Site) func() {
-		if random.IntN(2) == 0 && w.sitesConnected() && w.hasQuorum(nil, primary.Other().views()) {
+		if w.sitesConnected() && w.hasQuorum(nil, primary.Other().views()) {
 			return inTurn(primary.fade(random), primary.lose(random))
 		}
 		return primary.lose(random)

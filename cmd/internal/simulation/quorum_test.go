@@ -61,6 +61,7 @@ func (w *World) awaitProgressWithQuorum() {
 			w.Eventf("workload number %d has no connected quorum", i+1)
 		}
 	}
+	awaitEndOfCancelledMoves(w.Sites[0])
 }
 
 // hasQuorum reports whether some of the nodes all reach each other, and are a majority in every

@@ -64,20 +64,7 @@ func TestSessionsAtAProxyKeepTheirConnectionsWhileEachReplicaFails(t *testing.T)
 }
 
 func TestMovesAndPullsAreCompletedAfterInterruptions(t *testing.T) {
-	Run(t, 1, Catalog{
-		Shapes: []Shape{func(w *World) {
-			s := w.AddSite("a", 3)
-			s.AddJoiner()
-			for _, n := range s.Nodes {
-				n.Config.ReplaceAfterSeconds = 4
-			}
-			s.Start()
-			w.AwaitReady()
-		}},
-		Workloads: []Part[Workload]{{NamedSessionsInFragments, anyWorld}, {MemoryQueues, anyWorld}, {Stream, anyWorld}},
-		Faults:    []Part[Fault]{{InterruptMove, anyWorld}},
-		Checks:    everything.Checks,
-	}.Run)
+	Run(t, 1, movesTheme.Run)
 }
 
 func TestAFragmentIsRepairedAfterTheOthersHaveForgottenAChange(t *testing.T) {

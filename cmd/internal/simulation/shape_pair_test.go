@@ -24,13 +24,15 @@ type Link func(w *World, primary, standby *Site)
 // ProtectedPair is the shape of a primary "a" and a standby "b", each with a number of nodes, and
 // automatic failover.
 func ProtectedPair(nodes int, link Link) Shape {
-	return func(w *World) {
-		primary, standby := w.AddSite("a", nodes), w.AddSite("b", nodes)
-		w.AddWitness()
-		link(w, primary, standby)
-		w.AwaitReady()
-		w.EnableFailover(primary)
-	}
+	return func(w *World) { protectedSites(w, nodes, nodes, link) }
+}
+
+func protectedSites(w *World, primaryNodes, standbyNodes int, link Link) {
+	primary, standby := w.AddSite("a", primaryNodes), w.AddSite("b", standbyNodes)
+	w.AddWitness()
+	link(w, primary, standby)
+	w.AwaitReady()
+	w.EnableFailover(primary)
 }
 
 // EnableFailover turns automatic failover on, and waits until the pair is protected.

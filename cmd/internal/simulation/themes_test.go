@@ -1,0 +1,74 @@
+package simulation
+
+import "github.com/understudy-mq/understudy/cmd/internal/api"
+
+// themes are small catalogs for the mechanisms that need one shape, one workload and one fault at
+// the same time. The whole catalog makes each such choice less than once in a hundred seeds.
+var themes = []Catalog{movesTheme, feedsTheme, pullsTheme, quorumsTheme, rejoinsTheme}
+
+var movesTheme = Catalog{
+	Shapes: []Shape{func(w *World) {
+		s := w.AddSite("a", 3)
+		s.AddJoiner()
+		for _, n := range s.Nodes {
+			n.Config.ReplaceAfterSeconds = 4
+		}
+		s.Start()
+		w.AwaitReady()
+	}},
+	Workloads: []Part[Workload]{{NamedSessionsInFragments, anyWorld}, {MemoryQueues, anyWorld}, {Stream, anyWorld}},
+	Faults:    []Part[Fault]{{InterruptMove, anyWorld}},
+	Checks:    everything.Checks,
+}
+
+var feedsTheme = Catalog{
+	Shapes:     []Shape{func(w *World) { withProxy(w) }},
+	Workloads:  []Part[Workload]{{sessionsAtLastNode, anyWorld}},
+	Faults:     []Part[Fault]{{FlapPeerConnections, anyWorld}, {KillNode, anyWorld}},
+	Operations: []Part[Fault]{{TransferLeader, anyWorld}},
+	Checks:     everything.Checks,
+}
+
+var pullsTheme = Catalog{
+	Shapes:      []Shape{unequalPair(1, 3)},
+	Workloads:   []Part[Workload]{{FragmentedQueues, anyWorld}},
+	Operations:  []Part[Fault]{{TransferLeader, severalNodes}},
+	Predictions: []Part[Fault]{{FadePrimaryThatIsProtected, anyWorld}},
+	Checks:      everything.Checks,
+}
+
+var quorumsTheme = Catalog{
+	Shapes:      []Shape{unequalPair(3, 1)},
+	Workloads:   []Part[Workload]{{SingleQueues, anyWorld}},
+	Operations:  []Part[Fault]{{TransferLeader, severalNodes}},
+	Predictions: []Part[Fault]{{LoseQuorumThatIsProtected, anyWorld}},
+	Checks:      everything.Checks,
+}
+
+var rejoinsTheme = Catalog{
+	Shapes:         []Shape{unequalPair(3, 1)},
+	Workloads:      []Part[Workload]{{PlainQueues, anyWorld}},
+	Faults:         []Part[Fault]{{PowerOffNode, severalNodes}, {IsolateNode, severalNodes}},
+	PairOperations: []Part[Fault]{{SwitchOverAndBack, anyWorld}, {InterruptRejoin, anyWorld}},
+	Checks:         everything.Checks,
+}
+
+func unequalPair(primary, standby int) Shape {
+	return func(w *World) {
+		protectedSites(w, primary, standby, Pick(w.Random("link"), []Link{ByToken, ByInvitation}))
+	}
+}
+
+func sessionsAtLastNode(w *World) Clients {
+	nodes := w.Nodes()
+	return startSessions(w, addVhost(w, "named", placementRule{}, api.NewVhost{}), nodes[len(nodes)-1:])
+}
+
+// everythingOrTheme gives every fourth seed a theme, unless the flag -sites chooses the shape.
+func everythingOrTheme(w *World) {
+	if w.seed%4 != 0 || *sitesFlag != 0 {
+		everything.Run(w)
+		return
+	}
+	themes[w.seed/4%uint64(len(themes))].Run(w)
+}
