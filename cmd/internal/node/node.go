@@ -195,6 +195,8 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		met: make(chan struct{}), ready: make(chan struct{}),
 		shares: descriptors.Of(listener.FilesMax()),
 	}
+	links, closeLinks := context.WithCancel(context.Background())
+	n.linkHost, n.closeLinks = o.host().Until(links), closeLinks
 	n.log = panics.Recording(reached.Recording(n.newReports(o.Logger)))
 	n.o.Logger, n.metrics = n.log, telemetry.NewMetrics(n.log)
 	n.Control = &Control{n: n, suspending: make(chan struct{})}

@@ -10,14 +10,17 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // paired is the node's part in a pair of sites.
 type paired struct {
-	keys     *pairing.Keyring
-	linkPort *pairing.Port
-	pairing  *pairing.Service
-	invited  *api.Cluster // the standby that will add this node, by its invitation
+	keys       *pairing.Keyring
+	linkPort   *pairing.Port
+	linkHost   platform.Host // for calls to the other site and the witness
+	closeLinks func()
+	pairing    *pairing.Service
+	invited    *api.Cluster // the standby that will add this node, by its invitation
 }
 
 // acceptInvitation redeems --pair-file if the node is new.

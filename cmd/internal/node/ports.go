@@ -41,7 +41,7 @@ func (n *Node) listen() (err error) {
 	if n.keys, err = pairing.Open(n.dir); err != nil {
 		return err
 	}
-	n.linkPort = pairing.NewPort(n.o.host(), n.keys, &n.cfg)
+	n.linkPort = pairing.NewPort(n.linkHost, n.keys, &n.cfg)
 	if err := n.readAdminTLS(); err != nil {
 		return fmt.Errorf("--admin-tls-cert: %w", err)
 	}

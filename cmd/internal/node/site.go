@@ -23,7 +23,7 @@ func (n *Node) Site() *standby.Site { return n.site }
 func (n *Node) openSite() {
 	n.pairing = newPairing(n)
 	n.site = standby.New(standby.Options{
-		Host: n.o.host(), Pairing: n.pairing,
+		Host: n.linkHost, Pairing: n.pairing,
 		Config: n.cfg, Logger: n.log, Dir: n.dir, Groups: n.groups, Broker: n.broker, Level: n.levels.reads, Downloaded: n.downloaded,
 		ClusterID: n.ClusterID, Hosts: n.hosts, ClientAddress: n.clientAddress, VhostHome: n.vhostHome,
 		Ready: n.Ready, Served: n.served.Load, Stopping: n.draining.Load, Promoted: n.serveAsPromoted,

@@ -60,6 +60,7 @@ func (n *Node) release() error {
 		_ = l.Close() // a server may have closed it
 	}
 	n.linkPort.Close()
+	n.closeLinks()
 	if n.audit != nil {
 		errs = append(errs, n.audit.Close())
 	}
