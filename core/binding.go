@@ -14,6 +14,7 @@ type bindingRow struct {
 	ToQueue             bool
 	Key                 string
 	Arguments           []byte
+	Shuns               ReportSet // between exchanges: the reports that its author may not read
 }
 
 type binding struct {
@@ -35,6 +36,9 @@ func (b *bindingRow) code(c *rowCoder) {
 	c.boolean(&b.ToQueue)
 	c.str(&b.Key)
 	c.bytes(&b.Arguments)
+	if c.tail(b.Shuns != 0) {
+		c.u8((*uint8)(&b.Shuns))
+	}
 }
 
 // bindingIdentity is the row key of a binding: what tells it from others. Arguments count as RabbitMQ compares them, in
@@ -106,6 +110,7 @@ func (m *Machine) applyBind(x *entry.Binding, kind entry.Kind) {
 		return
 	}
 	m.beginListening(b)
+	m.confineBinding(h.session, b, args)
 	m.reply(h, kind, x.NoWait)
 }
 

@@ -239,6 +239,9 @@ func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationD
 	if m.header.Level < 2 {
 		return m.routeKeys(v, p.Exchange, p.Key, p.tableOfHeaders, m.deadLetterRoutes[:0], more...)
 	}
+	reports, _ := v.reportsOfLetter(x)
+	v.router.Restrict(uint8(reports))
+	defer v.router.Restrict(0)
 	p.Headers = nil
 	headers := m.noHeaders
 	if said != nil {

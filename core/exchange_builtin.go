@@ -35,7 +35,7 @@ type BuiltinExchange struct {
 	// Reports is set if only users who may read the exchange may read its messages in a queue. Such
 	// an exchange is internal.
 	Reports ReportSet
-	// Monitored is set if readers in vhost "/" also need the monitoring or the administrator tag.
+	// Monitored is set if readers in vhost "/" always need the monitoring or the administrator tag.
 	Monitored bool
 	// OnDemand is set if the first command that names the exchange creates it.
 	OnDemand bool

@@ -10,6 +10,7 @@ type headerRow struct {
 	Generation uint64 // of the cluster: how often it was promoted
 	Chunks     uint64 // number of the last window
 	Level      uint64 // the feature level that may be needed to read the log
+	Predates   bool   // the group has risen to entry.LevelReports from an earlier level
 }
 
 type header struct {
@@ -27,6 +28,9 @@ func (h *headerRow) code(c *rowCoder) {
 	c.u64(&h.Generation)
 	c.u64(&h.Chunks)
 	c.u64(&h.Level)
+	if c.tail(h.Predates) {
+		c.boolean(&h.Predates)
+	}
 }
 
 // localRow is what this cluster alone knows.

@@ -26,6 +26,7 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 		return
 	}
 	from := m.header.Level
+	m.header.Predates = m.PredatesReportRules() && x.Level >= entry.LevelReports
 	m.header.Level = uint64(x.Level)
 	m.touch(&m.header)
 	for _, v := range m.vhosts {

@@ -167,6 +167,10 @@ func (m *Machine) route(v *vhost, own bool) (Code, string) {
 	if code != CodeOK && (code != CodeAccessRefused || !own || !m.header.guarded()) {
 		return code, text
 	}
+	if own && m.header.protectsReports() {
+		v.router.Restrict(uint8(Builtin(m.record.Exchange).Reports))
+		defer v.router.Restrict(0)
+	}
 	v.router.Seed(v.Messages)
 	if !mayHaveCopies(m.record.Properties) {
 		m.routes = v.router.Route(m.record.Exchange, m.record.RoutingKey, m.fieldsFor(v), m.routes[:0])

@@ -231,6 +231,9 @@ func (m *Machine) loadBinding(c *rowCoder) {
 		c.fail(err.Error())
 		return
 	}
+	if b.Shuns != 0 {
+		v.router.Exclude(b.Source, b.dest(), b.Key, args, uint8(b.Shuns))
+	}
 	v.addBinding(b)
 }
 

@@ -39,6 +39,11 @@ func (m *Machine) Listeners(node uint64) (list []Listener) {
 	return list
 }
 
+// PredatesReportRules reports whether the group has had a feature level below entry.LevelReports.
+func (m *Machine) PredatesReportRules() bool {
+	return m.header.Predates || m.header.Level > 0 && !m.header.protectsReports()
+}
+
 // ReportsRefusal returns why a user who is barred from some reports may not read a queue, or "".
 func (m *Machine) ReportsRefusal(vhost, queue string, barred ReportSet) string {
 	v := m.vhost[vhost]
@@ -55,6 +60,8 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 	exchange, needs := (q.Holds & barred).exchange(), "read permission on that exchange"
 	if Builtin(exchange).Monitored && q.vhost.Name == "/" {
 		needs += " and the monitoring tag"
+	} else {
+		needs += ", and the monitoring tag unless --report-readers waives it"
 	}
 	return fmt.Sprintf("%s receives the reports of '%s', so its users need %s", q.vhost.named("queue", q.Name), exchange, needs)
 }
@@ -179,6 +186,23 @@ func (m *Machine) beginListening(b *binding) {
 	}
 }
 
+// confineBinding keeps the reports that a session may not read off its binding between exchanges.
+// A user who repeats an existing binding opens it for the reports that this user may read.
+func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
+	if b.queue != nil {
+		return
+	}
+	stored, shuns := s.vhost.binding[b.identity], s.Barred
+	if stored != b {
+		shuns &= stored.Shuns
+	}
+	if stored.Shuns != shuns {
+		stored.Shuns = shuns
+		s.vhost.router.Exclude(b.Source, b.dest(), b.Key, args, uint8(shuns))
+		m.touch(stored)
+	}
+}
+
 // countListens counts a binding in or out among those from an exchange of reports to its queue.
 func (b *binding) countListens(n int32) {
 	if b.queue != nil && Builtin(b.Source).Reports != 0 {
@@ -220,15 +244,21 @@ func (m *Machine) confinePublish(s *session) (Code, string) {
 	return CodeOK, ""
 }
 
+// reportsOfLetter returns the reports that a dead letter may be, and whether the arguments of its
+// queue name its route.
+func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool) {
+	if q := v.queue[x.Queue]; q != nil {
+		return x.Reports | q.Holds, q.set.deadOwn
+	}
+	return x.Reports, false
+}
+
 // confineLetter applies the rules for reports to the routes of a dead letter. Neither a letter nor
 // a policy has a user. So a policy takes a listener's letters only to other listeners. The default
 // exchange takes a letter to a queue that is bound to an exchange of reports only by the arguments
 // of another listener.
 func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
-	reports, declared := x.Reports, false
-	if q := v.queue[x.Queue]; q != nil {
-		reports, declared = reports|q.Holds, q.set.deadOwn
-	}
+	reports, declared := v.reportsOfLetter(x)
 	if reports == 0 && (x.Exchange != "" || len(v.listeners) == 0) {
 		return routes
 	}

@@ -14,7 +14,7 @@ import (
 type Reports interface {
 	// Missing returns why a vhost has no core.ExchangeEvent or core.ExchangeLog, or "" if it has.
 	Missing(vhost, exchange string) string
-	// Forbidden returns why a user may not bind to that exchange despite read access, or "".
+	// Forbidden returns why a user may not bind to an exchange of reports despite read access, or "".
 	Forbidden(user, vhost, exchange string) string
 	// StreamRead receives deliveries from a stream, which the state machine does not see. tap says
 	// to whom they go. The records are valid during the call.
@@ -22,7 +22,7 @@ type Reports interface {
 }
 
 // checkReportExchange refuses a command that would create an exchange to which the node does not
-// publish, or would show a user the events of other vhosts.
+// publish, or would show reports to a user without the tag for them.
 func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	var name string
 	switch x := cmd.(type) {
@@ -33,11 +33,13 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 	case *entry.ExchangeBind:
 		name = x.Source
 	}
-	if s.reports == nil || !core.Builtin(name).OnDemand {
+	if s.reports == nil || core.Builtin(name).Reports == 0 {
 		return nil
 	}
-	if why := s.reports.Missing(s.vhost, name); why != "" {
-		return &Error{Code: core.CodeNotFound, Text: "no exchange '" + name + "' in vhost '" + s.vhost + "': " + why}
+	if core.Builtin(name).OnDemand {
+		if why := s.reports.Missing(s.vhost, name); why != "" {
+			return &Error{Code: core.CodeNotFound, Text: "no exchange '" + name + "' in vhost '" + s.vhost + "': " + why}
+		}
 	}
 	if _, declares := cmd.(*entry.ExchangeDeclare); declares || s.access == nil {
 		return nil
@@ -59,6 +61,8 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 type ReportsGuard interface {
 	// Guards reports whether a group has entry.LevelReports. It is called for many commands.
 	Guards(group uint64) bool
+	// NeedsTag reports whether the readers of an exchange of reports need the monitoring tag.
+	NeedsTag(vhost string, x core.BuiltinExchange) bool
 }
 
 var builtinExchanges = core.BuiltinExchanges()
@@ -66,13 +70,13 @@ var builtinExchanges = core.BuiltinExchanges()
 func monitors(a *auth.Access) bool { return a.Tagged("monitoring") || a.Tagged("administrator") }
 
 // Barred returns the reports of a vhost that a user may not read. It belongs to a's goroutine.
-func Barred(a *auth.Access, vhost string) core.ReportSet {
-	return barred(a, vhost, func(exchange string) string { return a.May(auth.Read, auth.Exchange, exchange) })
+func Barred(guard ReportsGuard, a *auth.Access, vhost string) core.ReportSet {
+	return barred(guard, a, vhost, func(exchange string) string { return a.May(auth.Read, auth.Exchange, exchange) })
 }
 
-func barred(a *auth.Access, vhost string, refusal func(exchange string) string) (set core.ReportSet) {
+func barred(guard ReportsGuard, a *auth.Access, vhost string, refusal func(exchange string) string) (set core.ReportSet) {
 	for _, x := range builtinExchanges {
-		if x.Reports != 0 && (x.Monitored && vhost == "/" && !monitors(a) || refusal(x.Name) != "") {
+		if x.Reports != 0 && (!monitors(a) && guard.NeedsTag(vhost, x) || refusal(x.Name) != "") {
 			set |= x.Reports
 		}
 	}
@@ -86,7 +90,7 @@ func (s *Session) barBefore(cmd entry.Addressed) {
 	switch cmd.(type) {
 	case *entry.ChannelOpen:
 		opens = true
-	case *entry.QueueDeclare, *entry.QueueBind, *entry.Consume, *entry.Get, *entry.Browse, *entry.Move:
+	case *entry.QueueDeclare, *entry.QueueBind, *entry.ExchangeBind, *entry.Consume, *entry.Get, *entry.Browse, *entry.Move:
 	default:
 		return
 	}
@@ -94,7 +98,7 @@ func (s *Session) barBefore(cmd entry.Addressed) {
 	if !ok {
 		return
 	}
-	if set := Barred(s.access, s.vhost); (set != 0 || opens) && guard.Guards(s.home.Group) {
+	if set := Barred(guard, s.access, s.vhost); (set != 0 || opens) && guard.Guards(s.home.Group) {
 		s.buf = entry.Append(s.buf, &entry.Bar{Ref: s.ref(0), Reports: uint8(set)})
 		s.encoded()
 	}
@@ -105,10 +109,11 @@ type barKey struct{}
 // withBar returns the context for a change of a fragmented vhost. Such a change runs outside the
 // session, so its request must name the reports that the user may not read.
 func (s *Session) withBar(ctx context.Context) context.Context {
-	if _, guards := s.reports.(ReportsGuard); !guards || s.access == nil {
+	guard, ok := s.reports.(ReportsGuard)
+	if !ok || s.access == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, barKey{}, Barred(s.access, s.vhost))
+	return context.WithValue(ctx, barKey{}, Barred(guard, s.access, s.vhost))
 }
 
 // appendBar appends the entry.Bar of a context from withBar to an encoded change.
@@ -134,9 +139,13 @@ func (b *Broker) EvictListeners(group uint64, listeners []core.Listener) {
 		if s == nil || s.access == nil || evicted[l] {
 			continue
 		}
+		guard, ok := s.reports.(ReportsGuard)
+		if !ok {
+			continue
+		}
 		set, known := checked[l.Session]
 		if !known {
-			set = barred(s.access, s.vhost, s.access.StillReads) // a pattern treats queues and exchanges alike
+			set = barred(guard, s.access, s.vhost, s.access.StillReads) // a pattern treats queues and exchanges alike
 			checked[l.Session] = set
 		}
 		if set&l.Holds == 0 {

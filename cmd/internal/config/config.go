@@ -139,6 +139,7 @@ type Config struct {
 	LogLevel  string `yaml:"log-level" as:"choice"`
 	LogFormat string `yaml:"log-format" as:"choice"`
 
+	ReportReaders      string `yaml:"report-readers" as:"choice"`
 	LogExchange        bool   `yaml:"log-exchange"`
 	LogExchangeLevel   string `yaml:"log-exchange-level" as:"choice"`
 	EventExchangeVhost string `yaml:"event-exchange-vhost"` // "" for no event exchange
@@ -181,6 +182,7 @@ func Default() Config {
 		LogFormat: "text",
 
 		LogExchangeLevel:   "info",
+		ReportReaders:      ReadersAuto,
 		EventExchangeVhost: "/",
 	}
 }
@@ -270,6 +272,8 @@ func (c *Config) bind(f *pflag.FlagSet) {
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "log level: debug, info, warn or error")
 	f.StringVar(&c.LogFormat, "log-format", c.LogFormat, "format of the log on standard error: text or json")
 	f.BoolVar(&c.LogExchange, "log-exchange", c.LogExchange, "also publish the log to amq.rabbitmq.log in vhost /, with the level as routing key; set it on every node")
+	f.StringVar(&c.ReportReaders, "report-readers", c.ReportReaders, "readers of events, the log exchange and the firehose: tagged (monitoring or administrator), "+
+		"permitted (read permission suffices, except for events in /), or auto (permitted if the cluster has run 0.2 or 0.3, otherwise tagged)")
 	f.StringVar(&c.LogExchangeLevel, "log-exchange-level", c.LogExchangeLevel, "log level of --log-exchange: debug, info, warn or error")
 	f.StringVar(&c.EventExchangeVhost, "event-exchange-vhost", c.EventExchangeVhost, "vhost of amq.rabbitmq.event, whose readers see the events of all vhosts (in / they need the monitoring tag); empty for no event exchange; the same on every node")
 }
@@ -401,3 +405,10 @@ func list(s string) []string {
 	}
 	return out
 }
+
+// The values of Config.ReportReaders.
+const (
+	ReadersAuto      = "auto"
+	ReadersTagged    = "tagged"
+	ReadersPermitted = "permitted"
+)

@@ -90,6 +90,9 @@ func (c Config) checkNode(f *Faults) {
 	if err := level.UnmarshalText([]byte(c.LogExchangeLevel)); err != nil {
 		f.add("log-exchange-level", "%q is not a log level: expected debug, info, warn or error", c.LogExchangeLevel)
 	}
+	if r := c.ReportReaders; r != ReadersAuto && r != ReadersTagged && r != ReadersPermitted {
+		f.add("report-readers", "%q is not a choice of readers: expected auto, tagged or permitted", r)
+	}
 	if c.Product() == "" {
 		f.add("product-name", "%q is not a product name: expected rabbitmq or understudy", c.ProductName)
 	}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -44,6 +45,7 @@ type Accounts struct {
 	rules    LoginRules // may be nil
 	homes    homes
 	limiting longlock.Mutex
+	predates atomic.Bool
 
 	refreshing sync.Mutex
 	wake       chan struct{} // holds one: something may have changed
@@ -67,6 +69,9 @@ func (a *Accounts) Registry() *auth.Registry { return a.registry }
 
 // Vhost is a vhost as the system group has it.
 func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.homes.of(name) }
+
+// PredatesReportRules reports whether a version before feature level 4 has run the cluster.
+func (a *Accounts) PredatesReportRules() bool { return a.predates.Load() }
 
 // Watch follows the system group until ctx is done.
 func (a *Accounts) Watch(ctx context.Context) {
@@ -95,6 +100,7 @@ func (a *Accounts) Refresh() {
 	moved := false
 	var rules map[string]string
 	a.o.View(func(m *core.Machine) {
+		a.predates.Store(m.PredatesReportRules())
 		moved, rules = a.homes.refresh(m), a.ruleValues(m)
 		if version = m.AccessVersion(); version != known {
 			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()

@@ -35,6 +35,7 @@ type Options struct {
 	Groups   *groups.Set
 	Mover    *mover.Service
 	Broker   *session.Broker
+	Reports  session.ReportsGuard
 	Clients  *amqp.Server
 
 	Fragments *fragments.Service

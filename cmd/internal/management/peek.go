@@ -59,7 +59,7 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 	if err != nil {
 		return api.Peeked{}, err
 	}
-	all, barred := c.fragments(vhost), session.Barred(access, vhost)
+	all, barred := c.fragments(vhost), session.Barred(c.o.Reports, access, vhost)
 	if len(all) == 1 {
 		return c.peekMessages(vhost, queue, p, barred)
 	}

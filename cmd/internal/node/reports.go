@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/events"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/core"
@@ -84,15 +85,29 @@ func (r reports) Missing(vhost, exchange string) string {
 	return ""
 }
 
-// Forbidden implements session.Reports. The event exchange is in the default vhost unless an operator
-// has chosen another, so read access there is not a decision to show a user all vhosts.
+// Forbidden implements session.Reports.
 func (r reports) Forbidden(user, vhost, exchange string) string {
 	u, _ := r.n.accounts.Registry().User(user)
 	monitors := slices.Contains(u.Tags, api.TagMonitoring) || slices.Contains(u.Tags, api.TagAdministrator)
-	if !core.Builtin(exchange).Monitored || vhost != "/" || monitors {
+	switch x := core.Builtin(exchange); {
+	case monitors || !r.NeedsTag(vhost, x):
 		return ""
+	case x.Monitored:
+		return "its events concern all vhosts, so the user needs the monitoring tag"
 	}
-	return "its events concern all vhosts, so the user needs the monitoring tag"
+	return "give the user the monitoring tag, or start the nodes with --report-readers=" + config.ReadersPermitted
+}
+
+// NeedsTag implements session.ReportsGuard. The event exchange is in the default vhost unless an
+// operator has chosen another, so read access there is never a decision to show a user all vhosts.
+func (r reports) NeedsTag(vhost string, x core.BuiltinExchange) bool {
+	switch {
+	case x.Monitored && vhost == "/":
+		return true
+	case r.n.cfg.ReportReaders == config.ReadersAuto:
+		return !r.n.accounts.PredatesReportRules()
+	}
+	return r.n.cfg.ReportReaders != config.ReadersPermitted
 }
 
 // Guards implements session.ReportsGuard.

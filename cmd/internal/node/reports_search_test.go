@@ -15,6 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core"
 )
@@ -48,9 +49,9 @@ func TestTheSearchKnowsEveryExchangeOfTheBroker(t *testing.T) {
 }
 
 // flowSearch has users without the monitoring tag connect objects at random, beside the listeners
-// of a monitoring user. With an odd seed the users may read no exchange of reports. With an even
-// one their pattern is .*, which entitles them to the log and the firehose. With every second odd
-// seed the vhost is fragmented, and only the firehose is searched.
+// of a monitoring user. The users' pattern is .*, except with one seed in four: then read
+// permission suffices, and their pattern leaves out the exchanges of reports. With another seed in
+// four the vhost is fragmented, and only the firehose is searched.
 type flowSearch struct {
 	*testing.T
 	r       *rand.Rand
@@ -68,7 +69,7 @@ type flowSearch struct {
 
 var (
 	flowQueues    = []string{"q0", "q1", "q2", "q3"}
-	flowExchanges = []string{"x0", "x1", "x2", "amq.fanout", "relay"}
+	flowExchanges = []string{"x0", "x1", "x2", "amq.fanout", "relay", "xforward"}
 )
 
 func TestReportsAndUsersNeverMeet(t *testing.T) {
@@ -115,6 +116,9 @@ func setTags(t *testing.T, n *Node, user, tags string) {
 func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	c := settings(t, 1)
 	c.LogExchange = true
+	if seed%4 == 1 {
+		c.ReportReaders = config.ReadersPermitted
+	}
 	s := &flowSearch{T: t, r: rand.New(rand.NewPCG(seed, 49)), n: start(t, c)}
 	s.live, s.counts = map[string]<-chan amqp.Delivery{}, map[string]int{}
 	ready(t, s.n)
@@ -123,7 +127,7 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 		adminCall(t, s.n, "PUT", "/api/vhosts/%2F", `{"fragments":2}`, 201)
 	}
 	read, scopes := ".*", []string{"read:*/*/*"}
-	if seed%2 == 1 {
+	if c.ReportReaders == config.ReadersPermitted {
 		read, scopes = `^([^a]|amq\.[^r])`, []string{"read:*/q*", "read:*/x*/*", "read:*/relay/*", "read:*/amq.f*/*", "read:*/heard*"}
 	}
 	for _, x := range core.BuiltinExchanges() {
@@ -133,7 +137,7 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 		if x.Writer == core.WrittenByBroker {
 			s.own = append(s.own, x.Name)
 		}
-		if x.Monitored || x.Reports != 0 && seed%2 == 1 {
+		if x.Reports != 0 {
 			s.secret = append(s.secret, x.Name)
 		}
 	}
@@ -144,6 +148,7 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	token := admitTokens(t, s.n)("guest", scopes...) // the namesake of an administrator
 	s.users = []*flowUser{newFlowUser(s, "local", "secret"), newFlowUser(s, "guest", token)}
 	s.listen()
+	s.forward()
 	for i, queue := range flowQueues { // the steps replace these
 		s.users[0].do(func(ch *amqp.Channel) error { return errorOf(ch.QueueDeclare(queue, true, false, false, false, nil)) })
 		s.users[0].http("PUT", "exchanges/%2F/"+flowExchanges[i%2], `{"type":"direct","durable":true}`)
@@ -183,6 +188,37 @@ func (s *flowSearch) listen() {
 	succeeds(s.T, ch.QueueBind("heard.behind", "#", "relay", false, nil))
 	eventually(s.T, "the node knows the bindings", func() bool { return s.fragmented || s.n.reports.WantsEvents() })
 	s.provoke()
+}
+
+// forward has the administrator's shovel copy each message of the exchange xforward to a queue of
+// the users. The monitor relays reports to xspare, where only an alternate would take them further.
+func (s *flowSearch) forward() {
+	declareDurable(s.T, s.monitor, "outbox", nil)
+	succeeds(s.T, s.monitor.ExchangeDeclare("xforward", "fanout", true, false, false, false, nil),
+		s.monitor.QueueBind("outbox", "", "xforward", false, nil),
+		s.monitor.ExchangeDeclare("xspare", "fanout", true, false, false, false, nil),
+		s.monitor.ExchangeBind("xspare", "#", "relay", false, nil))
+	s.users[0].do(func(ch *amqp.Channel) error {
+		return errorOf(ch.QueueDeclare("qcopies", true, false, false, false, nil))
+	})
+	adminCall(s.T, s.n, "PUT", "/api/parameters/shovel/%2F/forward",
+		`{"value":{"src-uri":"amqp://","src-queue":"outbox","dest-uri":"amqp://","dest-queue":"qcopies"}}`, 201)
+}
+
+// steer has a user lead the relayed reports towards the administrator's shovel, and read its copies
+// up to a message that follows those reports.
+func (s *flowSearch) steer(u *flowUser) {
+	const last = "the last copy"
+	u.do(func(ch *amqp.Channel) error { return ch.ExchangeBind("xforward", "#", "relay", false, nil) })
+	u.http("PUT", "policies/%2F/spare", `{"pattern":"^xspare$","definition":{"alternate-exchange":"xforward"}}`)
+	s.provoke()
+	succeeds(s.T, s.monitor.Publish("xforward", "", false, false, amqp.Publishing{Type: last}))
+	_, ch := nodetest.ChannelAs(s.T, s.n, "local")
+	copies, err := ch.Consume("qcopies", "", true, false, false, false, nil)
+	succeeds(s.T, err)
+	for d := nextDelivery(s.T, copies); d.Type != last; d = nextDelivery(s.T, copies) {
+		s.received("the administrator's shovel", textOf(d))
+	}
 }
 
 func pickOne[T any](r *rand.Rand, lists ...[]T) T {
@@ -276,7 +312,7 @@ func (s *flowSearch) finish() {
 		request(s.T, s.n, "guest:guest", "DELETE", "/api/policies/%2F/"+name, "")
 		request(s.T, s.n, "guest:guest", "DELETE", "/api/operator-policies/%2F/"+name, "")
 	}
-	s.provoke()
+	s.steer(pickOne(s.r, s.users))
 	for i, exchange := range s.own {
 		const last = "last"
 		s.heard(exchange, nextDelivery(s.T, s.live[exchange])) // there is at least one

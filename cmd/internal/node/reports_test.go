@@ -11,10 +11,12 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/events"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
@@ -299,6 +301,48 @@ func TestOnlyMonitorsBindToTheEventExchangeOfTheDefaultVhost(t *testing.T) {
 	wantError(t, channel().ExchangeBind("amq.fanout", "#", core.ExchangeEvent, false, nil), "403", "monitoring tag")
 	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"monitoring"}`, 204)
 	succeeds(t, channel().QueueBind("reports", "#", core.ExchangeEvent, false, nil))
+}
+
+func TestReadersOfReportsNeedATagUnlessTheClusterIsOlderOrTheSettingWaivesIt(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		readers            string
+		upgraded, admitted bool
+	}{
+		{config.ReadersAuto, false, false},
+		{config.ReadersAuto, true, true},
+		{config.ReadersPermitted, false, true},
+		{config.ReadersTagged, true, false},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			cfg := settings(t, 1)
+			cfg.LogExchange, cfg.ReportReaders = true, c.readers
+			if c.upgraded { // the cluster then raises no level by itself
+				dir, err := datadir.Open(nil, cfg.Data, datadir.Program{Level: 2})
+				succeeds(t, err)
+				succeeds(t, dir.Claim(datadir.Identity{NodeID: cfg.NodeID, Groups: cfg.Groups}), dir.Close())
+			}
+			n := start(t, cfg)
+			ready(t, n)
+			for _, level := range []uint8{entry.LevelGuards, entry.LevelReports} {
+				for _, group := range n.groups.All() {
+					succeeds(t, n.groups.Propose(group, entry.Append(nil, &entry.LevelRaise{Level: level})))
+					eventually(t, "the level has risen", func() bool { return n.groups.Level(group) >= uint64(level) })
+				}
+			}
+			newUser(t, n, "tenant", ".*", ".*", ".*")
+			for _, exchange := range []string{core.ExchangeLog, core.ExchangeTrace} {
+				_, ch := nodetest.ChannelAs(t, n, "tenant")
+				declareDurable(t, ch, "reports", nil)
+				err := ch.QueueBind("reports", "#", exchange, false, nil)
+				if !c.admitted {
+					wantError(t, err, "403", "--report-readers=permitted")
+					continue
+				}
+				succeeds(t, err, errorOf(ch.Consume("reports", "", true, false, false, false, nil)))
+			}
+		})
+	}
 }
 
 func TestReportsAreRefusedUntilTheUpgradeIsFinished(t *testing.T) {

@@ -12,6 +12,7 @@ type ident struct {
 // binding is one way out of an exchange.
 type binding struct {
 	queue    uint32
+	excluded uint8              // the kinds of restricted message that do not take it
 	to       *exchange          // the destination where it is an exchange, else nil
 	match    *match             // what a headers exchange asks for
 	selector *selector.Selector // what else it asks for, or nil

@@ -133,6 +133,19 @@ func (r *Router) Seal(name string) {
 	}
 }
 
+// Restrict marks the messages to come with a set of kinds, or with 0 as ordinary ones. A restricted
+// message takes no alternate, and no binding between exchanges that excludes one of its kinds.
+func (r *Router) Restrict(kinds uint8) { r.walk.kinds = kinds }
+
+// Exclude sets the kinds of restricted message that do not take a binding between exchanges.
+func (r *Router) Exclude(source string, d Dest, key string, args message.Table, kinds uint8) {
+	if x := r.exchanges[source]; x != nil {
+		if b := x.index[ident{d, key, Identity(args)}]; b != nil {
+			b.excluded = kinds
+		}
+	}
+}
+
 // Waited says whether the messages to come have waited: no exchange holds them back.
 func (r *Router) Waited(yes bool) { r.walk.waited = yes }
 
@@ -248,14 +261,14 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 			return append(out, at.list[0].queue)
 		}
 	}
-	if ids, steps, ok := r.cache.get(x, key); ok {
+	if ids, steps, ok := r.cache.get(x, key); ok && r.walk.kinds == 0 {
 		r.walk.steps = steps // as on a replica that has nothing cached
 		return append(out, ids...)
 	}
 	start := len(out)
 	r.walk.keys = append(r.walk.keys[:0], key)
 	out = r.search(x, headers, out)
-	if !r.walk.byHeaders && !r.walk.byChance && !r.walk.over() {
+	if !r.walk.byHeaders && !r.walk.byChance && !r.walk.over() && r.walk.kinds == 0 {
 		r.cache.put(x, key, r.walk.byKey, out[start:], r.walk.steps)
 	}
 	return out

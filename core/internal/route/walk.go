@@ -16,6 +16,7 @@ type walk struct {
 	gaveUpAt  uint32 // in a binding of this queue
 	found     bool   // the exchange at hand leads somewhere
 	waited    bool   // nothing is held back
+	kinds     uint8  // of a restricted message, or 0
 	held      []string
 	seed      uint64
 	steps     int // of the last run
@@ -44,7 +45,7 @@ func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []u
 		w.found = false
 		w.way.enter(x)
 		out = w.leave(x, out)
-		if other := w.exchanges[x.alternate]; !w.found && other != nil && !other.sealed && !x.sealed {
+		if other := w.exchanges[x.alternate]; !w.found && other != nil && !other.sealed && !x.sealed && w.kinds == 0 {
 			w.way.resort(x, other)
 			w.visit(other)
 		}
@@ -128,7 +129,7 @@ func (w *walk) take(b *binding, out []uint32) []uint32 {
 		w.way.take(b)
 		return append(out, b.queue)
 	}
-	if !b.to.gone && !b.to.sealed {
+	if !b.to.gone && !b.to.sealed && b.excluded&w.kinds == 0 {
 		w.found = true
 		w.way.take(b)
 		w.visit(b.to)
