@@ -66,6 +66,10 @@ type Beginning struct {
 	At          entry.Position
 	Fingerprint uint64
 	Rewound     bool
+	// Source is the cluster that the snapshot continues, with its generation. If it is empty, the
+	// node that has answered last names them.
+	Source     string
+	Generation entry.Generation
 }
 
 // Conductor carries out what a standby's life consists of beside replaying: attaching to the source, promotion, the planned
@@ -153,6 +157,9 @@ func (c *Conductor) attach(groups []uint64, first Standing) {
 	for _, g := range groups {
 		if s := c.cluster.Standing(g); s.Role == Primary && s.Leads && !s.Added {
 			b := c.cluster.Begins(g)
+			if b.Source != "" && first.Role == Primary { // a node of an earlier cluster may have answered
+				source = SourceNode{Cluster: b.Source, Generation: b.Generation}
+			}
 			c.propose(g, &entry.LinkAttach{
 				Cluster: c.cluster.ID(), Source: source.Cluster, Generation: source.Generation, Position: b.At, Fingerprint: b.Fingerprint,
 				Rewound: b.Rewound,

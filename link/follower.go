@@ -263,6 +263,10 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 
 // take forwards the entries of one answer to a request that was sent at asked.
 func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
+	if p.source != "" && a.Cluster != p.source && f.shared.reaches(p.source) {
+		// The node has missed its site's rejoin, which says nothing about the primary's history.
+		return wire.Mismatch, fmt.Errorf("%s belongs to cluster %s", f.shared.addresses[a.address], a.Cluster)
+	}
 	f.shared.view.contact(f.group, a.address, a.Applied, asked)
 	switch a.Status {
 	case wire.Entries:

@@ -78,6 +78,7 @@ type shared struct {
 	cluster   func() string
 	readable  func([]byte) error
 	level     func() uint64
+	reaches   func(cluster string) bool
 }
 
 // SourceNode is what is known of a node of the source.
@@ -113,6 +114,7 @@ func New(o Options) *Link {
 		},
 		sources: make([]SourceNode, len(o.Addresses)), told: make([]failure, len(o.Addresses)),
 	}
+	l.shared.reaches = l.reaches
 	l.shared.client.compress = o.Compress
 	for i, a := range o.Addresses {
 		l.sources[i].Address = a
@@ -208,6 +210,11 @@ func (l *Link) identity() (best SourceNode, ok bool) {
 		}
 	}
 	return best, ok
+}
+
+// reaches reports whether some address has answered its last heartbeat as a node of a cluster.
+func (l *Link) reaches(cluster string) bool {
+	return slices.ContainsFunc(l.Sources(), func(n SourceNode) bool { return n.Cluster == cluster && n.Error == "" })
 }
 
 func (l *Link) beat(outer context.Context, i int) error {

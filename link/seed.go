@@ -40,7 +40,8 @@ type SeedOptions struct {
 	// Progress is told how many bytes of how many are there; may be nil.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
-	Compress bool // ask the primary to compress
+	Compress bool   // ask the primary to compress
+	Source   string // the only cluster whose snapshot is accepted, or "" for any
 }
 
 // Fetched is a seed and the source node that has it.
@@ -139,6 +140,9 @@ func (f *fetch) ask(ctx context.Context, address string) (seed wire.Seed, err er
 	}
 	if err == nil && (len(seed.Files) > seedGroups || seed.Cluster == "") {
 		err = fmt.Errorf("%w: an initial snapshot of %d files", wire.ErrDamaged, len(seed.Files))
+	}
+	if err == nil && f.o.Source != "" && seed.Cluster != f.o.Source {
+		err = fmt.Errorf("the node belongs to cluster %s, not to the primary %s", seed.Cluster, f.o.Source)
 	}
 	return seed, err
 }

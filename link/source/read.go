@@ -54,7 +54,7 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, http.StatusConflict, "this cluster has no such Raft group: both clusters need the same --groups")
 		return
 	}
-	if !wire.IsBackup(q.Reader) {
+	if s.acknowledges(q) {
 		s.note(q.Reader, q.Standby, q.Level, []wire.Position{q.After})
 	}
 	if s.upgrade(w, r, log, q) {
@@ -63,6 +63,12 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	s.await(r.Context(), log, q)
 	s.answered(q)
 	s.answer(w, log, q)
+}
+
+// acknowledges reports whether the positions of a read are a standby's in this cluster's log. A
+// node that has missed a switchover still asks for the log of its former primary.
+func (s *Server) acknowledges(q wire.ReadRequest) bool {
+	return !wire.IsBackup(q.Reader) && (q.Cluster == "" || q.Cluster == s.o.Identity().Cluster)
 }
 
 // await waits until there is an entry after the position and pace has elapsed.

@@ -257,9 +257,7 @@ func TestAReaderOfAnotherClusterGetsNothing(t *testing.T) {
 	}
 	r.post(wire.PathBeat, "", wire.Beat{Reader: "beats", Cluster: "another", Positions: []wire.Position{{Group: 1}}})
 	for _, n := range r.notes.list {
-		if n.reader == "beats" {
-			t.Errorf("the log is held for a reader of another cluster: %+v", n)
-		}
+		t.Errorf("the log is held for a reader of another cluster: %+v", n)
 	}
 }
 

@@ -75,7 +75,7 @@ type stream struct {
 // upgrade serves a read as a stream until it ends. It returns false, having written nothing, if the
 // reader did not ask for a stream or none can be opened.
 func (s *Server) upgrade(w http.ResponseWriter, r *http.Request, log Log, q wire.ReadRequest) bool {
-	if r.Header.Get("Upgrade") != duplex.Protocol || wire.IsBackup(q.Reader) || !s.streams.begin() {
+	if r.Header.Get("Upgrade") != duplex.Protocol || !s.acknowledges(q) || !s.streams.begin() {
 		return false
 	}
 	defer s.streams.end()

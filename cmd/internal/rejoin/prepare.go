@@ -177,7 +177,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 		return ctx.Err()
 	case err != nil:
 		p.log.Warn("cannot rewind: downloading an initial snapshot instead", "reason", err)
-		return standby.ExpectSeed(p.dir, p.Plan.Standby)
+		return standby.ExpectSeed(p.dir, p.Primary, p.Plan.Standby)
 	}
 	p.log.Info("rewound to the promotion")
 	if err := p.dir.FS().RemoveAll(p.dir.Path(standby.SeedDir)); err != nil { // of an interrupted try

@@ -32,6 +32,28 @@ func TestANodeThatMissesSeveralGenerationsRejoinsItsSite(t *testing.T) {
 	})
 }
 
+// The isolated node still answers the other site, as the primary of two generations before.
+func TestANodeOfAnEarlierClusterDoesNotMisleadARejoin(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		a, b, clients := busyPair(w, 3, 1)
+		stale := a.Nodes[0]
+		healSite := partition(w, []string{stale.Name}, peersOf(stale))
+		healLink := partition(w, []string{stale.Name}, Names(b.Nodes))
+		time.Sleep(noticeTime)
+		b.Nodes[0].awaitSwitchover()
+		a.Nodes[2].awaitSwitchover()
+		healLink()
+		for _, n := range a.Nodes[1:] { // so that the stale node answers first
+			w.Network.SetDelay(n.Name, b.Nodes[0].Name, 10*remoteDelay)
+		}
+		time.Sleep(statusDelay)
+		healSite()
+		w.AwaitPair()
+		clients.Finish()
+		w.Check(EqualReplicas, Healthy)
+	})
+}
+
 func TestASwitchoverWhoseNodeDiesLeavesOnePrimary(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		a, b := w.AddSite("a", 3), w.AddSite("b", 1)

@@ -113,7 +113,7 @@ func RewindTo(ctx context.Context, o RewindOptions, standby string, told link.Cu
 		return nil, errors.Join(err, r.fs.RemoveAll(r.part))
 	}
 	return &r.out, r.finish(&Seed{
-		Standby: standby, Whole: true, Rewound: true,
+		Standby: standby, Whole: true, Rewound: true, Source: told.Cluster,
 		Seed: link.Fetched{Seed: wire.Seed{ID: uuid.NewString(), Cluster: told.Cluster, Generation: told.Generation, Files: files}},
 	})
 }

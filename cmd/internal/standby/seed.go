@@ -37,6 +37,8 @@ type Seed struct {
 	Taken   bool         `json:"taken"` // every group has loaded its snapshot
 	// Rewound means that the files were made by Rewind, not downloaded.
 	Rewound bool `json:"rewound,omitempty"`
+	// Source is the cluster that a rejoin follows. It is empty for other snapshots.
+	Source string `json:"source,omitempty"`
 }
 
 // readSeed returns the record, or nil if there is none.
@@ -66,9 +68,9 @@ func writeSeed(dir *datadir.Dir, r *Seed) error {
 	return nil
 }
 
-// ExpectSeed makes FetchSeed download an initial snapshot for the standby with the given id.
-func ExpectSeed(dir *datadir.Dir, standby string) error {
-	return writeSeed(dir, &Seed{Standby: standby})
+// ExpectSeed makes FetchSeed download the snapshot of one cluster for the standby with an id.
+func ExpectSeed(dir *datadir.Dir, source, standby string) error {
+	return writeSeed(dir, &Seed{Standby: standby, Source: source})
 }
 
 // seeded returns a group's first position, if the directory started from an initial snapshot.
@@ -79,7 +81,10 @@ func seeded(dir *datadir.Dir, group uint64) (b link.Beginning, ok bool) {
 	}
 	for _, x := range r.Seed.Files {
 		if x.Position.Group == group {
-			return link.Beginning{At: x.Position.Position, Fingerprint: x.Fingerprint, Rewound: r.Rewound}, true
+			return link.Beginning{
+				At: x.Position.Position, Fingerprint: x.Fingerprint, Rewound: r.Rewound,
+				Source: r.Source, Generation: r.Seed.Generation,
+			}, true
 		}
 	}
 	return b, false
@@ -113,7 +118,7 @@ func FetchSeed(
 	shown := time.Now()
 	r.Seed, err = link.FetchSeed(ctx, link.SeedOptions{
 		Addresses: cfg.LinkSources(), TokenFile: cfg.LinkTokenFile, TLS: secure, Reader: ReaderName(r.Standby), Standby: r.Standby,
-		Host: host, FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress,
+		Host: host, FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress, Source: r.Source,
 		Progress: func(done, total int64) {
 			progress(done, total)
 			if time.Since(shown) > 2*time.Second || done == total {
