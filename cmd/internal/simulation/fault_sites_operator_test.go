@@ -72,6 +72,13 @@ func SwitchOverAndBack(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
+// MissSwitchover is the fault in which a node is down from before a switchover.
+func MissSwitchover(w *World, random *rand.Rand) (end func()) {
+	start := KillNode(w, random)
+	time.Sleep(noticeTime)
+	return inTurn(start, SwitchOver(w, random))
+}
+
 // InterruptRejoin is SwitchOver, and the end of a node that has just begun its rejoin.
 func InterruptRejoin(w *World, random *rand.Rand) (end func()) {
 	return changeRoles(w, func(former *Site) func() {

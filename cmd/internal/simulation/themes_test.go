@@ -49,6 +49,7 @@ var rejoinsTheme = Catalog{
 	Shapes:         []Shape{unequalPair(3, 1)},
 	Workloads:      []Part[Workload]{{PlainQueues, anyWorld}},
 	Faults:         []Part[Fault]{{PowerOffNode, severalNodes}, {IsolateNode, severalNodes}},
+	PairFaults:     []Part[Fault]{{MissSwitchover, severalNodes}},
 	PairOperations: []Part[Fault]{{SwitchOverAndBack, anyWorld}, {InterruptRejoin, anyWorld}},
 	Checks:         everything.Checks,
 }
