@@ -26,7 +26,7 @@ var quick = Pace{
 
 func options(t *testing.T, c config.Config) node.Options {
 	return node.Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
+		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), FS: nodetest.Host().FS,
 		Fatal: func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
 		Gauges: func() alarm.Reading {
 			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}

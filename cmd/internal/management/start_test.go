@@ -3,9 +3,11 @@ package management_test
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/understudy-mq/understudy/cmd/internal/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
@@ -18,7 +20,7 @@ type exchange = nodetest.Exchange
 
 var (
 	settings, address, eventually = nodetest.Settings, nodetest.Address, nodetest.Eventually
-	ready, stop                   = nodetest.Ready[*running], nodetest.Stop[*running]
+	stop                          = nodetest.Stop[*running]
 	ask, request, talk, talkAs    = nodetest.Ask, nodetest.Request, nodetest.Talk, nodetest.TalkAs
 	adminCall, newUser, permit    = nodetest.Call, nodetest.NewUser, nodetest.Permit
 	vhostPath, vhostOf, urlPath   = nodetest.VhostPath, nodetest.VhostOf, nodetest.URLPath
@@ -40,6 +42,22 @@ func (r *running) Stop(ctx context.Context) error {
 	return r.Node.Stop(ctx)
 }
 
+// ready waits until the nodes serve clients, and each gets answers from the others of its cluster.
+// A node is ready with a quorum, which may be before it has connected to every peer.
+func ready(t *testing.T, nodes ...*running) {
+	t.Helper()
+	nodetest.Ready(t, nodes...)
+	for _, n := range nodes {
+		for _, peer := range nodes {
+			if peer == n || peer.ClusterID() != n.ClusterID() {
+				continue
+			}
+			answers := func(x api.Node) bool { return x.Name == peer.Name() && x.Running }
+			eventually(t, n.Name()+" lists "+peer.Name(), func() bool { return slices.ContainsFunc(n.Management().Nodes(t.Context()), answers) })
+		}
+	}
+}
+
 // start starts a node that is stopped when the test ends, if it was not before.
 func start(t *testing.T, c config.Config) *running {
 	t.Helper()
@@ -50,7 +68,7 @@ func start(t *testing.T, c config.Config) *running {
 func startOn(t *testing.T, c config.Config, machine alarm.Reading) *running {
 	t.Helper()
 	n, err := node.Start(context.Background(), node.Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
+		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), FS: nodetest.Host().FS,
 		Fatal:  func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
 		Gauges: func() alarm.Reading { return machine },
 	})
