@@ -56,6 +56,10 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 	if err := follow.Start(); err != nil {
 		t.Fatal(err)
 	}
+	until(t, "the backup has its snapshot, which needs one node to stay", func(context.Context) error {
+		verify, _, _ := program(t, "backup", "verify", "--from", place)
+		return verify.Run()
+	})
 	for _, n := range source.Members() {
 		time.Sleep(time.Second) // of load between the kills
 		n.Kill9()
