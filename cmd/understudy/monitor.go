@@ -25,6 +25,7 @@ func calm() error {
 	if err != nil {
 		return err
 	}
+	defer holdParentDeathSignal()()
 	return &os.PathError{Op: "exec", Path: program, Err: syscall.Exec(program, os.Args, environment)}
 }
 

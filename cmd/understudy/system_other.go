@@ -19,3 +19,6 @@ func memoryFile(text []byte) (string, error) {
 
 // childAttributes returns none. Only Linux can kill a child process when its parent dies.
 func childAttributes() *syscall.SysProcAttr { return nil }
+
+// holdParentDeathSignal does nothing, for the same reason.
+func holdParentDeathSignal() (release func()) { return func() {} }
