@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/amqp/v10"
+	v10 "github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
@@ -66,6 +67,7 @@ func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (ans
 		_ = client.Close()
 		answers = <-read
 		time.Sleep(time.Minute) // of the bubble's clock: every timer runs out
+		synctest.Wait()
 		attached := slices.ContainsFunc(m.machine.Sessions("/", &core.Place{}, 10_000), func(x core.SessionInfo) bool { return x.Node != 0 })
 		if s.Sockets() > 0 || attached {
 			t.Errorf("%d sockets are left; a session is attached: %v", s.Sockets(), attached)

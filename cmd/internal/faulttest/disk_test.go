@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"path"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -196,8 +197,16 @@ func (d *disk) breakWith(f func(errorfs.Op) error) {
 	d.fault = f
 }
 
-// die ends a disk: nothing on it changes any more.
-func (d *disk) die() { d.breakWith(func(errorfs.Op) error { return errDisk }) }
+// die fails the writes to a disk whose image has been taken. Pebble's manifest is spared: Pebble
+// expects the process to end after such a failure, and may panic if it continues.
+func (d *disk) die() {
+	d.breakWith(func(op errorfs.Op) error {
+		if strings.Contains(op.Path, "MANIFEST") {
+			return nil
+		}
+		return errDisk
+	})
+}
 
 // freeze is called when a node's process would be gone. If its disk is broken it answers true, and whatever of the store
 // still tries to write ends there: a store that has called Fatal is not made to be closed, and would try for ever.

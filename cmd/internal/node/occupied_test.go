@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,11 +16,15 @@ import (
 type peers struct {
 	attached map[uint64][]uint64
 	slow     time.Duration
-	asked    []int // how many sessions each question was about
+
+	mu    sync.Mutex
+	asked []int // how many sessions each question was about
 }
 
 func (p *peers) ask(ctx context.Context, node uint64, sessions []management.SessionRef) ([]bool, error) {
+	p.mu.Lock()
 	p.asked = append(p.asked, len(sessions))
+	p.mu.Unlock()
 	attached, there := p.attached[node]
 	if !there {
 		<-ctx.Done()
