@@ -389,31 +389,31 @@ func noTime() time.Duration { return 0 }
 
 func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		woken := 0
-		s := newSubmitter(func() { woken++ }, noTime)
+		var woken atomic.Int32
+		s := newSubmitter(func() { woken.Add(1) }, noTime)
 		s.register(1, 0)
 		_ = s.submit([]byte("a"), 1, true)
-		if woken != 0 || len(s.take(nil)) != 0 {
+		if woken.Load() != 0 || len(s.take(nil)) != 0 {
 			t.Fatal("what may come later did not wait")
 		}
 		_ = s.submit([]byte("b"), 1, false)
-		if got := s.take(nil); woken != 1 || len(got) != 1 || string(got[0].commands) != "ab" {
-			t.Fatalf("woken %d, taken %v", woken, got)
+		if got := s.take(nil); woken.Load() != 1 || len(got) != 1 || string(got[0].commands) != "ab" {
+			t.Fatalf("woken %d, taken %v", woken.Load(), got)
 		}
 		time.Sleep(laterDelay / 2) // on the test's own clock
 		_ = s.submit([]byte("c"), 1, true)
 		time.Sleep(laterDelay - time.Microsecond)
-		if synctest.Wait(); woken != 1 {
+		if synctest.Wait(); woken.Load() != 1 {
 			t.Fatal("the delay of what has left ended the wait of what came after it")
 		}
 		time.Sleep(time.Microsecond)
 		synctest.Wait()
-		if got := s.take(nil); woken != 2 || len(got) != 1 || string(got[0].commands) != "c" {
-			t.Fatalf("after the delay: woken %d, taken %v", woken, got)
+		if got := s.take(nil); woken.Load() != 2 || len(got) != 1 || string(got[0].commands) != "c" {
+			t.Fatalf("after the delay: woken %d, taken %v", woken.Load(), got)
 		}
 		_ = s.submit(make([]byte, batchBytes), 1, true)
-		if got := s.take(nil); woken != 3 || len(got) != 1 {
-			t.Fatalf("a full batch: woken %d, taken %d", woken, len(got))
+		if got := s.take(nil); woken.Load() != 3 || len(got) != 1 {
+			t.Fatalf("a full batch: woken %d, taken %d", woken.Load(), len(got))
 		}
 		s.flying = 0
 		_ = s.submit(make([]byte, batchBytes), 1, true)

@@ -90,8 +90,11 @@ func TestReadingAheadIsBoundedInAnyOrder(t *testing.T) {
 			s.Expect(events)
 			for range 8 {
 				wantContent(t, s, &events[random.IntN(len(events))])
-				if s.ahead.bytes > sessionAheadBytes || ahead.Load() > nodeAheadBytes {
-					t.Fatalf("a session has %d bytes, and the node %d", s.ahead.bytes, ahead.Load())
+				s.ahead.mu.Lock()
+				own := s.ahead.bytes
+				s.ahead.mu.Unlock()
+				if own > sessionAheadBytes || ahead.Load() > nodeAheadBytes {
+					t.Fatalf("a session has %d bytes, and the node %d", own, ahead.Load())
 				}
 			}
 		}

@@ -189,9 +189,11 @@ func TestARevokedLinkEndsAloneUnlessItsChannelStaysOpen(t *testing.T) {
 			s.Do(&entry.Consume{Ref: entry.Ref{Channel: 2}, Queue: "other", Tag: "t"})
 			allow(b, 2, &core.PermissionInfo{Read: "^other$"})
 			b.Reauthorize()
+			s.group.mu.Lock() // against the timer of linkGrace
 			if len(e.events) != 1 || e.events[0].Kind != core.EffectRefused || e.events[0].Channel != 1 || e.closed != nil {
-				t.Fatalf("events %+v, closed %v: want a refusal on channel 1 only", e.events, e.closed)
+				t.Errorf("events %+v, closed %v: want a refusal on channel 1 only", e.events, e.closed)
 			}
+			s.group.mu.Unlock()
 			if closes {
 				s.Do(&entry.ChannelClose{Ref: entry.Ref{Channel: 1}})
 			}

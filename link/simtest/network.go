@@ -2,6 +2,7 @@ package simtest
 
 import (
 	"fmt"
+	"sync"
 
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
@@ -12,16 +13,19 @@ type road struct{ standby, source int }
 func standbyName(node int) string { return fmt.Sprintf("standby-%d", node) }
 func sourceName(node int) string  { return fmt.Sprintf("source-%d", node) }
 
-// network connects the standby with the source. Only the driver of a run changes it.
+// network connects the standby with the source.
 type network struct {
 	*simnet.Network
+	mu   sync.Mutex
 	heal map[road]func() // of the roads that are cut
 }
 
-func newNetwork() *network { return &network{simnet.New(0), map[road]func(){}} }
+func newNetwork() *network { return &network{Network: simnet.New(0), heal: map[road]func(){}} }
 
 // set cuts a road, or opens it.
 func (n *network) set(r road, cut bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	switch heal := n.heal[r]; {
 	case cut && heal == nil:
 		n.heal[r] = n.Partition([]string{standbyName(r.standby)}, []string{sourceName(r.source)})

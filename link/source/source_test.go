@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +23,7 @@ import (
 
 // endless is a log that has n entries of ten bytes each, and gets more by grow.
 type endless struct {
+	mu    sync.Mutex // for n and moved, which a timer may change
 	n     uint64
 	fails uint64 // reading after this entry fails; 0 for never
 	lone  bool   // no majority can be asked
@@ -46,9 +48,17 @@ func (l *endless) ReadLink(index, _, _ uint64, bytesMax int) (r replication.Link
 	return r, nil
 }
 
-func (l *endless) Status() replication.Status { return replication.Status{Applied: l.n, Leader: 1} }
+func (l *endless) Status() replication.Status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return replication.Status{Applied: l.n, Leader: 1}
+}
 
-func (l *endless) Changed() <-chan struct{} { return l.moved }
+func (l *endless) Changed() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.moved
+}
 
 // Committed is further than what is applied.
 func (l *endless) Committed(ctx context.Context) (uint64, error) {
@@ -61,6 +71,8 @@ func (l *endless) Committed(ctx context.Context) (uint64, error) {
 }
 
 func (l *endless) grow() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.n++
 	close(l.moved)
 	l.moved = make(chan struct{})
@@ -191,7 +203,7 @@ func TestAReaderThatHasWaitedIsAnsweredAtOnce(t *testing.T) {
 		for _, comes := range []time.Duration{time.Second, 5 * time.Millisecond} { // late, and sooner than the pace
 			begin := time.Now()
 			time.AfterFunc(comes, r.log.grow)
-			_, items := r.read(ask(r.log.n))
+			_, items := r.read(ask(r.log.Status().Applied))
 			if took, want := time.Since(begin), max(comes, pace); took != want || len(items) != 1 {
 				t.Errorf("%d entries came after %v, want 1 after %v", len(items), took, want)
 			}
