@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -230,7 +231,7 @@ func (x *Reader) payload(n int) ([]byte, error) {
 	for len(b) < n {
 		from := len(b)
 		step := min(n-from, max(growBytes, from))
-		b = append(b, make([]byte, step)...)
+		b = slices.Grow(b, step)[:from+step]
 		if err := x.fill(b[from:]); err != nil {
 			return nil, err
 		}

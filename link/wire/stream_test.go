@@ -155,7 +155,7 @@ func TestALengthThatIsNotFollowedByBytesTakesLittleMemory(t *testing.T) {
 		}
 	}
 	runtime.ReadMemStats(&after)
-	if each := (after.TotalAlloc - before.TotalAlloc) / 100; each > 3*growBytes { // the race detector doubles it
+	if each := (after.TotalAlloc - before.TotalAlloc) / 100; each > 2*growBytes {
 		t.Errorf("an answer of %d bytes took %d bytes of memory", len(b), each)
 	}
 }
