@@ -13,12 +13,8 @@ import (
 
 // busyPair builds a protected pair whose sites have the given sizes, with a light load.
 func busyPair(w *World, primaryNodes, standbyNodes int) (primary, standby *Site, clients *Traffic) {
-	primary, standby = w.AddSite("a", primaryNodes), w.AddSite("b", standbyNodes)
-	w.AddWitness()
-	ByToken(w, primary, standby)
-	w.AwaitReady()
-	w.EnableFailover(primary)
-	return primary, standby, queuesIn(w, api.Vhost{})
+	protectedSites(w, primaryNodes, standbyNodes, ByToken)
+	return w.Sites[0], w.Sites[1], queuesIn(w, api.Vhost{})
 }
 
 // coordinator returns the leader of a site's system group, which acts for the site.

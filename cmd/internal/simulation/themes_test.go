@@ -3,7 +3,7 @@ package simulation
 import "github.com/understudy-mq/understudy/cmd/internal/api"
 
 // themes are small catalogs for the mechanisms that need one shape, one workload and one fault at
-// the same time. The whole catalog makes each such choice less than once in a hundred seeds.
+// the same time. The whole catalog seldom makes such a choice.
 var themes = []Catalog{movesTheme, feedsTheme, pullsTheme, quorumsTheme, rejoinsTheme}
 
 var movesTheme = Catalog{
