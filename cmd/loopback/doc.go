@@ -1,8 +1,9 @@
 // Package loopback reserves loopback addresses for tests and the demo, whose nodes restart on the
 // same ports.
 //
-// Guarantees: a reserved address is given to no other caller in any process of the same user, even
-// while nothing listens on it. The kernel does not use its port for outgoing connections.
+// Guarantees: a reserved address is given to no other caller in any process with the same user and
+// TMPDIR, even while nothing listens on it. The kernel does not use its port for outgoing
+// connections.
 //
 // Not guaranteed: that unrelated programs leave the port alone.
 //
