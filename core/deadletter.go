@@ -45,7 +45,8 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 		q.vhost.deadLettered[why]++
 		m.steps += stepsLetter
 		x := delayedRow{Vhost: q.Vhost, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags, Body: q.bodyOf(r),
-			Reports: q.Holds, letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
+			Reports: q.Holds, Skips: m.carried(q.Shuns),
+			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
 		q.address(&x)
 		if missing := m.post(q, &x); missing != nothing {
 			m.keepLetter(q.vhost, &x, missing)
@@ -282,7 +283,7 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 		waiting.BCC = old.BCC
 	}
 	row := delayedRow{Until: m.header.Stamp + min(route.Wait(said.tableOfHeaders()), expiryMax), Loc: x.Loc, Size: x.Size, Exchange: exchange, TTL: none,
-		Body: x.Body, Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, &waiting}}
+		Body: x.Body, Skips: x.Skips, Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, &waiting}}
 	if t := v.contents.of[x.Number]; t != nil {
 		row.Parts = t.Parts
 		m.live.addParts(row.Parts)

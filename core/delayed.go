@@ -31,6 +31,7 @@ type delayedRow struct {
 	tracing           // of one that an exchange holds back
 	transit           // of one that another fragment pulls
 	Reports ReportSet // that the queue of a dead letter held
+	Skips   ReportSet // the reports whose listeners it must not reach
 }
 
 type delayed struct {
@@ -61,7 +62,7 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.u64(&x.Body)
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
-	reports := x.Reports != 0
+	reports := x.Reports|x.Skips != 0
 	pulled, traced := x.transit != transit{} || reports, x.tracing != tracing{}
 	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
 		x.letterRow.code(c)
@@ -74,6 +75,9 @@ func (x *delayedRow) code(c *rowCoder) {
 	}
 	if c.tail(reports) {
 		c.u8((*uint8)(&x.Reports))
+	}
+	if c.tail(x.Skips != 0) {
+		c.u8((*uint8)(&x.Skips))
 	}
 }
 
@@ -167,6 +171,7 @@ func (x *delayed) due(m *Machine) {
 
 // arrive enters a message whose delay is over into the queues that it is routed to.
 func (m *Machine) arrive(x *delayed) {
+	m.routes = m.skipListeners(x.vhost, m.routes, x.Skips)
 	spread := x.Annotations.Spread
 	if x.Annotations.Moved { // it is in a loop if its queues send it back here
 		back := func(q *queue) bool { return q.diesAlone() && q.set.deadExchange == x.Exchange }
@@ -235,10 +240,11 @@ func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 }
 
 // delay has the publish at hand wait at an exchange.
-func (m *Machine) delay(v *vhost, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing) {
+func (m *Machine) delay(s *session, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing) {
+	v := s.vhost
 	row := delayedRow{
 		Until: m.header.Stamp + wait, Loc: loc, Size: uint32(len(x.Record)),
-		Exchange: exchange, TTL: meta.ttl, Body: meta.body, Parts: parts,
+		Exchange: exchange, TTL: meta.ttl, Body: meta.body, Parts: parts, Skips: m.carried(s.Barred),
 		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, true)},
 	}
 	if t != nil {

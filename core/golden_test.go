@@ -21,7 +21,7 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
 	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
 	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue",
-	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates"}
+	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips"}
 
 // sessionOwner stands for the field Owner of a session. That of a queue is no tail.
 const sessionOwner = ".Session.Owner"

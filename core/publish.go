@@ -48,7 +48,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	}
 	if len(held) > 0 && full == nil {
 		for _, exchange := range held {
-			m.delay(v, exchange, x, loc, &meta, wait, parts, traced)
+			m.delay(h.session, exchange, x, loc, &meta, wait, parts, traced)
 		}
 		if len(m.routes) == 0 {
 			m.live.removeParts(parts)

@@ -271,7 +271,7 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 	}
 	refused := m.refuses(v, p.Body) != nil
 	if p.Wait > 0 && !refused {
-		m.commitDelays(v, p, strings.Split(held, "\n"))
+		m.commitDelays(h.session, p, strings.Split(held, "\n"))
 		if len(m.routes) == 0 {
 			m.remember(h.session, &p.Token)
 			m.live.remove(uint64(p.Loc), p.Size)
@@ -302,12 +302,12 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 }
 
 // commitDelays has a gathered message wait at exchanges.
-func (m *Machine) commitDelays(v *vhost, p *pending, exchanges []string) {
+func (m *Machine) commitDelays(s *session, p *pending, exchanges []string) {
 	for _, exchange := range exchanges {
 		m.live.add(uint64(p.Loc), p.Size)
 		m.live.addParts(p.Parts)
-		m.addDelay(v, delayedRow{Until: m.header.Stamp + p.Wait, Loc: p.Loc, Size: p.Size, Exchange: exchange, TTL: p.TTL, Body: p.Body,
-			Parts: p.Parts, Annotations: p.Annotations})
+		m.addDelay(s.vhost, delayedRow{Until: m.header.Stamp + p.Wait, Loc: p.Loc, Size: p.Size, Exchange: exchange, TTL: p.TTL, Body: p.Body,
+			Parts: p.Parts, Annotations: p.Annotations, Skips: m.carried(s.Barred)})
 	}
 }
 

@@ -224,62 +224,6 @@ func (m *Machine) protectReports(v *vhost) {
 	}
 }
 
-// confinePublish applies the rules for reports to the routes of the current publish. Only the
-// default exchange reaches a listener without a binding that one of its users has made.
-func (m *Machine) confinePublish(s *session) (Code, string) {
-	v := s.vhost
-	if s.reports() && m.header.protectsReports() {
-		reports := Builtin(m.record.Exchange).Reports
-		m.steps += len(m.routes) * stepsVisit
-		m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool { return !m.admitReports(v.queueByID(id), reports) })
-	}
-	if s.Barred == 0 || len(v.listeners) == 0 || len(m.record.Exchange) > 0 {
-		return CodeOK, ""
-	}
-	for _, id := range m.routes {
-		if at, listens := searchQueue(v.listeners, id); listens && m.excludes(v.listeners[at], s.Barred) {
-			return CodeAccessRefused, v.listeners[at].reportsRefusal(s.Barred)
-		}
-	}
-	return CodeOK, ""
-}
-
-// reportsOfLetter returns the reports that a dead letter may be, and whether the arguments of its
-// queue name its route.
-func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool) {
-	if q := v.queue[x.Queue]; q != nil {
-		return x.Reports | q.Holds, q.set.deadOwn
-	}
-	return x.Reports, false
-}
-
-// confineLetter applies the rules for reports to the routes of a dead letter. Neither a letter nor
-// a policy has a user. So a policy takes a listener's letters only to other listeners. The default
-// exchange takes a letter to a queue that is bound to an exchange of reports only by the arguments
-// of another listener.
-func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
-	reports, declared := v.reportsOfLetter(x)
-	if reports == 0 && (x.Exchange != "" || len(v.listeners) == 0) {
-		return routes
-	}
-	m.steps += len(routes) * stepsVisit
-	return slices.DeleteFunc(routes, func(id uint32) bool {
-		to := v.queueByID(id)
-		enters := x.Exchange == "" && to.listens > 0 && (!declared || to.Holds&^reports != 0)
-		leaks := !declared && reports&^to.Holds != 0
-		return enters || leaks || !m.admitReports(to, reports)
-	})
-}
-
-// admitPulled reports whether a queue may take a message from another fragment, which decides by
-// itself which of its queues are listeners.
-func (m *Machine) admitPulled(q *queue, record []byte) bool {
-	if !m.header.protectsReports() || message.ParseRecord(record, &m.record) != nil {
-		return true
-	}
-	return m.admitReports(q, Builtin(m.record.Exchange).Reports)
-}
-
 func (m *Machine) applyBar(x *entry.Bar) {
 	s := m.sessionOf(&x.Ref)
 	if s == nil || !m.header.protectsReports() {

@@ -29,6 +29,9 @@ var (
 // forged is the body of every message of a user.
 const forged = "forged"
 
+// relayed stands for the source of a listener that receives all reports through a shared exchange.
+const relayed = "a shared exchange"
+
 // reportMarks has a text for each exchange that the broker writes to. All its messages contain that
 // text, also after a bridge or the firehose has wrapped them, and no message of a user does.
 var reportMarks = map[string]string{
@@ -69,7 +72,7 @@ type flowSearch struct {
 
 var (
 	flowQueues    = []string{"q0", "q1", "q2", "q3"}
-	flowExchanges = []string{"x0", "x1", "x2", "amq.fanout", "relay", "xforward"}
+	flowExchanges = []string{"x0", "x1", "x2", "amq.fanout", "relay", "xforward", "xlate"}
 )
 
 func TestReportsAndUsersNeverMeet(t *testing.T) {
@@ -186,8 +189,22 @@ func (s *flowSearch) listen() {
 	}
 	declareDurable(s.T, ch, "heard.behind", amqp.Table{"x-max-length": 20})
 	succeeds(s.T, ch.QueueBind("heard.behind", "#", "relay", false, nil))
+	if !s.fragmented { // where only a direct binding makes a listener
+		s.tap()
+	}
 	eventually(s.T, "the node knows the bindings", func() bool { return s.fragmented || s.n.reports.WantsEvents() })
 	s.provoke()
+}
+
+// tap adds an exclusive listener behind amq.fanout and behind the delayed exchange xlate.
+func (s *flowSearch) tap() {
+	ch := s.monitor
+	succeeds(s.T, errorOf(ch.QueueDeclare("heard.tap", false, false, true, false, nil)),
+		ch.ExchangeDeclare("xlate", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}),
+		ch.QueueBind("heard.tap", "#", "amq.fanout", false, nil), ch.QueueBind("heard.tap", "#", "xlate", false, nil))
+	var err error
+	s.live[relayed], err = ch.Consume("heard.tap", "", true, false, false, false, nil)
+	succeeds(s.T, err)
 }
 
 // forward has the administrator's shovel copy each message of the exchange xforward to a queue of
@@ -205,18 +222,20 @@ func (s *flowSearch) forward() {
 		`{"value":{"src-uri":"amqp://","src-queue":"outbox","dest-uri":"amqp://","dest-queue":"qcopies"}}`, 201)
 }
 
+// lastCopy is the type of the monitor's own message in steer.
+const lastCopy = "the last copy"
+
 // steer has a user lead the relayed reports towards the administrator's shovel, and read its copies
 // up to a message that follows those reports.
 func (s *flowSearch) steer(u *flowUser) {
-	const last = "the last copy"
 	u.do(func(ch *amqp.Channel) error { return ch.ExchangeBind("xforward", "#", "relay", false, nil) })
 	u.http("PUT", "policies/%2F/spare", `{"pattern":"^xspare$","definition":{"alternate-exchange":"xforward"}}`)
 	s.provoke()
-	succeeds(s.T, s.monitor.Publish("xforward", "", false, false, amqp.Publishing{Type: last}))
+	succeeds(s.T, s.monitor.Publish("xforward", "", false, false, amqp.Publishing{Type: lastCopy}))
 	_, ch := nodetest.ChannelAs(s.T, s.n, "local")
 	copies, err := ch.Consume("qcopies", "", true, false, false, false, nil)
 	succeeds(s.T, err)
-	for d := nextDelivery(s.T, copies); d.Type != last; d = nextDelivery(s.T, copies) {
+	for d := nextDelivery(s.T, copies); d.Type != lastCopy; d = nextDelivery(s.T, copies) {
 		s.received("the administrator's shovel", textOf(d))
 	}
 }
@@ -256,7 +275,11 @@ func (s *flowSearch) received(way, text string) {
 
 // heard judges a message in a listener of an exchange.
 func (s *flowSearch) heard(exchange string, d amqp.Delivery) {
-	if text := textOf(d); !strings.Contains(text, reportMarks[exchange]) {
+	text, sources := textOf(d), []string{exchange}
+	if exchange == relayed {
+		sources = s.own // users may bind the public ones to that exchange
+	}
+	if d.Type != lastCopy && !slices.ContainsFunc(sources, func(source string) bool { return strings.Contains(text, reportMarks[source]) }) {
 		s.Fatalf("a listener of %s got a message that is no report of it: %.300s", exchange, text)
 	}
 	s.counts["reports of "+exchange]++
@@ -276,7 +299,7 @@ func (s *flowSearch) sweep() {
 	u.move(pickOne(s.r, flowQueues), pickOne(s.r, s.listeners))
 	u.move(pickOne(s.r, s.listeners), pickOne(s.r, flowQueues))
 	for _, name := range flowExchanges {
-		u.publish(name, "any", nil)
+		u.publish(name, "any", amqp.Table{"x-delay": s.r.IntN(2)})
 	}
 	s.inspect()
 	s.provoke()
@@ -289,17 +312,33 @@ func (s *flowSearch) sweep() {
 // there.
 func (s *flowSearch) inspect() {
 	for i, exchange := range s.own {
-		if !slices.Contains(s.secret, exchange) {
-			continue
+		if slices.Contains(s.secret, exchange) {
+			s.view(fmt.Sprint("heard.kept", i), exchange)
 		}
-		status, text := request(s.T, s.n, "monitor:secret", "GET", fmt.Sprintf("/api/queues/%%2F/heard.kept%d/messages?count=100", i), "")
-		var peeked struct{ Messages []json.RawMessage }
-		if status != 200 || json.Unmarshal([]byte(text), &peeked) != nil {
-			s.Fatalf("the monitor cannot view its queue: %d %s", status, text)
-		}
-		for _, m := range peeked.Messages {
-			s.heard(exchange, amqp.Delivery{Body: m})
-		}
+	}
+	if !s.fragmented {
+		s.view("heard.behind", relayed)
+	}
+}
+
+func (s *flowSearch) view(queue, exchange string) {
+	status, text := request(s.T, s.n, "monitor:secret", "GET", "/api/queues/%2F/"+queue+"/messages?count=100", "")
+	var peeked struct{ Messages []json.RawMessage }
+	if status != 200 || json.Unmarshal([]byte(text), &peeked) != nil {
+		s.Fatalf("the monitor cannot view its queue: %d %s", status, text)
+	}
+	for _, m := range peeked.Messages {
+		s.heard(exchange, amqp.Delivery{Body: m})
+	}
+}
+
+// drain checks every delivery that one of the monitor's consumers has got.
+func (s *flowSearch) drain(queue, exchange string) {
+	const last = "last"
+	s.heard(exchange, nextDelivery(s.T, s.live[exchange])) // there is at least one
+	succeeds(s.T, s.monitor.Publish("", queue, false, false, amqp.Publishing{Type: last}))
+	for d := nextDelivery(s.T, s.live[exchange]); d.Type != last; d = nextDelivery(s.T, s.live[exchange]) {
+		s.heard(exchange, d)
 	}
 }
 
@@ -314,12 +353,10 @@ func (s *flowSearch) finish() {
 	}
 	s.steer(pickOne(s.r, s.users))
 	for i, exchange := range s.own {
-		const last = "last"
-		s.heard(exchange, nextDelivery(s.T, s.live[exchange])) // there is at least one
-		succeeds(s.T, s.monitor.Publish("", fmt.Sprint("heard.live", i), false, false, amqp.Publishing{Type: last}))
-		for d := nextDelivery(s.T, s.live[exchange]); d.Type != last; d = nextDelivery(s.T, s.live[exchange]) {
-			s.heard(exchange, d)
-		}
+		s.drain(fmt.Sprint("heard.live", i), exchange)
+	}
+	if !s.fragmented {
+		s.drain("heard.tap", relayed)
 	}
 	s.Log(s.counts)
 	for _, name := range []string{"messages of users that users read", "accepted", "refused", "stored routes"} {

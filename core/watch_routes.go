@@ -1,0 +1,115 @@
+package core
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// This file applies the rules for listeners to the queues that routing has found for a message.
+
+// guardsBindings reports whether bindings, too, keep barred sessions' messages from listeners. An
+// upgraded cluster may have applications that rely on such a route.
+func (m *Machine) guardsBindings() bool {
+	return m.header.protectsReports() && !m.header.Predates
+}
+
+// carried returns the bar that a message keeps while it waits to be routed.
+func (m *Machine) carried(barred ReportSet) ReportSet {
+	if !m.guardsBindings() {
+		return 0
+	}
+	return barred
+}
+
+// confinePublish applies the rules to the routes of the current publish.
+func (m *Machine) confinePublish(s *session) (Code, string) {
+	v := s.vhost
+	if s.reports() && m.header.protectsReports() {
+		reports := Builtin(m.record.Exchange).Reports
+		m.steps += len(m.routes) * stepsVisit
+		m.routes = slices.DeleteFunc(m.routes, func(id uint32) bool { return !m.admitRouted(v.queueByID(id), reports) })
+	}
+	if s.Barred == 0 {
+		return CodeOK, ""
+	}
+	if len(v.listeners) > 0 {
+		for _, id := range m.routes {
+			if q := v.queueByID(id); m.refusesBarred(q, s.Barred) {
+				return CodeAccessRefused, q.reportsRefusal(s.Barred)
+			}
+		}
+	}
+	m.routes = m.skipListeners(v, m.routes, m.carried(s.Barred))
+	return CodeOK, ""
+}
+
+// refusesBarred reports whether a queue refuses the current publish of a barred session. An
+// exclusive listener behind a binding is skipped instead, so that a tap stops no application.
+func (m *Machine) refusesBarred(q *queue, barred ReportSet) bool {
+	if len(m.record.Exchange) == 0 {
+		return m.excludes(q, barred)
+	}
+	return q.Holds&barred != 0 && q.Owner == 0 && m.guardsBindings()
+}
+
+// skipListeners removes the listeners from the routes of a barred session's message. The other
+// queues shun the barred reports from now on, so that no report ends their traffic.
+func (m *Machine) skipListeners(v *vhost, routes []uint32, barred ReportSet) []uint32 {
+	if barred == 0 {
+		return routes
+	}
+	kept := routes[:0]
+	for _, id := range routes {
+		if q := v.queueByID(id); q.Holds&barred == 0 {
+			m.setListening(q, listening{q.Holds, q.Shuns | barred})
+			kept = append(kept, id)
+		}
+	}
+	return kept
+}
+
+// admitRouted is admitReports for a queue that routing has found. Fragments exchange messages, so
+// they must agree on their listeners, and only a direct binding makes one in all of them.
+func (m *Machine) admitRouted(q *queue, reports ReportSet) bool {
+	if q.vhost.fragmented() && m.guardsBindings() && q.listens == 0 {
+		return reports&^q.Holds == 0
+	}
+	return m.admitReports(q, reports)
+}
+
+// reportsOfLetter returns the reports that a dead letter may be, and whether the arguments of its
+// queue name its route.
+func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool) {
+	if q := v.queue[x.Queue]; q != nil {
+		return x.Reports | q.Holds, q.set.deadOwn
+	}
+	return x.Reports, false
+}
+
+// confineLetter applies the rules to the routes of a dead letter. A policy has no user, so it takes
+// a listener's letters only to other listeners. The default exchange takes a letter to a queue that
+// is bound to an exchange of reports only by the arguments of another listener.
+func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
+	routes = m.skipListeners(v, routes, x.Skips)
+	reports, declared := v.reportsOfLetter(x)
+	if reports == 0 && (x.Exchange != "" || len(v.listeners) == 0) {
+		return routes
+	}
+	m.steps += len(routes) * stepsVisit
+	return slices.DeleteFunc(routes, func(id uint32) bool {
+		to := v.queueByID(id)
+		enters := x.Exchange == "" && to.listens > 0 && (!declared || to.Holds&^reports != 0)
+		leaks := !declared && reports&^to.Holds != 0
+		return enters || leaks || !m.admitRouted(to, reports)
+	})
+}
+
+// admitPulled reports whether a queue may take a message from another fragment, which decides by
+// itself which of its queues are listeners.
+func (m *Machine) admitPulled(q *queue, record []byte) bool {
+	if !m.header.protectsReports() || message.ParseRecord(record, &m.record) != nil {
+		return true
+	}
+	return m.admitReports(q, Builtin(m.record.Exchange).Reports)
+}
