@@ -12,6 +12,13 @@ import (
 // catchUpEntries is how far a new replica may be behind the feed when it takes over.
 const catchUpEntries = 256
 
+const (
+	// queuedFeedBytesMax limits the frames that wait for the apply goroutine. The last may exceed it.
+	queuedFeedBytesMax = 32 << 20
+	// feedFrameBytes is the approximate memory of a waiting frame without its entries.
+	feedFrameBytes = 512
+)
+
 // Feeder is an optional interface of Machine. Without it, a node needs a replica to have clients.
 // All calls come from the apply goroutine.
 type Feeder interface {
@@ -40,6 +47,7 @@ type feed struct {
 
 	active    atomic.Bool   // effects come from the feed
 	cursor    atomic.Uint64 // the feed has delivered the effects up to this entry
+	queued    atomic.Int64  // bytes of the frames that wait
 	muted     bool
 	delivered bool // effects wait for a Round
 }
@@ -64,6 +72,20 @@ func (f *feed) resume() {
 func (f *feed) end() {
 	f.active.Store(false)
 	f.cursor.Store(0)
+}
+
+// queueFeed passes a frame to the apply goroutine, or drops it if too many wait. The next frame
+// then shows a gap, and the leader repeats the effects. It is safe from any goroutine.
+func (g *Group) queueFeed(frame *feedFrame, payloadBytes int) {
+	f, size := &g.apply.feed, int64(feedFrameBytes+payloadBytes+fedEntryBytes*len(frame.entries))
+	if f.queued.Load() >= queuedFeedBytesMax {
+		return
+	}
+	f.queued.Add(size)
+	g.apply.put(work{feed: func() error {
+		defer f.queued.Add(-size)
+		return f.take(frame)
+	}})
 }
 
 func (f *feed) take(frame *feedFrame) error {

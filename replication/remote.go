@@ -54,7 +54,7 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 	case frameFeed:
 		f, err := decodeFeedFrame(&r, g.env.self)
 		if err == nil {
-			g.apply.put(work{feed: func() error { return g.apply.feed.take(f) }})
+			g.queueFeed(f, len(payload))
 		}
 		return err
 	case frameLogEnd:
