@@ -30,7 +30,7 @@ type store struct {
 const secret = "a-secret-of-the-tests"
 
 // fromConda maps programs to their packages.
-var fromConda = map[string]string{"consul": "consul", "minio": "minio-server"}
+var fromConda = map[string]string{"consul": "consul", "minio": "minio-server", "mc": "minio-client"}
 
 // program returns the path of a server. One from conda-forge is installed if it is missing.
 func program(name string) (string, error) {
@@ -119,7 +119,7 @@ func etcdWith(t *testing.T, host, certificate string) store {
 		s.args = []string{"--witness-tls-ca", certificate, "--witness-tls-cert", certificate, "--witness-tls-key", certificate + ".key"}
 		args = []string{"--client-cert-auth", "--trusted-ca-file", certificate, "--cert-file", certificate, "--key-file", certificate + ".key"}
 	}
-	serve(t, "etcd", nil, append(args, "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--bcrypt-cost", "4",
+	serve(t, "etcd", nil, append(args, "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--bcrypt-cost", "4", "--quota-backend-bytes", "4000000",
 		"--listen-client-urls", listen, "--advertise-client-urls", listen,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)...)
 	login := `{"name":"root","password":"` + secret + `"}`
