@@ -40,7 +40,7 @@ groups:
           remedy: "Start the unreachable nodes or repair the network: {{ $labels.nodes }}"
 
       - alert: UnderstudyPlacement
-        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"too-few-replicas|rule-unmet|move-stuck|drain-blocked"})
+        expr: max by (cluster_id, problem, severity, nodes) (understudy_problem{problem=~"too-few-replicas|node-not-promoted|rule-unmet|move-stuck|drain-blocked"})
         for: 1m
         annotations:
           summary: "Replicas of cluster {{ $labels.cluster_id }} are not where they should be"
@@ -180,7 +180,7 @@ groups:
             problem!~"no-leader|node-silent|partition|not-ready|node-excluded|group-stalled|group-stopped|memory|disk",
             problem!~"read-only|clock-skew|cluster-time|primary-unreachable|standby-absent|link-refused|link-halted",
             problem!~"hold-running-out|standby-lagging|standby-unhealthy|primary-unhealthy|confirms-blocked|confirms-degraded",
-            problem!~"group-without-quorum|too-few-replicas|rule-unmet|move-stuck|drain-blocked|recent-writes-lost",
+            problem!~"group-without-quorum|too-few-replicas|node-not-promoted|rule-unmet|move-stuck|drain-blocked|recent-writes-lost",
             problem!~"exposed|split-brain|fenced|lost-tail|bridge-down|bridge-waiting|bridge-set-aside|backup-stale"})
         for: 1m
         annotations:

@@ -90,6 +90,7 @@ tests:
       - {series: 'understudy_problem{problem="backup-stale"}', values: 1x20}
       - {series: 'understudy_problem{problem="group-without-quorum"}', values: 1x20}
       - {series: 'understudy_problem{problem="too-few-replicas"}', values: 1x20}
+      - {series: 'understudy_problem{problem="node-not-promoted"}', values: 1x20}
       - {series: 'understudy_problem{problem="rule-unmet"}', values: 1x20}
       - {series: 'understudy_problem{problem="move-stuck"}', values: 1x20}
       - {series: 'understudy_problem{problem="drain-blocked"}', values: 1x20}
@@ -133,6 +134,7 @@ tests:
           - {labels: '{alertname="UnderstudyBackupStale", problem="backup-stale"}', value: 1}
           - {labels: '{alertname="UnderstudyGroupUnavailable", problem="group-without-quorum"}', value: 1}
           - {labels: '{alertname="UnderstudyPlacement", problem="too-few-replicas"}', value: 1}
+          - {labels: '{alertname="UnderstudyPlacement", problem="node-not-promoted"}', value: 1}
           - {labels: '{alertname="UnderstudyPlacement", problem="rule-unmet"}', value: 1}
           - {labels: '{alertname="UnderstudyPlacement", problem="move-stuck"}', value: 1}
           - {labels: '{alertname="UnderstudyPlacement", problem="drain-blocked"}', value: 1}

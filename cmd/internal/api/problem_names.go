@@ -7,6 +7,7 @@ const (
 
 	ProblemGroupQuorum  = "group-without-quorum"
 	ProblemFewReplicas  = "too-few-replicas"
+	ProblemUnpromoted   = "node-not-promoted"
 	ProblemRuleUnmet    = "rule-unmet"
 	ProblemMoveStuck    = "move-stuck"
 	ProblemDrainBlocked = "drain-blocked"

@@ -21,7 +21,7 @@ type Verdict struct {
 // rules return the findings of one subject each, without Since.
 var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
-	groupsWithoutQuorum, missingReplicas, unmetRules, stuckMoves, blockedDrains, lostWrites,
+	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
 	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, silentBackends,

@@ -64,6 +64,7 @@ var kinds = map[string]kind{
 	api.ProblemPanic:       {},
 
 	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
+	api.ProblemUnpromoted:   {delay: 5 * time.Second, ownView: true, acceptable: true},
 	api.ProblemRuleUnmet:    {delay: settle, ownView: true, acceptable: true},
 	api.ProblemMoveStuck:    {ownView: true},
 	api.ProblemDrainBlocked: {delay: settle, ownView: true},

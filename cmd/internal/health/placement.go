@@ -121,6 +121,26 @@ func missingReplicas(f *Facts) []api.Problem {
 	return []api.Problem{p}
 }
 
+// unpromotedNodes reports the learners that no planner promotes, because the cluster is too small.
+func unpromotedNodes(f *Facts) (found []api.Problem) {
+	const tolerantVoters = 3
+	if f.voterCount() >= tolerantVoters || f.excluded() || f.quorumLost() {
+		return nil
+	}
+	for _, m := range f.in(api.NodeRunning) {
+		if m.Voter || m.Proxy || m.Draining {
+			continue
+		}
+		name := api.NodeName(m.ID)
+		found = append(found, api.Problem{
+			ID: api.ProblemUnpromoted, Severity: api.Warning, Node: name, What: name + " has joined, but is not a voter",
+			Why:    "A cluster with fewer than three voters tolerates no failure, and promotes no new node by itself.",
+			Remedy: fmt.Sprintf("Once three nodes run: understudy members promote %d", m.ID),
+		})
+	}
+	return found
+}
+
 func unmetRules(f *Facts) (found []api.Problem) {
 	if err := f.Placement.RulesError; err != "" {
 		return []api.Problem{{

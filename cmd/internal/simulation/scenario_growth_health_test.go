@@ -88,3 +88,19 @@ func TestTheMemoryClassLosesOnlyItsLastWritesWhenAllHostsCrash(t *testing.T) {
 		clients.Finish()
 	})
 }
+
+func TestTheSecondAndThirdNodeAreAProblemUntilTheyArePromoted(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		s := startSiteOfGroups(w, 1, 1)
+		s.acceptPlainPorts()
+		for range 2 {
+			s.AddJoiner().Start()
+			w.AwaitReady()
+		}
+		for _, id := range []string{"2", "3"} {
+			s.contact().awaitText("/api/problems", "members promote "+id)
+			s.contact().awaitSubmit(http.MethodPost, "/api/cluster/members/"+id+"/promote", "")
+		}
+		s.contact().awaitOnlyProblems()
+	})
+}
