@@ -59,6 +59,19 @@ func (v *vhost) share(limit int64) int64 {
 	return max((limit-int64(v.fragment)+n-1)/n, 1)
 }
 
+// QueueShare is a fragment's part of a queue's length limits. Each is -1 for no limit.
+type QueueShare struct {
+	Group               uint64
+	MaxLength, MaxBytes int64
+}
+
+func (q *queue) shareInfo() *QueueShare {
+	if !q.vhost.fragmented() {
+		return nil
+	}
+	return &QueueShare{q.vhost.Fragments.Groups()[q.vhost.fragment], q.set.maxLength, q.set.maxBytes}
+}
+
 // FragmentRefusal returns why a fragmented vhost refuses a command with CodeNotImplemented, or "".
 func FragmentRefusal(vhost string, cmd entry.Command) string {
 	feature, reason := unfragmentable(cmd)

@@ -71,6 +71,8 @@ type Stock struct {
 	ReservedSince int64
 	Ready         int
 	Top           int // at least as many as have the head's priority
+	// Stranded counts those of Top that were pulled for consumers that have left since.
+	Stranded int
 	Head
 }
 
@@ -85,6 +87,9 @@ func (q *queue) stock() Stock {
 	if x.Ready = q.ready.len() - x.Reserved; x.Ready > 0 {
 		r := q.ready.after(cursor, 1)[0]
 		x.Head, x.Top = q.headOf(&r), min(x.Ready, q.ready.lane(priorityOf(&r)).Len())
+		if q.vhost.isPulled(&r) {
+			x.Stranded = min(int(q.pulled), x.Top)
+		}
 	}
 	return x
 }
@@ -137,6 +142,9 @@ type Demand struct {
 	// as many as the consumers take at a time, less those that are ahead already.
 	Room int
 	Head
+	Backlog bool // there is such a message
+	// Spare is how many urgent messages may wait here beyond the consumers' credit.
+	Spare int
 }
 
 // demandMax bounds the credit that is counted for a queue.
@@ -168,6 +176,15 @@ func (m *Machine) GetDemand(k VhostKey, queue string) Demand {
 	return Demand{}
 }
 
+// ConsumeDemand is the demand of a consumer that is about to begin. It is zero if the queue has one
+// already.
+func (m *Machine) ConsumeDemand(k VhostKey, queue string) Demand {
+	if v := m.fragmentOf(k); v != nil && v.queueByName[queue] != nil && !v.queueByName[queue].served() {
+		return v.queueByName[queue].demand(0, 1)
+	}
+	return Demand{}
+}
+
 // DrainDemand is the demand of an entry.Credit that drains. It is zero if the channel has no
 // consumer.
 func (m *Machine) DrainDemand(k VhostKey, x entry.Credit) Demand {
@@ -185,10 +202,14 @@ func (q *queue) demand(credit, capacity int) Demand {
 		return x
 	}
 	x.Credit = max(credit-q.ready.len(), 0)
-	if q.ownReady() > 0 {
+	if capacity > 0 {
+		x.Spare = max(PullMessagesMax-int(q.pulled), 0)
+	}
+	if x.Backlog = q.ownReady() > 0; x.Backlog {
+		x.Head = q.headOf(&q.ready.after(pastPulled, 1)[0])
 		next := q.ready.part(0, min(capacity, int(q.pulled)+1))
 		if ahead := slices.IndexFunc(next, func(r ready.Ref) bool { return !q.vhost.isPulled(&r) }); ahead >= 0 {
-			x.Room, x.Head = capacity-ahead, q.headOf(&next[ahead])
+			x.Room = capacity - ahead
 		}
 	}
 	return x

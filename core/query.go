@@ -76,6 +76,8 @@ type QueueInfo struct {
 	// HeldBack counts the dead letters whose last try was over budget. It is not replicated state: a
 	// replica that was loaded counts each from its next try.
 	HeldBack int
+	// Share is set in a fragmented vhost.
+	Share *QueueShare
 }
 
 // StreamInfo is what a stream has beside a queue's, for listings.
@@ -308,7 +310,8 @@ func (q *queue) info() QueueInfo {
 	if c := q.vhost.consumer[q.Active]; c != nil && q.set.singleActive {
 		active = c.Tag
 	}
-	x := QueueInfo{Active: active, DeliveryLimit: q.set.deliveryLimit, LetterNext: q.leadsWithLetter(), Paused: q.Paused, Counters: q.counters, Vhost: q.vhost.Name, Name: q.Name, Durable: q.Durable, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete,
+	x := QueueInfo{Share: q.shareInfo(),
+		Active: active, DeliveryLimit: q.set.deliveryLimit, LetterNext: q.leadsWithLetter(), Paused: q.Paused, Counters: q.counters, Vhost: q.vhost.Name, Name: q.Name, Durable: q.Durable, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete,
 		Owner: q.Owner, Ready: q.messages(), Unacknowledged: int(q.Unacked), ReadyBytes: q.bytes, Waiting: len(q.delayed),
 		UnacknowledgedBytes: q.flying, Consumers: len(q.consumers), MemoryBytes: q.memory(), HeldBack: int(q.heldBack),
 		Arguments: q.Arguments, Policy: q.policy.nameOf(), OperatorPolicy: q.operator.nameOf(), Created: q.Created, Purged: q.Purged}

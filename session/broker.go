@@ -165,7 +165,7 @@ type Options struct {
 	Published func(client string, e *Event)
 	// Fragments may be nil if no vhost is fragmented.
 	Fragments Fragments
-	// Pull moves the messages that a get or a drain will take into the session's fragment, and blocks
+	// Pull moves the messages that a command will take at once into the session's fragment, and blocks
 	// meanwhile. May be nil. Safe from any goroutine.
 	Pull func(cmd entry.Command, v core.Fragment, group uint64)
 	// Reports may be nil.

@@ -112,6 +112,9 @@ func (s *Session) principal() string { return auth.Principal(s.user, s.owner()) 
 // Vhost returns the session's virtual host.
 func (s *Session) Vhost() string { return s.vhost }
 
+// Group returns the Raft group that has the session.
+func (s *Session) Group() uint64 { return s.home.Group }
+
 // Do encodes a command of this session, or a refusal in its place. The caller has set its Channel.
 // Do normalises the names in cmd.
 func (s *Session) Do(cmd entry.Addressed) {

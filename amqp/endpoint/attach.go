@@ -100,6 +100,9 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	defer c.mu.Unlock()
 	c.session, c.info = s, about
 	c.info.User, c.info.Vhost, c.info.Mechanism = a.User, a.Vhost, c.mechanism
+	if placed, ok := s.(interface{ Group() uint64 }); ok { // the released interface cannot grow
+		c.info.Group = placed.Group()
+	}
 	if c.lease != nil {
 		c.info.Owner = c.lease.Identity().Owner
 	}

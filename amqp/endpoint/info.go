@@ -27,6 +27,7 @@ type Info struct {
 	Owner     string               // of an external user: auth.Identity.Owner
 	Mechanism string               // of SASL
 	TLS       *tls.ConnectionState // only for a Watcher; nil without TLS
+	Group     uint64               // the Raft group of its session; 0 until the client is attached
 }
 
 // Name is the connection's display name.

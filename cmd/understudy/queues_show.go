@@ -25,6 +25,9 @@ func (c *client) showQueue(path string) error {
 	if err := table(c.out, []string{"PROPERTY", "VALUE"}, queueProperties(&q.Queue)); err != nil {
 		return err
 	}
+	if err := c.showFragments(q.Fragments); err != nil {
+		return err
+	}
 	fmt.Fprintln(c.out, "\nBindings:")
 	if err := tableOf(c.out, bindingTitles, bindings, bindingRow); err != nil || len(q.ConsumerDetails) == 0 {
 		return err
@@ -32,6 +35,23 @@ func (c *client) showQueue(path string) error {
 	fmt.Fprintln(c.out, "\nConsumers:")
 	clientOf := c.clientNames()
 	return tableOf(c.out, consumerTitles, q.ConsumerDetails, func(x api.Consumer) []any { return consumerRow(x, clientOf) })
+}
+
+func (c *client) showFragments(fragments []api.QueueFragment) error {
+	if len(fragments) == 0 {
+		return nil
+	}
+	limit := func(n int64) any {
+		if n < 0 {
+			return "-"
+		}
+		return n
+	}
+	fmt.Fprintln(c.out, "\nFragments (a connection publishes to only one):")
+	titles := []string{"GROUP", "READY", "UNACKED", "CONSUMERS", "MAX-LENGTH", "MAX-LENGTH-BYTES"}
+	return tableOf(c.out, titles, fragments, func(f api.QueueFragment) []any {
+		return []any{f.Group, f.Ready, f.Unacknowledged, f.Consumers, limit(f.MaxLength), limit(f.MaxLengthBytes)}
+	})
 }
 
 func queueProperties(q *api.Queue) [][]any {

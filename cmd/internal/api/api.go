@@ -245,7 +245,20 @@ type Queue struct {
 	MessageStats            map[string]any `json:"message_stats"`
 	// Waiting describes the limit because of which its dead letters wait, and is absent otherwise.
 	Waiting string `json:"waiting,omitempty"`
+	// Fragments is absent in an ordinary vhost.
+	Fragments []QueueFragment `json:"fragments,omitempty"`
 	*Stream
+}
+
+// QueueFragment is a queue's part in one fragment of its vhost.
+type QueueFragment struct {
+	Group          uint64 `json:"group"`
+	Ready          int    `json:"messages_ready"`
+	Unacknowledged int    `json:"messages_unacknowledged"`
+	Consumers      int    `json:"consumers"`
+	// The limits that apply in this fragment; -1 for none.
+	MaxLength      int64 `json:"max_length"`
+	MaxLengthBytes int64 `json:"max_length_bytes"`
 }
 
 // Stream is what the row of a stream has besides.
@@ -381,6 +394,8 @@ type Connection struct {
 	ConnectedAt      int64          `json:"connected_at"` // Unix ms
 	ClientProperties map[string]any `json:"client_properties"`
 	AuthMechanism    string         `json:"auth_mechanism,omitempty"`
+	// Group is the Raft group of its vhost, or of its fragment. It is absent during the handshake.
+	Group uint64 `json:"group,omitempty"`
 	// UserWhoPerformedAction is the user again, as RabbitMQ has it.
 	UserWhoPerformedAction string `json:"user_who_performed_action"`
 }

@@ -9,6 +9,8 @@ import (
 type Link struct {
 	// Failover is absent while automatic failover is off.
 	Failover *Failover `json:"failover,omitempty"`
+	// SourceGeneration is the generation of a standby's primary.
+	SourceGeneration uint64 `json:"source_generation,omitempty"`
 
 	Role              string       `json:"role"` // primary, standby, promoted
 	Cluster           string       `json:"cluster"`
@@ -171,6 +173,9 @@ func (s Switchover) Check() error {
 
 // LinkPlan is /api/link/plan: what a standby can do now, and what that would lose.
 type LinkPlan struct {
+	// Failover is absent while automatic failover is off.
+	Failover *Failover `json:"failover,omitempty"`
+
 	Role string `json:"role"`
 	// Source is the cluster that would hand over, by the name that people gave it, else by the beginning of its id.
 	Source string `json:"source"`

@@ -106,6 +106,7 @@ func Ask[A, R any](ctx context.Context, s *Service, v session.Fragmented, q *gro
 
 // Queue implements session.Fragments.
 func (s *Service) Queue(ctx context.Context, v session.Fragmented, name string) (sum core.QueueInfo, found bool) {
+	s.set.Synchronize(ctx, s.available(v, 0))
 	for _, x := range Ask(ctx, s, v, groups.Queue, groups.Object{Vhost: v.Name, Name: name}) {
 		if x.OK && found {
 			sum.Add(&x.Value)

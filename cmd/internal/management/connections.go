@@ -24,7 +24,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 			Type: "network", Name: x.Name, UserProvidedName: x.Title, ContainerID: x.Container, Node: c.Name(), User: x.User, Vhost: x.Vhost, Protocol: x.Protocol,
 			State: x.State, PeerHost: peerHost, PeerPort: peerPort, Host: host, Port: port, Channels: x.Channels, ChannelMax: x.ChannelMax,
 			FrameMax: x.FrameMax, TimeoutSeconds: int64(x.Heartbeat.Seconds()), ConnectedAt: x.Since.UnixMilli(),
-			ReceivedBytes: x.Received, SentBytes: x.Sent, UserWhoPerformedAction: x.User, Owner: x.Owner,
+			ReceivedBytes: x.Received, SentBytes: x.Sent, UserWhoPerformedAction: x.User, Owner: x.Owner, Group: x.Group,
 			SSL: c.secured(port), AuthMechanism: x.Mechanism, ClientProperties: jsontable.Decode(x.Properties),
 		}
 	}

@@ -90,8 +90,23 @@ func addExchange(sum, x *core.ExchangeInfo) {
 	sum.Counters.In, sum.Counters.Out = sum.Counters.In+x.Counters.In, sum.Counters.Out+x.Counters.Out
 }
 
+// asFragment returns the row of one fragment, or none if its node runs an earlier version.
+func (q *detailedQueue) asFragment() []api.QueueFragment {
+	if q.Share == nil {
+		return []api.QueueFragment{}
+	}
+	return []api.QueueFragment{{
+		Group: q.Share.Group, Ready: q.Ready, Unacknowledged: q.Unacknowledged, Consumers: q.Consumers,
+		MaxLength: q.Share.MaxLength, MaxLengthBytes: q.Share.MaxBytes,
+	}}
+}
+
 // add adds the same queue of another fragment.
 func (q *detailedQueue) add(x *detailedQueue) {
+	if q.Fragments == nil {
+		q.Fragments = q.asFragment()
+	}
+	q.Fragments = append(q.Fragments, x.asFragment()...)
 	q.QueueInfo.Add(&x.QueueInfo)
 	q.Depths, q.Passed, q.HeadBytes = addTrends(q.Depths, x.Depths), addTrends(q.Passed, x.Passed), q.HeadBytes+x.HeadBytes
 	if x.Head.OK && (!q.Head.OK || x.Head.Value < q.Head.Value) {

@@ -114,6 +114,7 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 	}
 	row.MessagesPersistent = row.Messages
 	row.ConsumerCapacity, row.ConsumerUtilisation = consumerCapacity(&q.QueueInfo), consumerCapacity(&q.QueueInfo)
+	row.Fragments = q.Fragments
 	row.IdleSince = q.IdleSince
 	row.Waiting = limits.DeadLetterWork.ReasonIf(q.HeldBack > 0)
 	if row.Node == "" {

@@ -59,6 +59,7 @@ type detailsRequest struct {
 // detailedQueue is a queue with its samples and its first message's timestamp property. A queue
 // that is gone has no name.
 type detailedQueue struct {
+	Fragments []api.QueueFragment // set by add
 	core.QueueInfo
 	Depths, Passed []trend // of totalCounts and queueCounts
 	IdleSince      string

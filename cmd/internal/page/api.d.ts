@@ -164,6 +164,15 @@ declare namespace api {
     single_active_consumer_tag: string | null;
     message_stats: Record<string, any>;
     waiting?: string;
+    fragments?: QueueFragment[];
+  }
+  interface QueueFragment {
+    group: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+    consumers: number;
+    max_length: number;
+    max_length_bytes: number;
   }
   interface Stream {
     segments: number;
@@ -269,6 +278,7 @@ declare namespace api {
     connected_at: number;
     client_properties: Record<string, any>;
     auth_mechanism?: string;
+    group?: number;
     user_who_performed_action: string;
   }
   interface Whoami {
@@ -693,6 +703,7 @@ declare namespace api {
   }
   interface Link {
     failover?: Failover;
+    source_generation?: number;
     role: string;
     cluster: string;
     generation: number;
@@ -793,6 +804,7 @@ declare namespace api {
     drain_seconds: number;
   }
   interface LinkPlan {
+    failover?: Failover;
     role: string;
     source: string;
     planned: boolean;

@@ -51,7 +51,7 @@ func plan(demands []core.Demand, stocks map[string][]candidate, coming map[uint3
 		list, taken := stocks[d.Name], coming[d.Queue]
 		slices.SortStableFunc(list, func(a, b candidate) int {
 			x, y := a.first(), b.first()
-			return cmp.Or(cmp.Compare(y.Rank, x.Rank), cmp.Compare(x.Since, y.Since))
+			return cmp.Or(cmp.Compare(y.Rank, x.Rank), cmp.Compare(min(b.Stranded, 1), min(a.Stranded, 1)), cmp.Compare(x.Since, y.Since))
 		})
 		for _, c := range list {
 			if c.Created != d.Created { // the queue is being deleted and declared again
@@ -61,6 +61,7 @@ func plan(demands []core.Demand, stocks map[string][]candidate, coming map[uint3
 			if d.Credit > 0 {
 				n, again = min(d.Credit-taken, c.spare()), c.overdue()
 			}
+			n = max(n, min(d.Spare-taken, c.urgent(d)))
 			if n = min(n, core.PullMessagesMax); n > 0 {
 				wants[c.group] = append(wants[c.group], entry.Want{Origin: c.Queue, Destination: d.Queue, Count: uint32(n), Again: again})
 				taken += n
@@ -105,4 +106,17 @@ func (c candidate) overtaking(ours core.Head) int {
 		return c.Top
 	}
 	return 0
+}
+
+// urgent returns how many messages a plain queue would deliver before the destination's backlog,
+// although no consumer can take them where they are. They are pulled ahead of the credit, because
+// deliveries do not wait for a pull.
+func (c candidate) urgent(d core.Demand) int {
+	switch {
+	case c.Served, d.Backlog && c.Rank < d.Rank:
+		return 0
+	case d.Backlog && c.Rank > d.Rank:
+		return c.Top
+	}
+	return c.Stranded
 }

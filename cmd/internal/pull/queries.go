@@ -40,11 +40,12 @@ type batch struct {
 	Messages []core.InTransit
 }
 
-// demandRequest describes a basic.get of Queue, or else a drain.
+// demandRequest describes a basic.get or a new consumer of Queue, or else a drain.
 type demandRequest struct {
-	Vhost core.VhostKey
-	Queue string
-	Drain entry.Credit
+	Vhost   core.VhostKey
+	Queue   string
+	Drain   entry.Credit
+	Consume bool
 }
 
 var (
@@ -55,6 +56,9 @@ var (
 	demandQuery  = groups.NewQuery("pull-demand", func(m *core.Machine, x demandRequest) core.Demand {
 		if x.Drain.Drain {
 			return m.DrainDemand(x.Vhost, x.Drain)
+		}
+		if x.Consume {
+			return m.ConsumeDemand(x.Vhost, x.Queue)
 		}
 		return m.GetDemand(x.Vhost, x.Queue)
 	})

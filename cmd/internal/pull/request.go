@@ -18,43 +18,67 @@ const (
 
 // Before pulls the messages that cmd will take from the fragment in a group, and returns when they
 // are there. cmd is an entry.Get or an entry.Credit that drains; their credit does not last, so the
-// group's leader never sees it. This node must be registered in the group.
+// group's leader never sees it. Or cmd is an entry.Consume, whose first deliveries would precede
+// the leader's pull. This node must be registered in the group.
 func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 	request := demandRequest{Vhost: v.VhostKey}
 	switch x := cmd.(type) {
 	case *entry.Get:
 		request.Queue = x.Queue
+	case *entry.Consume:
+		request.Queue, request.Consume = x.Queue, true
 	case *entry.Credit:
 		request.Drain = *x
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	origins := slices.DeleteFunc(slices.Clone(v.Fragments.Groups()), func(id uint64) bool { return id == group || !s.available(id) })
-	for pause := firstPoll; ; pause *= 2 {
+	s.groups.Synchronize(ctx, append([]uint64{group}, origins...))
+	for pause, repeated := firstPoll, false; ; {
 		d, err := demandQuery.Ask(ctx, s.groups, group, request)
-		if err != nil || d.Credit+d.Room == 0 {
+		if err != nil || d.Credit+d.Room == 0 && (!request.Consume || d.Spare == 0) {
 			return
 		}
+		if !request.Consume { // a get has no use for further messages
+			d.Spare = min(d.Spare, max(d.Credit, d.Room))
+		}
 		sources := s.suppliesOf(ctx, v, origins, d.Name)
-		wants, moved := plan([]core.Demand{d}, byQueue(sources), nil), 0
-		for _, from := range sources {
-			if len(wants[from.group]) == 0 {
-				continue
-			}
-			t := s.newTransfer(v, from, group, wants[from.group])
-			if t.run(ctx) != nil {
-				s.o.Failed()
-				origins = slices.DeleteFunc(origins, func(id uint64) bool { return id == from.group })
-				continue
-			}
-			moved += t.moved
-			t.release(ctx)
+		if repeated { // or two consumers that begin together would take messages from each other
+			sources = slices.DeleteFunc(sources, func(x *source) bool { return len(x.Stocks) > 0 && x.Stocks[0].Stranded > 0 })
+		}
+		wants := plan([]core.Demand{d}, byQueue(sources), nil)
+		moved, failed := s.transferEach(ctx, v, group, sources, wants)
+		origins = slices.DeleteFunc(origins, func(id uint64) bool { return slices.Contains(failed, id) })
+		if request.Consume && moved > 0 { // an origin may have further priorities
+			repeated = true
+			continue
 		}
 		// A transfer moves nothing if another one has come first.
 		if len(wants) == 0 || moved > 0 || !sleep(ctx, pause, nil) {
 			return
 		}
+		pause *= 2
 	}
+}
+
+// transferEach carries out a plan. It returns the number of messages, and the origins that failed.
+func (s *Service) transferEach(
+	ctx context.Context, v core.Fragment, group uint64, sources []*source, wants map[uint64][]entry.Want,
+) (moved int, failed []uint64) {
+	for _, from := range sources {
+		if len(wants[from.group]) == 0 {
+			continue
+		}
+		t := s.newTransfer(v, from, group, wants[from.group])
+		if t.run(ctx) != nil {
+			s.o.Failed()
+			failed = append(failed, from.group)
+			continue
+		}
+		moved += t.moved
+		t.release(ctx)
+	}
+	return moved, failed
 }
 
 // suppliesOf returns the supply of a queue in those groups that answer in time.

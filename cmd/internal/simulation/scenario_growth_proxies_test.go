@@ -99,3 +99,39 @@ func TestAProxyHasTheLeaseExactlyWhileAnyNodeOfItsSiteHas(t *testing.T) {
 		clients.Finish()
 	})
 }
+
+func TestAConsumerAtAProxyPausesBrieflyWhenAReplicaRestarts(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		c := withProxy(w).openClient("")
+		c.declare("classic", "work")
+		for range 1500 {
+			c.send("work", "a job")
+		}
+		c.store("work", "the last job")
+		w.Must("set the prefetch", c.Qos(1, 0, false))
+		deliveries := c.subscribe("work", false)
+		var longest time.Duration
+		last := time.Now()
+		stop := repeatInBackground(20*time.Millisecond, func() {
+			select {
+			case d := <-deliveries:
+				if err := d.Ack(false); err != nil {
+					w.Errorf("the consumer has ended: %v", err)
+				}
+			case <-time.After(noticeTime):
+			}
+			longest = max(longest, time.Since(last))
+			last = time.Now()
+		})
+		w.Cleanup(stop)
+		for _, n := range w.Nodes()[:3] {
+			n.Stop()
+			time.Sleep(time.Second)
+			n.Start()
+			w.AwaitReady()
+			time.Sleep(time.Second)
+		}
+		stop()
+		w.wantWithin("the longest pause", longest, 500*time.Millisecond)
+	})
+}

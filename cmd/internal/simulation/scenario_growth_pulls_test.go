@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -43,13 +42,9 @@ func startJobQueue(w *World) *jobQueue {
 	return q
 }
 
-// addClient connects to the fragments in turn. The hash of a session's name selects its fragment.
+// addClient connects to the fragments in turn.
 func (q *jobQueue) addClient() scriptedClient {
-	session := fmt.Sprint("client ", len(q.clients))
-	for xxhash.Sum64String(session)%jobFragments != uint64(len(q.clients))%jobFragments {
-		session += "+"
-	}
-	c := q.proxy.openClientWith(jobsName, amqp.Table{"x-session-id": session})
+	c := q.proxy.openInFragment(jobsName, len(q.clients)%jobFragments)
 	q.clients = append(q.clients, c)
 	return c
 }
