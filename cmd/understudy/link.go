@@ -133,7 +133,7 @@ func linkStatus(c *client, _ []string) error {
 		return err
 	}
 	c.printFailover(l.Failover)
-	fmt.Fprintf(c.out, "%s, generation %d", l.Role, l.Generation)
+	fmt.Fprintf(c.out, "%s, generation %d", l.Role, max(l.Generation, l.SourceGeneration))
 	step := ""
 	if l.Switch != nil {
 		step = l.Switch.Step
@@ -243,6 +243,7 @@ func linkPlan() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		c.printFailover(p.Failover)
 		printPlan(c, &p)
 		c.printVerdict(&s)
 		return section(c, []string{"GROUP", "STATE", "KNOWN MISSING", "LOSS SECONDS"}, rowsOf(p.Groups, func(g api.LinkLoss) []any {

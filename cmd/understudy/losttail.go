@@ -134,6 +134,8 @@ func (c *client) lostTail(data string, keys keyring.Source, to replay) error {
 
 // tail is what a former source's log has beyond the cuts, by group.
 type tail struct {
+	advanced func() // called for each record that is read; may be nil
+
 	fs     vfs.FS
 	stores []string // datadir.Dir.Stores
 	data   string
@@ -153,6 +155,9 @@ func (t *tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) err
 	standing := map[uint64]map[uint64]place{}
 	entries := func(visit func(*log.Record) error) error {
 		return log.DumpAfter(t.fs, filepath.Join(t.data, datadir.LogDir), beyond, func(r log.Record) error {
+			if t.advanced != nil {
+				t.advanced()
+			}
 			if _, known := beyond[r.Group]; r.Kind != log.KindEntry || !known {
 				return nil
 			}

@@ -60,11 +60,12 @@ func (c *client) rejoinRunning(ctx context.Context) error {
 }
 
 // exportLostTail implements rejoin.Export, in the format of lost-tail.
-func exportLostTail(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) (examined []uint64, err error) {
+func exportLostTail(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error) {
 	t, err := newTail(former, cuts)
 	if err != nil {
 		return nil, err
 	}
+	t.advanced = advanced
 	publishes := false
 	err = t.each(t.cuts, func(r *log.Record) error {
 		return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error {

@@ -113,7 +113,7 @@ func checkLease(r leaseRules, length time.Duration) (promoted int, overlap bool)
 	for stack := []leaseWorld{first}; len(stack) > 0; {
 		w, stack = stack[len(stack)-1], stack[:len(stack)-1]
 		if p, _ = w.sites(); w.promoted {
-			if promoted++; w.primary.Serves(&p, w.now) {
+			if promoted++; w.primary.Keeps(&p, w.now) {
 				return promoted, true
 			}
 		}

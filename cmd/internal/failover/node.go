@@ -239,3 +239,7 @@ func (n *Node) Serves(s *Site, now Time) bool {
 	}
 	return within(n.Lease, s.State.Settings.lease(), now)
 }
+
+// Keeps reports whether this node may keep the clients that it has. They outlast a brief lapse of
+// the lease, because their confirms wait for the standby, but not the standby's timeout.
+func (n *Node) Keeps(s *Site, now Time) bool { return n.Serves(s, now-s.State.Settings.grace()) }

@@ -75,6 +75,9 @@ func (s Settings) fresh() time.Duration { return s.Timeout() / 3 }
 // lease is how long the primary serves after the standby or the witness last acknowledged it.
 func (s Settings) lease() time.Duration { return 2 * s.fresh() }
 
+// grace is the longest lapse of the lease that closes no client.
+func (s Settings) grace() time.Duration { return s.fresh() * 3 / 4 }
+
 // DefaultOnLoss is the link-on-loss time of a vhost without a policy.
 func (s Settings) DefaultOnLoss() time.Duration { return s.Timeout() + time.Second }
 

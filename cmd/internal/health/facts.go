@@ -138,6 +138,8 @@ type Link struct {
 	PlainReaders, EncryptingReaders []string
 	// Unreplicated counts the publishes of a fenced cluster that the promoted one lacks.
 	Unreplicated uint64
+	// Lossless means that none of those was confirmed.
+	Lossless bool
 	// Failover is set if this cluster was promoted without a switchover.
 	Failover *api.Promotion
 

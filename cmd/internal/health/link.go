@@ -57,6 +57,9 @@ func fencedCluster(f *Facts) []api.Problem {
 	case f.Fence.By.Number == 0:
 		p.Severity, p.Why = api.Critical, "It was fenced for a switchover, and the standby has not reported its promotion."
 		p.Remedy = "On the standby, check understudy link status. Complete the switchover there, or run: understudy link cancel"
+	case f.Link.Lossless:
+		p.Why += " It has every message that was confirmed here."
+		p.Remedy = "Send clients to the promoted cluster. This cluster is about to rejoin as its standby."
 	case n > 0:
 		p.ID, p.Severity = api.ProblemLostTail, api.Critical
 		p.What = "This cluster is fenced and has unreplicated messages"

@@ -14,7 +14,7 @@ const shortID = 8
 // switchover at the primary.
 func Plan(f *Facts, probe error) api.LinkPlan {
 	s, l := f.Service(), &f.Link
-	p := api.LinkPlan{Missing: []string{}, Groups: []api.LinkLoss{}}
+	p := api.LinkPlan{Missing: []string{}, Groups: []api.LinkLoss{}, Failover: l.Automatic}
 	if !f.Standby {
 		p.Missing = append(p.Missing, "This cluster is not a standby.")
 		return p

@@ -167,12 +167,7 @@ func confirms(l *Link) (found []api.Problem) {
 		}
 	}
 	if len(blocked) > 0 {
-		cause := l.cause(blocked[0].Standby)
-		found = append(found, api.Problem{
-			ID: api.ProblemConfirmsBlocked, Severity: api.Critical, What: "Confirms are blocked in " + vhosts(blocked),
-			Why:    "The link-confirm policy makes them wait for the standby. " + cause.Why,
-			Remedy: sentence(cause.Remedy) + " To confirm without the standby, delete the policy.",
-		})
+		found = append(found, blockedConfirms(l, blocked))
 	}
 	if len(degraded) > 0 {
 		cause := l.cause(degraded[0].Standby)
@@ -182,6 +177,20 @@ func confirms(l *Link) (found []api.Problem) {
 		})
 	}
 	return found
+}
+
+func blockedConfirms(l *Link, blocked []Policy) api.Problem {
+	cause := l.cause(blocked[0].Standby)
+	p := api.Problem{
+		ID: api.ProblemConfirmsBlocked, Severity: api.Critical, What: "Confirms are blocked in " + vhosts(blocked),
+		Why:    "The link-confirm policy makes them wait for the standby. " + cause.Why,
+		Remedy: sentence(cause.Remedy) + " To confirm without the standby, delete the policy.",
+	}
+	if l.Automatic != nil && slices.ContainsFunc(blocked, func(p Policy) bool { return p.Degrade >= 0 }) {
+		p.Why = "With automatic failover they wait for the standby, until the witness has recorded that it may not take over. " + cause.Why
+		p.Remedy = "Bring back the standby or the witness. Only if the standby is certainly down: understudy link failover disable --force"
+	}
+	return p
 }
 
 func (l *Link) reader(name string) *Reader {

@@ -177,6 +177,8 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if o.Opened != nil {
 		o.Opened()
 	}
+	ctx, stopReporting := rejoin.ReportProgress(ctx, o.host(), dir, o.Config, o.Logger)
+	defer stopReporting()
 	if err := rejoin.Prepare(ctx, o.host(), dir, &o.Config, o.Export, o.Logger); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}

@@ -28,6 +28,12 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.joined != nil {
 		a.Former = s.joined.Former
 	}
+	if o.Heartbeat != nil && o.Heartbeat.Standby == s.Status().Standby {
+		s.heartbeat.Store(o.Heartbeat)
+	}
+	if o.Lossless && o.Former == a.Cluster {
+		s.o.HeardLossless()
+	}
 	if o.Former != "" {
 		s.describe(&a)
 	}

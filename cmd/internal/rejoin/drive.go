@@ -106,7 +106,8 @@ func (s *Service) Request(ctx context.Context, by string) error {
 // driver is the leader's memory between rounds.
 type driver struct {
 	standby string    // of the plan that alive is about
-	alive   time.Time // when that plan was made, or its cluster last answered
+	alive   time.Time // when that plan was made, or its cluster last answered or advanced
+	step    string    // of its first node
 	surveys int       // since the plan was carried out
 }
 
@@ -158,14 +159,17 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 	p.Sources = union(p.Sources, s.links(ctx))
 	o := offer{
 		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
-		Sources: p.Sources, Cuts: map[uint64]uint64{},
+		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(),
 	}
 	for _, id := range s.groups.All() {
 		o.Cuts[id] = s.groups.Link(id).Position.Index
 	}
 	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
+	if h := s.heartbeat.Swap(nil); h != nil && h.Standby == d.standby {
+		d.alive, d.step = time.Now(), h.Step
+	}
 	p.advance(answers, d, time.Now(), s.o.RepickAfter)
-	if p.State == api.RejoinDone && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
+	if p.State == api.RejoinDone && !o.Lossless && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
 		if ids := unexamined(answers); len(ids) > 0 {
 			if d.surveys++; d.surveys < lastSurveys {
 				return
@@ -235,13 +239,13 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 	case now.Sub(d.alive) > repickAfter<<min(p.Plan.Attempt, 10) && best.Node != p.Plan.First:
 		next := *p.Plan
 		next.Standby, next.First, next.Attempt = uuid.NewString(), best.Node, next.Attempt+1
-		p.Plan, p.Started = &next, false
+		p.Plan, p.Started, d.step = &next, false, ""
 	}
-	p.State, p.Reason = p.summary(complete, blocked, silent)
+	p.State, p.Reason = p.summary(complete, blocked, silent, d.step)
 }
 
 // summary returns the state and its reason.
-func (p *progress) summary(complete bool, blocked, silent string) (state, reason string) {
+func (p *progress) summary(complete bool, blocked, silent, step string) (state, reason string) {
 	switch {
 	case complete:
 		return api.RejoinDone, ""
@@ -252,7 +256,7 @@ func (p *progress) summary(complete bool, blocked, silent string) (state, reason
 	case p.Plan == nil:
 		return api.RejoinWaiting, "no fenced node of the former primary answers yet"
 	case !p.Started:
-		return api.RejoinRunning, fmt.Sprintf("node %d is rewinding or loading an initial snapshot", p.Plan.First)
+		return api.RejoinRunning, fmt.Sprintf("node %d is %.100s", p.Plan.First, cmp.Or(step, "rewinding or loading an initial snapshot"))
 	}
 	return api.RejoinRunning, "the other nodes are joining; start any that are stopped"
 }

@@ -21,8 +21,9 @@ const (
 
 // predecessor is a former cluster of a site.
 type predecessor struct {
-	Cluster string            `json:"cluster"`
-	Cuts    map[uint64]uint64 `json:"cuts,omitempty"` // the last replicated entry, by group
+	Cluster  string            `json:"cluster"`
+	Cuts     map[uint64]uint64 `json:"cuts,omitempty"`     // the last replicated entry, by group
+	Lossless bool              `json:"lossless,omitempty"` // as in offer
 }
 
 // predecessors returns the former clusters of the record's site, oldest first. r may be nil.
@@ -32,7 +33,7 @@ func (r *record) predecessors() []predecessor {
 	}
 	all := slices.Clone(r.Earlier)
 	if !slices.ContainsFunc(all, func(p predecessor) bool { return p.Cluster == r.Former }) {
-		all = append(all, predecessor{r.Former, r.Cuts})
+		all = append(all, predecessor{r.Former, r.Cuts, r.Lossless})
 	}
 	return all[max(0, len(all)-predecessorsKept):]
 }
@@ -76,6 +77,7 @@ func (s *Service) lateOffer(r reply) (o offer, ok bool) {
 		if i := slices.IndexFunc(o.Earlier, func(p predecessor) bool { return p.Cluster == cluster }); i >= 0 {
 			o.Former = cluster
 			o.Cuts = o.Earlier[i].Cuts
+			o.Lossless = o.Earlier[i].Lossless
 			return o, r.Cluster != o.Plan.Standby
 		}
 	}

@@ -40,6 +40,10 @@ type offer struct {
 	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
 	Links      []string          `json:"links,omitempty"`   // the former primary's link addresses
 
+	// Lossless means that the former primary has confirmed no message after the cuts.
+	Lossless bool `json:"lossless,omitempty"`
+	// Heartbeat is set, and nothing else, in a call from the plan's first node to the primary.
+	Heartbeat *heartbeat `json:"heartbeat,omitempty"`
 	// LateGroups is set if the plan's own cluster sends the offer. It is its number of data groups.
 	LateGroups int `json:"late_groups,omitempty"`
 	// Earlier has the site's former clusters, in such an offer and in a record.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/understudy-mq/understudy/cmd/internal/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/pairing"
@@ -37,6 +38,8 @@ const (
 	tailPrefix = "lost-tail-"
 )
 
+func tailFile(cluster string) string { return tailPrefix + cluster + ".jsonl" }
+
 // clusterFiles belong to the node's cluster, and not to its host.
 var clusterFiles = []string{
 	datadir.LogDir, datadir.StoreDir, datadir.StreamsDir, datadir.ImagesDir,
@@ -44,8 +47,8 @@ var clusterFiles = []string{
 }
 
 // Export writes the publishes that a former primary's log has after the cuts. It returns the groups
-// whose log the node has from the cut on.
-type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer) (examined []uint64, err error)
+// whose log the node has from the cut on. It calls advanced for each record that it reads.
+type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error)
 
 // preparation is the work between a node's two lives.
 type preparation struct {
@@ -96,19 +99,9 @@ func (p *preparation) run(ctx context.Context) error {
 			return err
 		}
 	}
-	former, err := p.dir.OpenAside(filepath.Join(formerDir, p.Former))
-	if err != nil {
-		return err
-	}
-	defer former.Close()
-	if err := p.exportTail(former); err != nil {
-		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it", "directory", former.Path(), "error", err)
-	}
 	first := p.Node == p.Plan.First
-	if first {
-		if err := p.seed(ctx, former); err != nil {
-			return err
-		}
+	if err := p.useFormer(ctx, first); err != nil {
+		return err
 	}
 	if err := p.dir.FS().RemoveAll(p.dir.Path(nextDir)); err != nil {
 		return err
@@ -116,24 +109,49 @@ func (p *preparation) run(ctx context.Context) error {
 	return p.dir.Claim(datadir.Identity{NodeID: p.Node, Groups: p.Groups, ClusterID: p.Plan.Standby, Joined: !first, Balance: first && p.Plan.Balance})
 }
 
+// useFormer exports from the former primary's data, and rewinds from there on the first node.
+func (p *preparation) useFormer(ctx context.Context, first bool) error {
+	former, err := p.dir.OpenAside(filepath.Join(formerDir, p.Former))
+	removed := errors.Is(err, datadir.ErrNoData) && p.Left != p.Former // since the replaced plan
+	switch {
+	case removed && first:
+		return standby.ExpectSeed(p.dir, p.Primary, p.Plan.Standby)
+	case removed:
+		return nil
+	case err != nil:
+		return err
+	}
+	defer former.Close()
+	if err := p.exportTail(ctx, former); err != nil {
+		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it", "directory", former.Path(), "error", err)
+	}
+	if !first {
+		return nil
+	}
+	return p.seed(ctx, former)
+}
+
 // exportTail writes the unreplicated messages to a file, if there are any.
-func (p *preparation) exportTail(former *datadir.Dir) error {
+func (p *preparation) exportTail(ctx context.Context, former *datadir.Dir) error {
 	fs := p.dir.FS()
 	if _, err := fs.Stat(former.Path(exportedFile)); err == nil || p.export == nil {
 		return nil
 	}
-	part, name := p.dir.Path("rejoin-export"), p.dir.Path(tailPrefix+p.Former+".jsonl")
+	part, name := p.dir.Path("rejoin-export"), p.dir.Path(tailFile(p.Former))
 	f, err := fs.Create(part, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
 	buffered := bufio.NewWriter(f)
-	examined, err := p.export(former, p.Cuts, buffered)
+	examined, err := p.export(former, p.Cuts, buffered, func() { activity.Note(ctx, "examining the end of its log") })
 	err = errors.Join(err, buffered.Flush(), f.Sync(), f.Close())
 	info, statErr := fs.Stat(part)
 	switch err = errors.Join(err, statErr); {
 	case err != nil || info.Size() == 0:
 		err = errors.Join(err, fs.Remove(part))
+	case p.Lossless:
+		err = durable.Rename(fs, part, name)
+		p.log.Info("the former primary had unreplicated messages, and had confirmed none of them", "file", name)
 	default:
 		err = durable.Rename(fs, part, name)
 		p.log.Warn("the former primary had unreplicated messages", "file", name)
@@ -204,11 +222,13 @@ func removeFormer(dir *datadir.Dir, log *slog.Logger, expired func(cluster strin
 	}
 }
 
-// LostTails returns the paths of the files with this node's unreplicated messages.
+// LostTails returns the paths of the files with this node's unreplicated messages, except those
+// that are known to contain no confirmed one.
 func (s *Service) LostTails() (paths []string) {
 	names, _ := s.o.Dir.FS().List(s.o.Dir.Path()) // monitoring reports a broken disk elsewhere
 	for _, name := range slices.Sorted(slices.Values(names)) {
-		if strings.HasPrefix(name, tailPrefix) {
+		unconfirmed := func(p predecessor) bool { return p.Lossless && name == tailFile(p.Cluster) }
+		if strings.HasPrefix(name, tailPrefix) && !slices.ContainsFunc(s.joined.predecessors(), unconfirmed) {
 			paths = append(paths, s.o.Dir.Path(name))
 		}
 	}

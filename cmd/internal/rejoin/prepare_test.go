@@ -59,7 +59,7 @@ func prepare(t *testing.T, fs vfs.FS, path string, r *record, export Export) (*d
 	return dir, cfg, err
 }
 
-func exportStream(former *datadir.Dir, _ map[uint64]uint64, to io.Writer) ([]uint64, error) {
+func exportStream(former *datadir.Dir, _ map[uint64]uint64, to io.Writer, _ func()) ([]uint64, error) {
 	b, err := former.ReadFile("streams/1/b")
 	_, _ = to.Write(b)
 	return nil, err
@@ -104,7 +104,7 @@ func TestOldDataIsRemovedOnlyIfItsExportSucceeded(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("damaged")} {
 		path := t.TempDir()
 		mem, r := accepted(t, path)
-		dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer) ([]uint64, error) { return nil, failure })
+		dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) { return nil, failure })
 		check(t, err)
 		removeFormer(dir, slog.New(slog.DiscardHandler), func(string, time.Time) bool { return true })
 		if _, err := mem.Stat(dir.Path(formerDir, r.Former)); (err == nil) != (failure != nil) {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
@@ -25,7 +26,7 @@ import (
 const (
 	offerInterval = 500 * time.Millisecond
 	callTimeout   = 5 * time.Second
-	// repickTimeout is how long the first plan may show no result before it is replaced.
+	// repickTimeout is how long the first plan may show no progress before it is replaced.
 	repickTimeout = time.Minute
 )
 
@@ -44,6 +45,10 @@ type Options struct {
 	Automatic func() bool
 	Ready     func() error
 	Audit     func(audit.Event)
+	// Lossless reports whether this cluster has every message that its former primary has confirmed.
+	// HeardLossless is called on the former primary when the promoted cluster says so.
+	Lossless      func() bool
+	HeardLossless func()
 	// RepickAfter replaces repickTimeout in tests.
 	RepickAfter time.Duration
 }
@@ -60,6 +65,9 @@ type Service struct {
 	local    *link.Caller // for this site, unless it is paired
 	accepted chan struct{}
 	leaving  longlock.Mutex // held while a plan is accepted
+
+	// heartbeat is the newest one about the present plan that drive has not seen.
+	heartbeat atomic.Pointer[heartbeat]
 }
 
 // New returns a Service. Errors: the link's certificates or the node's record cannot be read.
@@ -83,6 +91,12 @@ func New(o Options) (*Service, error) {
 	return s, nil
 }
 
+func (s *Service) closeCallers() {
+	s.caller.Close()
+	s.pinned.Close()
+	s.local.Close()
+}
+
 func tlsFiles(c *config.Config) certs.Files {
 	return certs.Files{Cert: c.LinkTLSCert, Key: c.LinkTLSKey, CA: c.LinkTLSCA}
 }
@@ -97,9 +111,7 @@ func (s *Service) Accepted() <-chan struct{} { return s.accepted }
 
 // Run offers plans, adds members and removes old data, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	defer s.caller.Close()
-	defer s.pinned.Close()
-	defer s.local.Close()
+	defer s.closeCallers()
 	var d driver
 	var cleaned, fetched time.Time
 	for {

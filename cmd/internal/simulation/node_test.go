@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -15,6 +16,7 @@ type Node struct {
 	Name   string // also on the network
 	Site   *Site
 	Config config.Config // of the next start
+	Export rejoin.Export // likewise; may be nil
 
 	world   *World
 	disk    *pagecache.Disk

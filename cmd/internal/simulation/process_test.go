@@ -43,6 +43,7 @@ func startProcess(n *Node) *process {
 		Gauges:  n.gauges,
 		Wall:    func() time.Time { return time.Now().Add(time.Duration(n.clockOffset.Load())) },
 		Boot:    fmt.Sprint("boot ", n.boots),
+		Export:  n.Export,
 		Fatal:   p.exit,
 	}
 	w.running.Go(func() {

@@ -27,8 +27,10 @@ const (
 
 // startWitnessedSites returns a protected pair with one data group.
 func startWitnessedSites(w *World, nodes int) linkedSites {
-	return addLinkedSites(w, nodes, nodes, 1).withStore(witness.NewMemory()).start().protect()
+	return addLinkedSites(w, nodes, nodes, 1).withMemoryStore().start().protect()
 }
+
+func (p linkedSites) withMemoryStore() linkedSites { return p.withStore(witness.NewMemory()) }
 
 // withStore serves a witness, and configures the nodes to use it.
 func (p linkedSites) withStore(store http.Handler) linkedSites {

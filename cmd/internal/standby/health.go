@@ -23,6 +23,7 @@ import (
 func (s *Site) Facts() health.Link {
 	l := health.Link{Policies: s.policies(), Readers: s.readers(), Retention: s.cfg.LinkHold(), Unreplicated: s.tail.publishes.Load()}
 	_, l.SplitBrain = s.splitBrain()
+	l.Lossless = s.tail.lossless.Load()
 	l.Automatic = s.failover.Status()
 	if s.groups.IsStandby() {
 		s.addPrimary(&l)

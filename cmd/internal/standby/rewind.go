@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/cmd/internal/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
@@ -297,7 +298,7 @@ func (r *rewind) group(ctx context.Context, db *store.DB, c wire.Cut) (f wire.Se
 		return f, fmt.Errorf("%w: group %d: %w", ErrNoRewind, id, err)
 	}
 	f = wire.SeedFile{Position: c.Here, Fingerprint: c.Fingerprint}
-	f.Bytes, f.SHA256, err = writeSnapshot(r.fs, g, link.SeedPath(filepath.Join(r.part, SeedDir), id))
+	f.Bytes, f.SHA256, err = writeSnapshot(ctx, r.fs, g, link.SeedPath(filepath.Join(r.part, SeedDir), id))
 	if err != nil {
 		return f, fmt.Errorf("%w: the state of group %d at the cut cannot be written: %w", ErrNoRewind, id, err)
 	}
@@ -335,6 +336,7 @@ func (r *rewind) apply(ctx context.Context, g *store.Group, c wire.Cut) error {
 			return fmt.Errorf("%w: group %d: %w", ErrNoRewind, c.Former.Group, err)
 		}
 		g.Round()
+		activity.Note(ctx, "rewinding")
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -356,7 +358,7 @@ func fits(g *store.Group, c wire.Cut) error {
 }
 
 // writeSnapshot writes a group's snapshot to a file and syncs it.
-func writeSnapshot(fs vfs.FS, g *store.Group, name string) (bytes int64, sha string, err error) {
+func writeSnapshot(ctx context.Context, fs vfs.FS, g *store.Group, name string) (bytes int64, sha string, err error) {
 	s, err := g.Snapshot()
 	if err != nil {
 		return 0, "", err
@@ -367,6 +369,6 @@ func writeSnapshot(fs vfs.FS, g *store.Group, name string) (bytes int64, sha str
 		return 0, "", err
 	}
 	sum := sha256.New()
-	bytes, err = s.WriteWhole(io.MultiWriter(out, sum))
+	bytes, err = s.WriteWhole(io.MultiWriter(out, sum, activity.Writer(ctx, "rewinding")))
 	return bytes, hex.EncodeToString(sum.Sum(nil)), errors.Join(err, out.Sync(), out.Close())
 }

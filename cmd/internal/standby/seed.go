@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/understudy-mq/understudy/cmd/internal/activity"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
@@ -121,6 +123,7 @@ func FetchSeed(
 		Host: host, FS: dir.FS(), Dir: dir.Path(SeedDir), Logger: logger, Compress: cfg.LinkCompress, Source: r.Source,
 		Progress: func(done, total int64) {
 			progress(done, total)
+			activity.Note(ctx, "downloading an initial snapshot")
 			if time.Since(shown) > 2*time.Second || done == total {
 				shown = time.Now()
 				logger.Info("downloading the initial snapshot", "bytes", done, "of", total)
@@ -155,7 +158,8 @@ func (r *Seed) Load(ctx context.Context, dir *datadir.Dir, set *groups.Set, peer
 		if err != nil {
 			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, err)
 		}
-		if err := errors.Join(g.Seed(ctx, in, conf), in.Close()); err != nil {
+		observed := io.TeeReader(in, activity.Writer(ctx, "loading its initial snapshot"))
+		if err := errors.Join(g.Seed(ctx, observed, conf), in.Close()); err != nil {
 			return fmt.Errorf("initial snapshot of group %d: %w", x.Position.Group, err)
 		}
 	}

@@ -21,6 +21,9 @@ func (s *Site) Link() api.Link {
 		Source: first.Source, Fenced: s.groups.Fenced(),
 		Groups: s.linkGroups(), Sources: s.linkSources(), Readers: s.linkReaders(), Holds: []api.LinkHold{},
 	}
+	if l.Role == api.RoleStandby {
+		l.SourceGeneration = first.SourceGeneration.Number
+	}
 	if l.Fenced {
 		l.FencedReason = first.Fence.Reason()
 	}

@@ -17,7 +17,14 @@ const tailBytesMax = 4 << 20
 type tail struct {
 	counted   atomic.Bool
 	publishes atomic.Uint64 // a lower bound
+	lossless  atomic.Bool   // none of them was confirmed
 }
+
+// Lossless reports whether this cluster was promoted with every confirmed message.
+func (s *Site) Lossless() bool { return s.reports.get().NothingCanMissing }
+
+// HeardLossless records that the cluster that has replaced this one is Lossless.
+func (s *Site) HeardLossless() { s.tail.lossless.Store(true) }
 
 // countTail counts, once, the publishes that follow the promoted cluster's positions.
 func (s *Site) countTail(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) {

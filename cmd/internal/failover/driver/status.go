@@ -167,7 +167,7 @@ func (d *Driver) report() {
 	}
 	if refusal == nil {
 		h.closed, h.leased = 0, h.leased || d.node.Lease != 0
-	} else if now-h.closed >= closeInterval {
+	} else if now-h.closed >= closeInterval && !d.node.Keeps(&d.site, now) {
 		h.closed = now
 	}
 	is := *h

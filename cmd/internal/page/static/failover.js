@@ -55,6 +55,7 @@ export function Failover() {
           </${Action}></div>`}
       </${Section}>
       <${Section} title="Failover" id="failover">
+        ${plan.failover && html`<p>Automatic failover is on. ${plan.failover.summary}</p>`}
         <p>Use it only if the primary is lost. ${loss}</p>
         ${!admin ? html`<p class="quiet">Only administrators can start either.</p>` : alive ? html`<details><summary>The primary is still running</summary>${failOver}</details>` : failOver}
       </${Section}>
