@@ -53,6 +53,7 @@ func TestBothSitesShowALostLearner(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, oneOrThree(w), 1, 1).startHealthy()
 		p.primary.contact().mustSubmit(http.MethodPut, "/api/cluster/balance", `{"on":false}`) // so that it gets no vote
+		p.primary.contact().mustSubmit(http.MethodPut, "/api/global-parameters/accepted-warnings", `{"value":["port-without-tls","node-not-promoted"]}`)
 		learner := p.primary.AddJoiner()
 		learner.Start()
 		w.awaitShown(allWell)
