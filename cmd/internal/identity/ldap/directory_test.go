@@ -277,6 +277,7 @@ func TestTheConnectionsOfAUserShareTheirScopesAndOneReading(t *testing.T) {
 		if second := w.attach("alice"); second != first {
 			t.Error("a second login has its own identity")
 		}
+		synctest.Wait() // for the notifications of the set-up
 		w.with(func() {
 			w.connected, w.changes = slices.Repeat(w.connected[:1], 5000), 0
 			w.groups = map[string][]string{}
