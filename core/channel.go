@@ -347,7 +347,7 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 	if !h.Confirm || !m.fx.collects(s.Node) {
 		return nil
 	}
-	if s.lastEffect < len(m.fx.List) {
+	if m.fx.extendable(s.Node, s.lastEffect) {
 		e := &m.fx.List[s.lastEffect]
 		if e.Kind == kind && e.Session == s.ID && e.Channel == h.Number && e.Epoch == s.Epoch && e.Name == queue {
 			e.Count++

@@ -134,6 +134,7 @@ type Effects struct {
 	// Grown has the streams with new messages that this node reads without having a replica.
 	Grown []StreamEnd
 
+	begun    int  // the place in List at which the last entry's effects begin, if Feeds is used
 	foreign  bool // the last entry may have added something for another node
 	outdated bool // the last entry may have changed the Summary
 }

@@ -20,6 +20,12 @@ func (fx *Effects) collects(node uint64) bool {
 	return true
 }
 
+// extendable reports whether a confirm for a node may be added to the effect at a place. For a fed
+// node, an effect from before the entry came from its feed, which delivers this confirm too.
+func (fx *Effects) extendable(node uint64, place int) bool {
+	return place < len(fx.List) && (node == fx.Node || fx.Node == 0 || place >= fx.begun)
+}
+
 // feeds reports whether a node may have no replica.
 func (fx *Effects) feeds(node uint64) bool {
 	return fx.Voters != nil && node != 0 && !slices.Contains(fx.Voters, node)
@@ -58,6 +64,7 @@ type grownFor struct {
 // Begin notes where the next entry's effects begin.
 func (f *Feeds) Begin(fx *Effects) {
 	f.from.list, f.from.steps, f.from.events, f.from.taps = len(fx.List), len(fx.Steps), len(fx.Events), len(fx.Taps)
+	fx.begun = len(fx.List)
 }
 
 // Nodes returns the other nodes that get anything of the last entry.

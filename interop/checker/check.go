@@ -11,7 +11,7 @@ import (
 type Report struct {
 	// Lost: confirmed, and no delivery of it was ever acknowledged, in the drain neither.
 	Lost int `json:"lost"`
-	// Phantom: delivered, and never published or refused.
+	// Phantom: delivered although it was refused, or delivered or confirmed but never published.
 	Phantom int `json:"phantom"`
 	// Copies: the same message delivered again with redelivered=false, or again after its ack was known to be
 	// committed (to a consumer that was heard of afterwards, see the package comment), or acknowledged twice for sure,
@@ -105,6 +105,9 @@ func (t *trial) collect(h *History) {
 			t.attempts[p.Attempts[i].ID] = &p.Attempts[i]
 		}
 		t.report.Attempts += len(p.Attempts)
+		for _, at := range p.surplus {
+			t.report.fault(&t.report.Phantom, "phantom", "at %v the broker answered a publish that was never made", at)
+		}
 	}
 	for _, c := range h.Consumers {
 		t.drain[c.Number] = c.Drain

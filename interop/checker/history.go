@@ -65,6 +65,7 @@ type Delivery struct {
 type Producer struct {
 	Attempts  []Attempt
 	confirmed atomic.Int64
+	surplus   []Time // of answers to publishes that were never made
 }
 
 // Publish records an attempt before it is made and answers its index for Settle.
@@ -75,6 +76,10 @@ func (p *Producer) Publish(a Attempt) int {
 
 // Settle records the broker's word on an attempt.
 func (p *Producer) Settle(i int, outcome Fate, at Time) {
+	if i >= len(p.Attempts) {
+		p.surplus = append(p.surplus, at)
+		return
+	}
 	p.Attempts[i].Fate, p.Attempts[i].FateAt = outcome, at
 	if outcome == Confirmed {
 		p.confirmed.Add(1)

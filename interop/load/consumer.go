@@ -234,9 +234,9 @@ func (l *Load) WaitEmpty(ctx context.Context) error {
 // confirmed was seen, since deliveries of consumers that died return late, or until ctx ends (the checker says then what
 // is missing).
 func (l *Load) Drain(ctx context.Context) error {
-	for {
-		err := l.Anywhere(ctx, l.drainOnce)
-		if err != nil {
+	for first := true; ; first = false {
+		// After the first round, the checker reports the messages that are missing.
+		if err := l.Anywhere(ctx, l.drainOnce); err != nil && first {
 			return fmt.Errorf("drain: %w", err)
 		}
 		if l.left() == 0 {
