@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"io"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -89,5 +90,17 @@ func TestConfirmsThatFailoverBlocksAreNotBlamedOnAPolicy(t *testing.T) {
 		if _, text, _ := n.getText("/api/problems"); strings.Contains(text, "policy") || !strings.Contains(text, "failover disable") {
 			w.Errorf("the problems are %s", text)
 		}
+	})
+}
+
+func TestASwitchoverRightAfterARejoinKeepsFailoverEnabled(t *testing.T) {
+	Run(t, 1, func(w *World) {
+		p := startWitnessedSites(w, 1)
+		w.Await("the first switchover is done", func() error { return switchoverCommand(p.standby.contact()) })
+		switchBack := request(http.MethodPost, switchoverPath, api.Switchover{})
+		for began := time.Now(); switchBack(p.primary.contact()) != nil && time.Since(began) < Timeout; {
+			time.Sleep(time.Millisecond)
+		}
+		linkedSites{w, p.standby, p.primary}.awaitRejoin()
 	})
 }

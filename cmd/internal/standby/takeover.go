@@ -70,7 +70,12 @@ func (s *Site) Promote(ctx context.Context) (api.Promotion, error) {
 // Switchover drains and fences the primary, then promotes this cluster, and returns once it serves.
 func (s *Site) Switchover(ctx context.Context, planned api.Switchover) (api.Promotion, error) {
 	drain := time.Duration(planned.DrainSeconds * float64(time.Second))
-	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Switchover(ctx, drain) })
+	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error {
+		if err := s.failover.AwaitSettings(ctx); err != nil {
+			return fmt.Errorf("this standby has not stored the settings of automatic failover yet: %w", err)
+		}
+		return c.Switchover(ctx, drain)
+	})
 }
 
 func (s *Site) promoted(ctx context.Context, how func(context.Context, *link.Conductor) error) (api.Promotion, error) {

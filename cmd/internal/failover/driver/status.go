@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -45,6 +46,20 @@ func (d *Driver) Counts() Counts {
 func (d *Driver) Enabled() bool {
 	s, _ := d.snapshot()
 	return s.State.Settings.Enabled
+}
+
+// AwaitSettings returns once a standby has stored its primary's settings. A switchover before that
+// would turn failover off. A primary without a witness sends none, so the wait for the first note is
+// bounded. The error is that of ctx.
+func (d *Driver) AwaitSettings(ctx context.Context) error {
+	for began := time.Now(); d.witness != nil && ctx.Err() == nil; sleep(ctx, stepInterval) {
+		s, n := d.snapshot()
+		heard := n.Heard != 0 || s.State.Settings.Enabled || time.Since(began) > queryTimeout
+		if !s.Standby || heard && n.Offered.Revision <= s.State.Settings.Revision {
+			break
+		}
+	}
+	return ctx.Err()
 }
 
 // Automatic reports whether this cluster was promoted by an automatic failover.
