@@ -95,7 +95,7 @@ func InterruptMove(w *World, random *rand.Rand) (end func()) {
 func awaitEndOfCancelledMoves(s *Site) {
 	w := s.world
 	w.Await("no cancelled move is left", func() error {
-		views := s.views()
+		views := slices.DeleteFunc(s.views(), func(v view) bool { return v.node.leaving.Load() })
 		if !w.connected(views) || !majorityFor(nil, views) {
 			return nil
 		}

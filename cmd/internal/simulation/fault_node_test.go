@@ -70,7 +70,8 @@ func PowerOffZone(w *World, random *rand.Rand) (end func()) {
 	}
 }
 
-// FillDisk is the fault in which a node's disk has no room. It must recover without a restart.
+// FillDisk is the fault in which a node's disk has no room. A node that has started must recover
+// without a restart.
 func FillDisk(w *World, random *rand.Rand) (end func()) {
 	return harmNode(w, random, (*Node).fillDisk)
 }
@@ -87,6 +88,10 @@ func (n *Node) fillDisk() (end func()) {
 		w.Eventf("the disk of %s has room again", n.Name)
 		n.disk.FailWith(nil)
 		n.diskFull.Store(false)
+		if n.Running() && n.process.abandoned.Load() && !n.leaving.Load() { // as its supervisor would
+			n.Kill()
+			n.Start()
+		}
 	}
 }
 

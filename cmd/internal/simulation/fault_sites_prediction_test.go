@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -171,5 +172,25 @@ func LosePrimaryAndPromote(w *World, random *rand.Rand) (end func()) {
 	w.Eventf("the promotion reports a recovery point %v ago", time.Since(lost.from))
 	w.losses = append(w.losses, lost)
 	w.awaitProgress()
-	return end
+	return inTurn(primary.Site.hideUntilReplaced, end)
+}
+
+// hideUntilReplaced keeps the clients from each node of a former primary until that node is fenced
+// or a standby. Without a witness, the manual leaves this to the operator.
+func (s *Site) hideUntilReplaced() {
+	w := s.world
+	ctx, cancel := context.WithCancel(context.Background())
+	w.Cleanup(cancel)
+	for _, n := range s.Nodes {
+		heal := w.Network.Partition([]string{n.Name}, []string{"clients"})
+		w.running.Go(func() {
+			defer heal()
+			for ; ctx.Err() == nil; time.Sleep(250 * time.Millisecond) {
+				var l api.Link
+				if w.Operator.Get(n, "/api/link", &l) == nil && (l.Role == api.RoleStandby || l.Fenced) {
+					return
+				}
+			}
+		})
+	}
 }

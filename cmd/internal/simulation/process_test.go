@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 	"github.com/understudy-mq/understudy/internal/simnet"
+	"github.com/understudy-mq/understudy/replication/durable"
 )
 
 // stopTimeout is the time in which a node must stop completely, with or without a quorum.
@@ -65,7 +67,7 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 	n, err := node.Start(ctx, o)
 	if err != nil {
 		if ctx.Err() == nil {
-			p.exit(fmt.Errorf("cannot start: %w", err))
+			p.exit(betweenRuns{fmt.Errorf("cannot start: %w", err)})
 		}
 		return false
 	}
@@ -75,7 +77,9 @@ func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
 	}
 	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
-	if err := n.Stop(stopping); err != nil {
+	if err := n.Stop(stopping); ctx.Err() == nil && durable.IsFull(err) {
+		p.exit(betweenRuns{err})
+	} else if err != nil {
 		p.failf("cannot stop: %v", err)
 	}
 	return ctx.Err() == nil
@@ -101,12 +105,17 @@ func (p *process) abandon(disconnect func()) {
 	p.terminate()
 }
 
+// betweenRuns is the error of a node that starts, or stops for a rejoin. Only then may a full disk
+// end the process.
+type betweenRuns struct{ error }
+
 // exit ends the process after a fatal error, which fails the run unless a fault explains it.
 func (p *process) exit(err error) {
 	if p.abandoned.Load() {
 		return
 	}
-	if !p.node.diskFails.Load() && !p.node.leaving.Load() {
+	between, ok := errors.AsType[betweenRuns](err)
+	if full := ok && durable.IsFull(between.error); !full && !p.node.diskFails.Load() && !p.node.leaving.Load() {
 		p.failf("has a fatal error: %v", err)
 		return
 	}

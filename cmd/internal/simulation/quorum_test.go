@@ -97,21 +97,31 @@ func (w *World) connected(members []view) bool {
 	return true
 }
 
-// majorityFor reports whether the members are a majority by the view of each. A replica of the
-// memory class has no vote after a reboot, until it has caught up.
+// majorityFor reports whether the members are a majority by the view of each. While two voters are
+// swapped, a group may need a majority of its former voters too.
 func majorityFor(clients Clients, members []view) bool {
 	for _, v := range members {
 		for _, g := range v.groups {
-			votes := 0
-			for _, m := range members {
-				if slices.Contains(g.Voters, m.node.Config.NodeID) && (g.Class != string(placement.Memory) || !m.node.rebooted) {
-					votes++
-				}
+			former := slices.Clone(g.Voters)
+			if m := g.Move; m != nil && m.Kind == string(placement.Swap) && slices.Contains(former, m.To) {
+				former[slices.Index(former, m.To)] = m.From
 			}
-			if needs(clients, g.Group) && votes <= len(g.Voters)/2 {
+			if needs(clients, g.Group) && !(areMajority(members, g.Voters, g.Class) && areMajority(members, former, g.Class)) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// areMajority reports whether the members are a majority of the voters. A replica of the memory
+// class has no vote after a reboot, until it has caught up.
+func areMajority(members []view, voters []uint64, class string) bool {
+	votes := 0
+	for _, m := range members {
+		if slices.Contains(voters, m.node.Config.NodeID) && (class != string(placement.Memory) || !m.node.rebooted) {
+			votes++
+		}
+	}
+	return votes > len(voters)/2
 }
