@@ -98,7 +98,7 @@ func TestU11LocalRandomExchangeChoosesOneOfItsQueues(t *testing.T) {
 		c.publish(x, "anything", "m")
 	}
 	c.routed()
-	if n, k := c.ready(a), c.ready(b); n+k != 20 || n == 0 || k == 0 {
+	if n, k := len(c.bodies(a)), len(c.bodies(b)); n+k != 20 || n == 0 || k == 0 { // RabbitMQ's counts may lag
 		t.Errorf("%d and %d messages", n, k)
 	}
 }

@@ -26,6 +26,7 @@ final class ProtonFailover {
     public static void main(String[] args) throws Exception {
         int count = Integer.parseInt(args[0]);
         var options = new ConnectionOptions().user("guest").password("guest").properties(Map.of("x-session-id", System.getenv("AMQP_SESSION")))
+            .interruptedHandler((connection, event) -> resumeFlushing(connection))
             .reconnectedHandler((connection, event) -> System.out.println("reconnected"));
         options.reconnectOptions().reconnectEnabled(true).reconnectDelay(100).maxReconnectDelay(500);
         var addresses = Broker.addresses();
@@ -38,6 +39,17 @@ final class ProtonFailover {
         publish(sender, count);
         all.await();
         System.out.println("done");
+    }
+
+    /** protonj2 1.5.0 stops flushing for good if its socket fails during a send, and then writes nothing to any new connection. */
+    private static void resumeFlushing(Connection connection) {
+        try {
+            var on = connection.getClass().getDeclaredMethod("autoFlushOn");
+            on.setAccessible(true);
+            on.invoke(connection);
+        } catch (ReflectiveOperationException e) {
+            System.out.println("error: " + e);
+        }
     }
 
     /** Ten are under way at a time. */
