@@ -59,7 +59,7 @@ func (a *audit) lists() {
 	for _, v := range m.vhosts {
 		inOrder(a, &v.sessions, func(s *session) uint64 { return s.ID }, "sessions of a vhost")
 		v.eachBacklogged(func(x *backlogged) { holds += count(x.Kind.holdsTimers()) })
-		same(a, slices.Contains(m.draining, v), v.Deleted || len(v.pendingPurges) > 0, "vhost %d is to be drained", v.Vhost)
+		same(a, slices.Contains(m.draining, v), v.Deleted || len(v.pendingPurges) > 0 && !v.staging(), "vhost %d is to be drained", v.Vhost)
 	}
 }
 
@@ -368,9 +368,9 @@ func (a *audit) queue(q *queue, h *holders) {
 	notes := 0
 	q.notes.Each(func(x ready.Note) {
 		notes++
-		a.must(h.noted[q.ID][x.Number], "queue %s: a note on #%d, which nobody holds", q.Name, x.Number)
+		a.must(h.noted[q.ID][x.Number] || q.vhost.partial(), "queue %s: a note on #%d, which nobody holds", q.Name, x.Number)
 	})
-	a.must(notes == len(h.noted[q.ID]) || q.vhost.tearingDown(), "queue %s: notes are missing", q.Name)
+	a.must(notes == len(h.noted[q.ID]) || q.vhost.tearingDown() || q.vhost.partial(), "queue %s: notes are missing", q.Name)
 	same(a, q.notes.Len(), notes, "number of notes of %s", q.Name)
 	same(a, int(q.pulled), pulled, "pulled messages of %s", q.Name)
 	if p := q.vhost.pulls; p != nil {
@@ -434,7 +434,9 @@ func (a *audit) ring(q *queue) {
 	}
 	same(a, n, turns, "ring of %s", q.Name)
 	a.must(active && exclusive, "queue %s: active %d, exclusive %v", q.Name, q.Active, q.exclusive)
-	same(a, q.Active != 0, q.set.singleActive && len(q.consumers) > 0, "queue %s has an active consumer", q.Name)
+	if !q.vhost.partial() {
+		same(a, q.Active != 0, q.set.singleActive && len(q.consumers) > 0, "queue %s has an active consumer", q.Name)
+	}
 	a.must(slices.IsSortedFunc(q.consumers, func(x, y *consumer) int { return cmp.Compare(x.Number, y.Number) }), "consumers of %s are not in order", q.Name)
 }
 
@@ -454,7 +456,7 @@ func (a *audit) service(q *queue) {
 			continue
 		}
 		a.must(c.Turn != 0 || q.vhost.tearingDown(), "queue %s: %s has credit and no turn", q.Name, c.Tag)
-		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.tearingDown() {
+		if q.ready.len() == 0 || a.m.fenceHolds() || q.Paused || q.vhost.MoveOf != 0 || q.vhost.tearingDown() {
 			continue
 		}
 		r := q.ready.top().Head()
@@ -474,7 +476,9 @@ func (a *audit) session(s *session) {
 	a.must(slices.IsSortedFunc(s.channels, func(x, y *channel) int { return cmp.Compare(x.Number, y.Number) }), "channels of session %d", s.ID)
 	counted := holdings{flyingMax: a.m.flyingMaxOf(s)}
 	for _, h := range s.channels {
-		a.channel(h)
+		if !s.vhost.partial() {
+			a.channel(h)
+		}
 		h.flight.Each(func(_ uint64, r *ledger.Record) {
 			counted.flying++
 			counted.noAck += count(r.Flags&flagNoAck != 0)

@@ -152,19 +152,19 @@ var populations = []population{
 		quorumQueue(x, retrying)
 		anonymousInFlight(x, n, nil)
 		x.do(&entry.End{Ref: anonymous})
-	}, []event{queueDeleted, client("purge", &entry.QueuePurge{Ref: ref, Name: nth(0)}), vhostDeleted}},
+	}, []event{queueDeleted, client("purge", &entry.QueuePurge{Ref: ref, Name: nth(0)}), vhostDeleted, vhostMoved}},
 	{"messages with a TTL", 3_000_000, 0, func(x *tenant, n int) {
 		x.queues(1, table("x-message-ttl", int32(3_600_000)))
 		publishToFirst(x, n)
-	}, []event{queueDeleted, vhostDeleted}},
+	}, []event{queueDeleted, vhostDeleted, vhostMoved}},
 	{"anonymous sessions", 200_000, 40_000, func(x *tenant, n int) {
 		x.queues(1, nil)
 		inFlight(x, 1)
 		x.sessions(n, false, nothingMore)
-	}, []event{nodeDown, nodeRestart, unfenced, shorterTimeout, failover, vhostDeleted}},
+	}, []event{nodeDown, nodeRestart, unfenced, shorterTimeout, failover, vhostDeleted, vhostMoved}},
 	{"named sessions", 200_000, 0, func(x *tenant, n int) {
 		x.sessions(n, true, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Detach{Ref: r}} })
-	}, []event{newLeader, failover, vhostDeleted}},
+	}, []event{newLeader, failover, vhostDeleted, vhostMoved}},
 	{"transient queues", 300_000, 0, func(x *tenant, n int) { x.queues(n, nil) }, []event{
 		nodeRestart, {"new leader", func(x *tenant) { nodeRestart.do(x); newLeader.do(x) }},
 	}},
@@ -181,13 +181,34 @@ var populations = []population{
 	}, []event{operation("drain cancelled", &entry.LinkFenceCancel{Switch: "s"})}},
 	{"chain of auto-delete exchanges", 200_000, 20_000, func(x *tenant, n int) {
 		autoDeleteExchanges(x, n, func(i int) string { return nth(max(i-1, 0)) })
-	}, []event{client("deleted", &entry.ExchangeDelete{Ref: ref, Name: nth(0)}), vhostDeleted}},
+	}, []event{client("deleted", &entry.ExchangeDelete{Ref: ref, Name: nth(0)}), vhostDeleted, vhostMoved}},
 	{"bindings to an auto-delete exchange", 200_000, 20_000, func(x *tenant, n int) {
 		autoDeleteExchanges(x, n, first)
 		x.queues(1, nil)
 		x.do(bindTo(nth(0), nth(0), "", nil))
-	}, []event{queueDeleted, vhostDeleted}},
+	}, []event{queueDeleted, vhostDeleted, vhostMoved}},
 }
+
+// vhostMoved moves the tenant's vhost to a new copy in the same machine.
+var vhostMoved = event{"vhost moved", func(x *tenant) {
+	origin, target := entry.CopyKey{ID: "v"}, entry.CopyKey{ID: "v", Copy: 1}
+	step := func(k entry.CopyKey, phase entry.CopyPhase) {
+		x.control(&entry.CopyStep{CopyKey: k, Move: 1, Phase: phase, Name: "/"})
+	}
+	step(target, entry.CopyArriving)
+	step(origin, entry.CopyPaused)
+	for part := (core.Excerpt{Found: true}); part.Found && !part.Last() && part.Obstacle == ""; {
+		at := x.m.Copies("v")[1]
+		part = x.m.Excerpt(core.ExcerptRequest{CopyKey: origin, From: at.Imported, Move: 1, Bindings: at.Bindings})
+		var commands []entry.Command
+		for _, c := range part.Contents {
+			commands = append(commands, &entry.CopyContent{Vhost: at.Vhost, Copy: 1, Origin: uint64(c.Loc), Content: make([]byte, c.Size)})
+		}
+		x.control(append(commands, &entry.CopyState{CopyKey: target, From: at.Imported, To: part.Next, State: part.State})...)
+	}
+	step(origin, entry.CopyDiscarded)
+	step(target, entry.CopyServing)
+}}
 
 // autoDeleteExchanges declares n exchanges, and binds each but the first to another one.
 func autoDeleteExchanges(x *tenant, n int, destination func(i int) string) {

@@ -160,17 +160,18 @@ const lastTagMax = 1 << 52
 type ending uint8
 
 const (
-	closed   ending = iota // by a command, in good order or because of a mistake
-	detached               // so, where its client grants credit: it has a word for what has failed, and has not said it
-	late                   // a delivery was not settled in time
-	lost                   // its connection was, while its node lived, and nobody came back
-	crashed                // with its node, or with that one's registration
+	closed    ending = iota // by a command, in good order or because of a mistake
+	detached                // so, where its client grants credit: it has a word for what has failed, and has not said it
+	late                    // a delivery was not settled in time
+	lost                    // its connection was, while its node lived, and nobody came back
+	crashed                 // with its node, or with that one's registration
+	relocated               // its vhost moves to another group
 )
 
 // outcome is how deliveries go back. Who closes a channel may do so because a message was too much for it, so that this counts as
 // a failed delivery, but for versions of a feature level below 2.
 func (m *Machine) outcome(how ending) entry.Outcome {
-	if how == detached || how == late || how == closed && m.header.Level < 2 {
+	if how == detached || how == late || how == relocated || how == closed && m.header.Level < 2 {
 		return entry.Released
 	}
 	return entry.Modified
@@ -179,7 +180,7 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 // outlasts says whether an auto-delete queue stays though its last consumer has ended so: no client has left it. One that is not
 // durable goes, as nobody may ever ask for it again.
 func (m *Machine) outlasts(q *queue, how ending) bool {
-	return how == crashed && q.Durable && m.header.Level >= 2
+	return how >= crashed && q.Durable && m.header.Level >= 2
 }
 
 // closing is how a channel ends that its client closes.

@@ -29,6 +29,9 @@ func (m *Machine) serve() {
 	for i := 0; i < len(m.waiting); i++ {
 		q := m.waiting[i]
 		q.waiting = false
+		if q.vhost.suspended() {
+			continue
+		}
 		m.feed(q)
 		if q.trims {
 			m.trim(q)
@@ -42,7 +45,7 @@ func (m *Machine) serve() {
 
 // feed hands ready messages to consumers with credit, one each in turn.
 func (m *Machine) feed(q *queue) {
-	if m.fence.Holds() || q.Paused || q.vhost.tearingDown() {
+	if m.fence.Holds() || q.Paused || q.vhost.Phase != entry.CopyServing || q.vhost.tearingDown() {
 		return
 	}
 	for q.first != nil && q.ready.len() > 0 {

@@ -45,7 +45,7 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 		q.vhost.deadLettered[why]++
 		m.steps += stepsLetter
 		x := delayedRow{Vhost: q.Vhost, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags, Body: q.bodyOf(r),
-			Reports: q.Holds, Skips: m.carried(q.Shuns),
+			Reports: q.Holds, Skips: q.vhost.carried(q.Shuns),
 			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
 		q.address(&x)
 		if missing := m.post(q, &x); missing != nothing {

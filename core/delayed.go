@@ -133,7 +133,7 @@ func (m *Machine) endDelay(x *delayed) {
 
 func (x *delayed) timing() *timer { return &x.timer }
 func (x *delayed) deadline() int64 {
-	if x.isUnread() || x.To != 0 {
+	if x.isUnread() || x.To != 0 || x.vhost.suspended() {
 		return 0
 	}
 	return max(x.Until, 1)
@@ -244,7 +244,7 @@ func (m *Machine) delay(s *session, exchange string, x *entry.Publish, loc messa
 	v := s.vhost
 	row := delayedRow{
 		Until: m.header.Stamp + wait, Loc: loc, Size: uint32(len(x.Record)),
-		Exchange: exchange, TTL: meta.ttl, Body: meta.body, Parts: parts, Skips: m.carried(s.Barred),
+		Exchange: exchange, TTL: meta.ttl, Body: meta.body, Parts: parts, Skips: v.carried(s.Barred),
 		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, true)},
 	}
 	if t != nil {

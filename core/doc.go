@@ -42,6 +42,7 @@
 //	policy       policies
 //	publish      the path of a published message
 //	pull         moving messages between the fragments of a vhost
+//	relocate     moving a vhost to other groups
 //	query        read-only queries and listings
 //	queue        queues, priorities, expiry, purges and moves
 //	route        routing by selectors, CC keys and properties

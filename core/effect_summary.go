@@ -35,7 +35,7 @@ func (m *Machine) Summary() *Summary {
 		Role: l.Role, Fence: l.Fence, Guard: l.Guard, Confirms: l.Confirms, ConfirmsFor: l.ConfirmsFor, ConfirmsWhy: l.ConfirmsWhy,
 	}}
 	for _, v := range m.vhosts {
-		if t := m.Traits(v.Name); !v.Deleted && t != (VhostTraits{Name: v.Name}) {
+		if t := m.Traits(v.Name); m.vhost[v.Name] == v && t != (VhostTraits{Name: v.Name}) {
 			s.Vhosts = append(s.Vhosts, t)
 		}
 	}

@@ -185,6 +185,9 @@ func (v *vhost) decides() bool { return v.fragment == 0 && v.Topology.Step == 0 
 
 // acceptsSetting reports whether a policy or limit may be applied to a vhost.
 func (m *Machine) acceptsSetting(v *vhost, cmd entry.Command) bool {
+	if v.suspended() {
+		return false
+	}
 	return !v.fragmented() || m.standIn.copying || v.decides() && FragmentRefusal(v.Name, cmd) == ""
 }
 

@@ -21,7 +21,9 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
 	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
 	".Fragments", ".Topology.Version", ".Topology.Step", queueCreated, ".Purged", ".To", ".RemoteQueue",
-	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips"}
+	".Barred", ".Holds", ".Shuns", ".Reports", ".Predates", ".Skips",
+	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
+	".FirstID", ".Record", ".Moving", ".Halted"}
 
 // sessionOwner stands for the field Owner of a session. That of a queue is no tail.
 const sessionOwner = ".Session.Owner"
@@ -37,7 +39,7 @@ func TestTasksLookAsTheirFormatSays(t *testing.T) {
 	for _, kind := range []taskKind{taskCloseChannel, taskFailChannel, taskFailSession, taskEndSession, taskGiveUp,
 		taskFindLate, taskSettle, taskDeleteQueue, taskPurgeQueue, taskDeleteExchange, passNodeRestarted, passNodeDown,
 		passFenceCancelled, passDisown, passVhostDeleted, passShortenTimeout, passPromote, passRestartExpiry, passSpare,
-		passDoubt, passWake} {
+		passDoubt, passWake, passVhostMoves} {
 		c := rowCoder{encoding: true}
 		(&task{Ending: lost, Kind: kind, Subject: 300, Channel: 301, Cursor: 302, Begun: true}).code(&c)
 		fmt.Fprintf(&now, "task %x\n", c.buf)

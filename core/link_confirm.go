@@ -50,7 +50,7 @@ func (m *Machine) Confirms() []Confirm {
 	}
 	var list []Confirm
 	for _, v := range m.vhosts {
-		if c := v.confirm(); c.Mode != ConfirmAsync && !v.Deleted {
+		if c := v.confirm(); c.Mode != ConfirmAsync && m.vhost[v.Name] == v {
 			list = append(list, c)
 		}
 	}

@@ -99,7 +99,7 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 // stands for failover's default.
 func (m *Machine) GuardedConfirms() (list []Confirm) {
 	for _, v := range m.vhosts {
-		if !v.Deleted {
+		if m.vhost[v.Name] == v {
 			list = append(list, v.guardedConfirm())
 		}
 	}

@@ -282,6 +282,8 @@ func (m *Machine) applyNext(b []byte) (rest []byte, err error) {
 	switch x := cmd.(type) {
 	case *entry.Fragment:
 		m.applyFragment(x, m.locOf(rest, len(x.Piece)))
+	case *entry.CopyContent:
+		m.applyCopyContent(x, m.locOf(rest, len(x.Content)))
 	case *entry.PullPart:
 		m.applyPullPart(x, m.locOf(rest, len(x.Piece)))
 	case *entry.PullAccept:

@@ -149,7 +149,7 @@ func (m *Machine) pullPeer(number uint32, group uint64) (v *vhost, peer int) {
 		return nil, 0
 	}
 	v = m.vhosts[at]
-	if peer = v.fragmentIndex(group); peer < 0 || v.Deleted || v.tearingDown() {
+	if peer = v.fragmentIndex(group); peer < 0 || !v.listed() || v.tearingDown() {
 		return nil, 0
 	}
 	m.payer = v

@@ -22,7 +22,7 @@ type Fragment struct {
 // Fragments lists the group's fragments.
 func (m *Machine) Fragments() (list []Fragment) {
 	for _, v := range m.vhosts {
-		if v.pulls != nil && !v.Deleted {
+		if v.pulls != nil && v.listed() {
 			list = append(list, Fragment{VhostKey{v.Name, v.ID}, v.Fragments})
 		}
 	}
@@ -31,7 +31,7 @@ func (m *Machine) Fragments() (list []Fragment) {
 
 // fragmentOf returns this group's fragment of a vhost, or nil.
 func (m *Machine) fragmentOf(k VhostKey) *vhost {
-	if v := m.vhost[k.Name]; v != nil && v.ID == k.ID && v.pulls != nil {
+	if v := m.vhost[k.Name]; v != nil && v.ID == k.ID && v.pulls != nil && v.listed() {
 		return v
 	}
 	return nil

@@ -245,7 +245,7 @@ func (m *Machine) Nodes() []NodeInfo {
 func (m *Machine) Vhosts() []VhostInfo {
 	list := make([]VhostInfo, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
-		if v.Deleted {
+		if !v.listed() {
 			continue
 		}
 		list = append(list, v.info())

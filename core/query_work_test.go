@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/coretest"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
 // A group applies nothing while a node reads its machine: for a login, a listing, a bridge, a pull
@@ -34,6 +35,7 @@ var unboundedReads = map[string]string{
 	"Listeners": "it visits only the consumers of the broker's reports",
 	"Streams":   "it tests one pointer for each queue, for checkpoints and snapshots",
 
+	"Excerpt":       "it stops at the work limit of the command that imports it",
 	"Explain":       "it stops at the work limit of one message",
 	"SessionPolicy": "it stops at the work limit of one message",
 }
@@ -50,6 +52,7 @@ var readArguments = []any{
 	"", "k", "q", "x", nth(0), "amq.fanout", "amq.topic",
 	uint64(0), uint64(1), uint64(2), uint64(math.MaxUint64), uint16(1), 16, true, false,
 	core.VhostKey{Name: "/", ID: "v"}, core.Held{}, core.Held{Queue: "missing"}, core.Held{Session: 1}, core.ReportEvents,
+	entry.CopyKey{ID: "v"}, []message.Part{{Loc: 1}},
 	entry.Credit{Ref: ref, Count: 100, Drain: true}, []string{nth(0)}, []core.Demand(nil), coretest.Record("x", "k", nil, "x"),
 }
 

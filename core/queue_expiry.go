@@ -245,6 +245,9 @@ func (q *queue) unusedFor() int64 {
 
 // deadline is when the queue has something to do: messages to drop, or to be deleted itself.
 func (q *queue) deadline() int64 {
+	if q.vhost.suspended() {
+		return 0
+	}
 	if q.Behind || q.trims && q.over() {
 		return 1
 	}

@@ -178,7 +178,7 @@ func (m *Machine) linkPurges(v *vhost) error {
 			return fmt.Errorf("%w: the pending purge of queue %d in vhost '%s' should start with message %d, but its stored messages do not", ErrRow, x.Queue, v.Name, x.First)
 		}
 	}
-	if len(v.pendingPurges) > 0 || v.Deleted {
+	if len(v.pendingPurges) > 0 && !v.staging() || v.Deleted {
 		m.drainLater(v)
 	}
 	return nil

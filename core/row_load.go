@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -211,10 +212,15 @@ func (m *Machine) channelBy(id uint64, number uint16) *channel {
 func (m *Machine) loadBinding(c *rowCoder) {
 	b := &binding{meta: meta{stored: true}}
 	b.code(c)
-	v := m.vhostOf(c, b.Vhost)
-	if v == nil {
-		return
+	if v := m.vhostOf(c, b.Vhost); v != nil {
+		if err := v.linkBinding(b); err != nil {
+			c.fail(err.Error())
+		}
 	}
+}
+
+// linkBinding adds a binding of which only the row is set.
+func (v *vhost) linkBinding(b *binding) error {
 	args, err := message.ParseTable(b.Arguments)
 	b.source = v.exchange[b.Source]
 	if b.ToQueue {
@@ -223,18 +229,17 @@ func (m *Machine) loadBinding(c *rowCoder) {
 		b.exchange = v.exchange[b.Destination]
 	}
 	if err != nil || b.source == nil || b.queue == nil && b.exchange == nil {
-		c.fail("the binding's source or destination is missing")
-		return
+		return errors.New("the binding's source or destination is missing")
 	}
 	b.identity = bindingIdentity(&b.bindingRow, args)
 	if err := v.router.Bind(b.Source, b.dest(), b.Key, args); err != nil {
-		c.fail(err.Error())
-		return
+		return err
 	}
 	if b.Shuns != 0 {
 		v.router.Exclude(b.Source, b.dest(), b.Key, args, uint8(b.Shuns))
 	}
 	v.addBinding(b)
+	return nil
 }
 
 func (m *Machine) loadReady(c *rowCoder) {

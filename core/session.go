@@ -12,6 +12,7 @@ type sessionRow struct {
 	Connection  string
 	Failed      bool      // a command was refused with a hard code
 	Barred      ReportSet // that its user may not read
+	FirstID     uint64    // its id before its vhost first moved; 0 if that has not moved
 	terms                 // of a named one
 	client
 }

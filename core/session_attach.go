@@ -19,6 +19,10 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 		m.refuseAttach(x, CodeNotAllowed, "vhost "+x.Vhost+" not found")
 		return
 	}
+	if v.suspended() {
+		m.refuseAttach(x, CodeConnectionForced, movingText(v.Name))
+		return
+	}
 	m.payer = v
 	var s *session
 	if x.Key != "" {
@@ -122,8 +126,8 @@ func (m *Machine) addSession(s *session) {
 
 func (s *session) inFlight() int { return s.flying }
 
-// sessionOf returns a command's session. It returns nil if the session is unknown, or if the
-// command is from an earlier connection.
+// sessionOf returns a command's session. It returns nil if the session is unknown, if the
+// command is from an earlier connection, or if the vhost is leaving its group.
 func (m *Machine) sessionOf(r *entry.Ref) *session {
 	s := m.lastUsed
 	if s == nil || s.ID != r.Session {
@@ -132,7 +136,7 @@ func (m *Machine) sessionOf(r *entry.Ref) *session {
 		}
 		m.lastUsed = s
 	}
-	if s.Epoch != r.Epoch || s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 {
+	if s.Epoch != r.Epoch || s.Node != m.batch.Node || s.Incarnation != m.batch.Incarnation || s.Node == 0 || s.vhost.suspended() {
 		return nil
 	}
 	m.payer = s.vhost
@@ -161,7 +165,7 @@ func (m *Machine) detach(s *session, how ending) {
 	s.counters().SessionsClosed++
 	s.setNode(0)
 	s.Incarnation, s.Left, s.Adopt = 0, m.header.Stamp, 0
-	s.Crashed = how == crashed && m.header.Level >= 2
+	s.Crashed = how >= crashed && m.header.Level >= 2
 	s.vhost.detached++
 	m.touch(s)
 }
@@ -183,7 +187,7 @@ func (m *Machine) applyEnd(x *entry.End) {
 
 func (m *Machine) applySessionClose(x *entry.SessionClose) {
 	s := m.session[x.Session]
-	if s == nil {
+	if s == nil || s.vhost.suspended() {
 		return
 	}
 	if s.attached() {

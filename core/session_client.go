@@ -21,7 +21,7 @@ type client struct {
 // codeClient writes nothing for a session without a client, an owner or a bar, as feature level 2
 // has the row.
 func (s *sessionRow) codeClient(c *rowCoder) {
-	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 || !c.encoding && len(c.buf) == 0 {
+	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 && s.FirstID == 0 || !c.encoding && len(c.buf) == 0 {
 		return
 	}
 	if c.encoding && s.Key != "" && !s.Crashed {
@@ -30,11 +30,14 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	c.str(&s.ClientID)
 	c.boolean(&s.Sole)
 	c.u64(&s.Parent)
-	if c.tail(s.Owner != "" || s.Barred != 0) {
+	if c.tail(s.Owner != "" || s.Barred != 0 || s.FirstID != 0) {
 		c.str(&s.Owner)
 	}
-	if c.tail(s.Barred != 0) {
+	if c.tail(s.Barred != 0 || s.FirstID != 0) {
 		c.u8((*uint8)(&s.Barred))
+	}
+	if c.tail(s.FirstID != 0) {
+		c.u64(&s.FirstID)
 	}
 }
 

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
@@ -105,11 +106,20 @@ func (m *Machine) tokenOf(s *session, x *entry.Publish) token {
 	if len(x.DedupID) == 0 {
 		return token{Publisher: x.Publisher, Sequence: x.Sequence}
 	}
-	m.hashing = binary.BigEndian.AppendUint64(m.hashing[:0], s.ID)
+	m.hashing = binary.BigEndian.AppendUint64(m.hashing[:0], cmp.Or(s.FirstID, s.ID))
 	m.hashing = append(m.hashing, x.DedupID...)
 	sum := sha256.Sum256(m.hashing)
 	m.hashing = append(m.hashing[:0], sum[:digestBytes]...)
-	return token{Digest: m.hashing}
+	return token{Digest: s.mask(m.hashing)}
+}
+
+// mask applies or removes the mask of a moved session's digests, in place. Those are made with the
+// session's first id, which another session of this group may have.
+func (s *session) mask(digests []byte) []byte {
+	for at := 0; s.FirstID != 0 && at < len(digests); at += digestBytes {
+		binary.BigEndian.PutUint64(digests[at:], binary.BigEndian.Uint64(digests[at:])^s.ID)
+	}
+	return digests
 }
 
 // familiarity says what is known of a publish.

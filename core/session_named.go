@@ -111,6 +111,9 @@ func (s *session) timing() *timer { return &s.timer }
 
 // deadline is when a detached session expires, or what an attached one has not adopted goes back.
 func (s *session) deadline() int64 {
+	if s.vhost.suspended() {
+		return 0
+	}
 	if s.attached() {
 		return s.Adopt
 	}

@@ -41,6 +41,7 @@ type registeredRow struct {
 	Description, Tags, QueueType string
 	Buried                       uint64 // version of the deletion; 0 for a vhost that is there
 	Fragments                    entry.Fragments
+	entry.Relocation
 }
 
 // registered is a vhost, or the tombstone of one.
@@ -58,8 +59,13 @@ func (r *registeredRow) code(c *rowCoder) {
 	c.str(&r.Tags)
 	c.str(&r.QueueType)
 	c.u64(&r.Buried)
-	if c.tail(r.Fragments != "") {
+	moved := r.Relocation != entry.Relocation{}
+	if c.tail(r.Fragments != "" || moved) {
 		c.str((*string)(&r.Fragments))
+	}
+	if c.tail(moved) {
+		c.str(&r.Record)
+		c.booleans(&r.Moving, &r.Halted)
 	}
 }
 
@@ -154,6 +160,8 @@ type RegisteredVhost struct {
 	Tracing                bool // its firehose is on
 	// Fragments is set for a fragmented vhost. Group has the first fragment.
 	Fragments entry.Fragments
+	// Relocation is zero unless the vhost was asked to move.
+	Relocation entry.Relocation
 }
 
 // Groups returns the group of each fragment, or the one group of an ordinary vhost.
@@ -181,9 +189,18 @@ func (m *Machine) RegisteredVhost(name string) (RegisteredVhost, bool) {
 	return m.registeredInfo(r), true
 }
 
+// RegisteredVhostByID returns a vhost or its tombstone, or the zero value.
+func (m *Machine) RegisteredVhostByID(id string) RegisteredVhost {
+	if r := m.vhostRegistry.byID[id]; r != nil {
+		return m.registeredInfo(r)
+	}
+	return RegisteredVhost{}
+}
+
 func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
 	return RegisteredVhost{Protected: m.Parameter(r.ID, ParameterProtected) != "", ID: r.ID, Name: r.Name, Group: r.Group, Description: r.Description,
-		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0, Tracing: m.Parameter(r.ID, ParameterTracing) != "", Fragments: r.Fragments}
+		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0, Tracing: m.Parameter(r.ID, ParameterTracing) != "", Fragments: r.Fragments,
+		Relocation: r.Relocation}
 }
 
 // HeldVhost is a vhost as its data group has it.
@@ -196,7 +213,7 @@ type HeldVhost struct {
 func (m *Machine) HeldVhosts() []HeldVhost {
 	list := make([]HeldVhost, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
-		if !v.Deleted {
+		if v.listed() {
 			list = append(list, HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments})
 		}
 	}

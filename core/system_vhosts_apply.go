@@ -19,6 +19,12 @@ func (m *Machine) applyVhosts(cmd entry.Command) bool {
 		m.applyVhostFound(x, "")
 	case *entry.FragmentedFound:
 		m.applyVhostFound(&x.VhostFound, x.Fragments)
+	case *entry.VhostPlace:
+		m.applyVhostPlace(x)
+	case *entry.CopyStep:
+		m.applyCopyStep(x)
+	case *entry.CopyState:
+		m.applyCopyState(x)
 	case *entry.Parameter:
 		m.applyParameter(x)
 	default:
@@ -78,7 +84,7 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 		return
 	}
 	r.Buried = m.changedVhosts()
-	r.Description, r.Tags, r.QueueType = "", "", ""
+	r.Description, r.Tags, r.QueueType, r.Relocation = "", "", "", entry.Relocation{}
 	m.touch(r)
 	delete(s.byName, r.Name)
 	s.count(&r.registeredRow, -1)

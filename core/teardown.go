@@ -47,6 +47,8 @@ const (
 	passDoubt
 	passWake
 
+	passVhostMoves // over the sessions, without a subject
+
 	taskKinds
 )
 
@@ -102,7 +104,7 @@ func (m *Machine) resumeTask(x *backlogged) (done bool) {
 	v, t := x.vhost, &x.task
 	m.payer = v
 	switch {
-	case t.Kind >= passSpare:
+	case t.Kind.visitsQueues():
 		done = m.visitQueues(v, t)
 	case t.Kind >= passNodeRestarted:
 		done = m.visitSessions(v, t)

@@ -7,11 +7,13 @@ import "slices"
 
 // holdsTimers reports whether the group's timers wait for a task. These passes postpone deadlines,
 // or mark queues for later Ticks, so a timer that fired first would act on outdated state.
-func (k taskKind) holdsTimers() bool { return k >= passPromote && k != passDoubt }
+func (k taskKind) holdsTimers() bool { return k >= passPromote && k <= passWake && k != passDoubt }
+
+func (k taskKind) visitsQueues() bool { return k >= passSpare && k <= passWake }
 
 // passOverGroup runs a pass in every vhost.
 func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
-	if kind < passSpare && !m.header.guarded() { // older levels go by session id across vhosts
+	if !kind.visitsQueues() && !m.header.guarded() { // older levels go by session id across vhosts
 		var all []*session
 		m.sessions.each(func(s *session) { all = append(all, s) })
 		for _, s := range all {
@@ -27,7 +29,7 @@ func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
 // passOver runs a pass in one vhost.
 func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
 	t, visit, n := task{Kind: kind, Subject: subject}, m.visitSessions, v.sessions.len()
-	if kind >= passSpare {
+	if kind.visitsQueues() {
 		visit, n = m.visitQueues, len(v.queues)
 	}
 	if n > 0 && (v.tearingDown() || !visit(v, &t)) {
@@ -74,6 +76,9 @@ func (m *Machine) visitSession(s *session, t *task) {
 		m.disconnect(s, "the switchover to another cluster was cancelled")
 	case kind == passDisown && s.attached():
 		m.detach(s, crashed)
+	case kind == passVhostMoves && s.attached():
+		m.tellDetached(s, movingText(s.vhost.Name))
+		m.detach(s, relocated)
 	case kind == passVhostDeleted:
 		m.tellDetached(s, "vhost '"+s.vhost.Name+"' is deleted")
 		m.endSession(s, closed)

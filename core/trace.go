@@ -66,7 +66,7 @@ const (
 )
 
 // causes are those of deliveries that go back when a channel or session ends.
-var causes = [...]Trouble{closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode}
+var causes = [...]Trouble{closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode, relocated: TroubleConnection}
 
 // stepsMax bounds the steps that are told at once: one command may settle a hundred thousand deliveries.
 const stepsMax = 1000
@@ -338,7 +338,7 @@ func (m *Machine) tellSettled(kind StepKind, h *channel, tag uint64, r *ready.Re
 
 // ends tells how a message has left a queue.
 func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, cause Trouble) {
-	if t := v.tracedBy(r.Number); t != nil {
+	if t := v.tracedBy(r.Number); t != nil && !v.hidden() {
 		x := t.step(kind, queue)
 		x.Trouble = cause
 		m.tell(m.header.Leader, x)

@@ -307,7 +307,7 @@ func (m *Machine) commitDelays(s *session, p *pending, exchanges []string) {
 		m.live.add(uint64(p.Loc), p.Size)
 		m.live.addParts(p.Parts)
 		m.addDelay(s.vhost, delayedRow{Until: m.header.Stamp + p.Wait, Loc: p.Loc, Size: p.Size, Exchange: exchange, TTL: p.TTL, Body: p.Body,
-			Parts: p.Parts, Annotations: p.Annotations, Skips: m.carried(s.Barred)})
+			Parts: p.Parts, Annotations: p.Annotations, Skips: s.vhost.carried(s.Barred)})
 	}
 }
 

@@ -22,6 +22,7 @@ type vhostRow struct {
 	Busy                      int64 // Unix microseconds until which it has used its share of the group's time
 	rollout
 	fragmentRow
+	copyRow
 }
 
 type vhost struct {
@@ -110,12 +111,16 @@ func (v *vhostRow) code(c *rowCoder) {
 	if n == 0 {
 		v.Remains = nil
 	}
-	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{}) {
+	moved := v.copyRow != copyRow{}
+	if c.tail(v.Busy != 0 || v.rollout != rollout{} || v.fragmentRow != fragmentRow{} || moved) {
 		c.i64(&v.Busy)
 		v.rollout.code(c)
 	}
-	if c.tail(v.fragmentRow != fragmentRow{}) {
+	if c.tail(v.fragmentRow != fragmentRow{} || moved) {
 		v.fragmentRow.code(c)
+	}
+	if c.tail(moved) {
+		v.copyRow.code(c)
 	}
 }
 
@@ -128,14 +133,7 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragmen
 		m.changeVhost(v, x)
 		return
 	}
-	m.header.Vhosts++
-	m.touch(&m.header)
-	v = newVhost(vhostRow{Vhost: m.header.Vhosts, ID: x.ID, Name: x.Name, QueueType: x.QueueType, MaxQueues: none, MaxConnections: none})
-	v.Fragments = fragments
-	m.addVhost(v)
-	v.Messages = uint64(v.fragment) << fragmentShift
-	m.beginPulls(v)
-	m.touch(v)
+	v = m.createVhost(vhostRow{ID: x.ID, Name: x.Name, QueueType: x.QueueType, MaxQueues: none, MaxConnections: none}, fragments)
 	for _, builtin := range builtinExchanges {
 		if builtin.OnDemand {
 			continue
@@ -146,9 +144,22 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragmen
 	}
 }
 
+// createVhost adds a vhost without exchanges, under the group's next number.
+func (m *Machine) createVhost(row vhostRow, fragments entry.Fragments) *vhost {
+	m.header.Vhosts++
+	m.touch(&m.header)
+	row.Vhost, row.Fragments = m.header.Vhosts, fragments
+	v := newVhost(row)
+	m.addVhost(v)
+	v.Messages = uint64(v.fragment) << fragmentShift
+	m.beginPulls(v)
+	m.touch(v)
+	return v
+}
+
 func (m *Machine) vhostByID(id string) *vhost {
 	for _, v := range m.vhosts {
-		if v.ID == id {
+		if v.ID == id && !v.hidden() {
 			return v
 		}
 	}
@@ -157,7 +168,7 @@ func (m *Machine) vhostByID(id string) *vhost {
 
 // changeVhost makes a vhost what the system group says of it.
 func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
-	delete(m.vhost, v.Name)
+	defer m.assignName(v.Name)
 	renamed := v.Name != x.Name
 	if v.Name, v.QueueType = x.Name, x.QueueType; renamed {
 		v.matchOwn(v.policies...)
@@ -172,7 +183,7 @@ func (m *Machine) addVhost(v *vhost) {
 	v.openFragment(m.group)
 	v.openPulls()
 	m.vhosts = append(m.vhosts, v)
-	if !v.Deleted {
+	if v.claimsName(m.vhost[v.Name]) {
 		m.vhost[v.Name] = v
 	}
 }
@@ -195,17 +206,18 @@ func newVhost(row vhostRow) *vhost {
 	return v
 }
 
-// applyVhostDelete ends a vhost's sessions and frees its name at once. Ticks free its other
-// objects.
 func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
-	v := m.vhostByID(x.ID)
-	if v == nil || v.Deleted {
-		return
+	if v := m.vhostByID(x.ID); v != nil && !v.Deleted {
+		m.deleteVhost(v)
 	}
+}
+
+// deleteVhost ends a vhost's sessions and frees its name at once. Ticks free its other objects.
+func (m *Machine) deleteVhost(v *vhost) {
 	v.Deleted, m.fx.Rebound, m.fx.outdated = true, true, true
 	m.touch(v)
 	m.drainLater(v)
-	delete(m.vhost, v.Name)
+	m.assignName(v.Name)
 	m.passOver(v, passVhostDeleted, 0)
 }
 

@@ -57,7 +57,7 @@ func (m *Machine) VhostParameters(vhost string) (list []VhostParameterInfo) {
 // AllVhostParameters lists those of all vhosts of the group.
 func (m *Machine) AllVhostParameters() (list []VhostParameterInfo) {
 	for _, v := range m.vhosts {
-		if !v.Deleted {
+		if v.listed() {
 			list = v.parametersOf(list)
 		}
 	}
@@ -95,7 +95,7 @@ func (v *vhost) parametersOf(list []VhostParameterInfo) []VhostParameterInfo {
 
 func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	v := m.vhost[x.Vhost]
-	if v == nil || m.header.Level < 2 {
+	if v == nil || v.suspended() || m.header.Level < 2 {
 		return
 	}
 	p := &vhostParameter{vhostParameterRow: vhostParameterRow{Vhost: v.Vhost, Component: x.Component, Name: x.Name, Value: x.Value, User: x.User}}

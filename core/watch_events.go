@@ -86,7 +86,7 @@ func (m *Machine) watched() bool {
 }
 
 // watchedIn is watched for the topology of a vhost, which only its first fragment reports.
-func (m *Machine) watchedIn(v *vhost) bool { return v.fragment == 0 && m.watched() }
+func (m *Machine) watchedIn(v *vhost) bool { return v.fragment == 0 && !v.hidden() && m.watched() }
 
 // reporter returns the node that reports the events of the current command: the node that proposed
 // the command, or the leader if that node is down. Every replica comes to the same answer, so each
@@ -175,7 +175,7 @@ func (m *Machine) reportBinding(v *vhost, b *binding) {
 }
 
 func (m *Machine) reportConsumer(c *consumer) {
-	if !m.watched() || isReplies(c.queue.Name) {
+	if !m.watched() || c.queue.vhost.hidden() || isReplies(c.queue.Name) {
 		return
 	}
 	fields := []any{"vhost", c.queue.vhost.Name, "queue", c.queue.Name, "consumer_tag", c.Tag,

@@ -10,13 +10,14 @@ import (
 
 // guardsBindings reports whether bindings, too, keep barred sessions' messages from listeners. An
 // upgraded cluster may have applications that rely on such a route.
-func (m *Machine) guardsBindings() bool {
-	return m.header.protectsReports() && !m.header.Predates
-}
+func (v *vhost) guardsBindings() bool { return v.header.protectsReports() && !v.lenient() }
+
+// lenient reports whether the vhost was created in an upgraded group.
+func (v *vhost) lenient() bool { return v.Lenient || v.Copy == 0 && v.header.Predates }
 
 // carried returns the bar that a message keeps while it waits to be routed.
-func (m *Machine) carried(barred ReportSet) ReportSet {
-	if !m.guardsBindings() {
+func (v *vhost) carried(barred ReportSet) ReportSet {
+	if !v.guardsBindings() {
 		return 0
 	}
 	return barred
@@ -40,7 +41,7 @@ func (m *Machine) confinePublish(s *session) (Code, string) {
 			}
 		}
 	}
-	m.routes = m.skipListeners(v, m.routes, m.carried(s.Barred))
+	m.routes = m.skipListeners(v, m.routes, v.carried(s.Barred))
 	return CodeOK, ""
 }
 
@@ -50,7 +51,7 @@ func (m *Machine) refusesBarred(q *queue, barred ReportSet) bool {
 	if len(m.record.Exchange) == 0 {
 		return m.excludes(q, barred)
 	}
-	return q.Holds&barred != 0 && q.Owner == 0 && m.guardsBindings()
+	return q.Holds&barred != 0 && q.Owner == 0 && q.vhost.guardsBindings()
 }
 
 // skipListeners removes the listeners from the routes of a barred session's message. The other
@@ -72,7 +73,7 @@ func (m *Machine) skipListeners(v *vhost, routes []uint32, barred ReportSet) []u
 // admitRouted is admitReports for a queue that routing has found. Fragments exchange messages, so
 // they must agree on their listeners, and only a direct binding makes one in all of them.
 func (m *Machine) admitRouted(q *queue, reports ReportSet) bool {
-	if q.vhost.fragmented() && m.guardsBindings() && q.listens == 0 {
+	if q.vhost.fragmented() && q.vhost.guardsBindings() && q.listens == 0 {
 		return reports&^q.Holds == 0
 	}
 	return m.admitReports(q, reports)

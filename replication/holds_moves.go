@@ -166,7 +166,28 @@ func (n *Node) MayRetire(ctx context.Context, group, node uint64, counts func(re
 	if g == nil {
 		return fmt.Errorf("there is no group %d", group)
 	}
-	s, logs := g.Status(), map[uint64]retained{}
+	s := g.Status()
+	return mayRetire(n.retainedBy(ctx, s), s.Voters, node, counts)
+}
+
+// Readers returns the last entry of a group that each reader has whose retention lasts. It asks the
+// replicas, and can be called on any node.
+func (n *Node) Readers(ctx context.Context, group uint64) (map[string]uint64, error) {
+	g := n.Group(group)
+	if g == nil {
+		return nil, fmt.Errorf("there is no group %d", group)
+	}
+	s := g.Status()
+	logs := n.retainedBy(ctx, s)
+	if len(logs) <= len(s.Voters)/2 {
+		return nil, fmt.Errorf("too few replicas of group %d respond", group)
+	}
+	return positionsIn(logs), nil
+}
+
+// retainedBy returns the logs of those of a group's replicas that answer.
+func (n *Node) retainedBy(ctx context.Context, s Status) map[uint64]retained {
+	group, logs := s.Group, map[uint64]retained{}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, id := range slices.Concat(s.Voters, s.Learners) {
@@ -181,7 +202,17 @@ func (n *Node) MayRetire(ctx context.Context, group, node uint64, counts func(re
 		})
 	}
 	asking.Wait()
-	return mayRetire(logs, s.Voters, node, counts)
+	return logs
+}
+
+func positionsIn(logs map[uint64]retained) map[string]uint64 {
+	positions := map[string]uint64{}
+	for _, log := range logs {
+		for name, after := range log.After {
+			positions[name] = max(positions[name], after)
+		}
+	}
+	return positions
 }
 
 // mayRetire decides MayRetire from the logs of the replicas that have answered.
@@ -190,12 +221,7 @@ func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts fu
 	if len(staying) == 0 {
 		return fmt.Errorf("none of the replicas that remain without node %d is reachable", node)
 	}
-	positions := map[string]uint64{}
-	for _, log := range logs {
-		for name, after := range log.After {
-			positions[name] = max(positions[name], after)
-		}
-	}
+	positions := positionsIn(logs)
 	leaving, reachable := logs[node]
 	for _, name := range slices.Sorted(maps.Keys(positions)) {
 		after := positions[name]

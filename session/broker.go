@@ -165,6 +165,8 @@ type Options struct {
 	Published func(client string, e *Event)
 	// Fragments may be nil if no vhost is fragmented.
 	Fragments Fragments
+	// AwaitVhost delays an attach while its vhost is paused for a move. It may be nil.
+	AwaitVhost func(ctx context.Context, vhost string)
 	// Pull moves the messages that a command will take at once into the session's fragment, and blocks
 	// meanwhile. May be nil. Safe from any goroutine.
 	Pull func(cmd entry.Command, v core.Fragment, group uint64)
@@ -195,6 +197,7 @@ type Broker struct {
 	Stats   Stats
 
 	fragments    Fragments
+	awaitVhost   func(ctx context.Context, vhost string)
 	pull         func(entry.Command, core.Fragment, uint64)
 	exchangeType func(vhost, exchange string) (string, bool)
 	heldFrom     func(vhost, user, owner, key string) ([]string, error)
@@ -241,6 +244,7 @@ func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.DeniedTo, usage: newUsage(&o)}
 	b.level, b.trace, b.log, b.reports, b.pull = o.Level, o.Trace, o.Logger, o.Reports, o.Pull
 	b.exchangeType, b.heldFrom, b.reach, b.fragments = o.ExchangeType, o.HeldFrom, o.Enter, o.Fragments
+	b.awaitVhost = o.AwaitVhost
 	b.admit, b.bounds.expiry, b.bounds.sessions = o.Admit, o.ExpiryMax, o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
@@ -297,6 +301,9 @@ func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, e
 // Attach attaches endpoint e to a session, and returns when the state machine has applied that. A
 // refusal is an *Error.
 func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
+	if b.awaitVhost != nil {
+		b.awaitVhost(ctx, a.Vhost)
+	}
 	home, ok := b.home(a.Vhost)
 	if ok && home.Fragments != "" {
 		var err error

@@ -19,7 +19,7 @@ func (s *Session) excluded() *Error {
 	if s.access == nil {
 		return nil
 	}
-	if home, ok := s.homeOf(s.vhost); !ok || home.ID != s.home.ID || home.Fragments == "" && home != s.home {
+	if home, ok := s.homeOf(s.vhost); !ok || home.ID != s.home.ID {
 		return &Error{Code: core.CodeConnectionForced, Text: fmt.Sprintf("vhost '%s' is deleted", s.vhost)}
 	}
 	if s.external != nil {

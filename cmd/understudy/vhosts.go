@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,7 +14,7 @@ import (
 
 // vhostsCommand returns the subcommands for vhosts.
 func vhostsCommand() *cobra.Command {
-	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(),
+	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(),
 		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
 			func(c *client, args []string) error { return remove(c, vhostPath(args[0])) }))
 }
@@ -39,6 +40,9 @@ func listVhosts() *cobra.Command {
 		})
 		for _, v := range all {
 			printWaiting(c.out, "vhost '"+v.Name+"'", v.Waiting)
+			if v.Move.Running() {
+				fmt.Fprintf(c.out, "vhost %q is moving to %s: %s\n", v.Name, joined(v.Move.To), cmp.Or(v.Move.Reason, v.Move.Step))
+			}
 		}
 		return err
 	})
@@ -66,6 +70,6 @@ func addVhost() *cobra.Command {
 	cmd.Flags().StringVar(&description, "description", "", "description of the vhost")
 	cmd.Flags().StringSliceVar(&tags, "tags", nil, "tags, separated by commas")
 	cmd.Flags().StringVar(&kind, "default-queue-type", "", "type of queues that are declared without one: classic, quorum or stream")
-	cmd.Flags().IntVar(&fragments, "fragments", 1, "spread the vhost's messages over this many Raft groups, at most 64; it cannot be changed later")
+	cmd.Flags().IntVar(&fragments, "fragments", 1, "spread the vhost's messages over this many Raft groups, at most 64")
 	return cmd
 }

@@ -350,6 +350,8 @@ func maker(k Kind) func() Command {
 		return fragmentMakers[k-KindFragmentedPut]
 	case KindPullOffer <= k && k < kindPullEnd:
 		return pullMakers[k-KindPullOffer]
+	case KindVhostPlace <= k && k < kindRelocateEnd:
+		return relocateMakers[k-KindVhostPlace]
 	case k == KindCredit:
 		return func() Command { return new(Credit) }
 	case k == KindDischarge:

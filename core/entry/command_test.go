@@ -14,7 +14,7 @@ import (
 // known are the kinds that there are; the numbers between the ranges are for kinds to come.
 func known() []Kind {
 	var all []Kind
-	for _, r := range [][2]Kind{{KindNone + 1, kindEnd}, {KindUserPut, kindAccessEnd}, {KindAnswered, kindSessionsEnd}, {KindNodeAddress, KindNodeAddress + 1}, {KindLinkAttach, kindLinkEnd}, {KindVhostPut, kindVhostsEnd}, {KindParameter, KindParameter + 1}, {KindNodeAlarm, kindNodesEnd}, {KindCredit, KindProgress + 1}, {KindMove, KindQueuePause + 1}, {KindVhostParameter, KindVhostParameter + 1}, {KindBrowse, KindBar + 1}, {KindFragmentedPut, kindFragmentsEnd}, {KindPullOffer, kindPullEnd}} {
+	for _, r := range [][2]Kind{{KindNone + 1, kindEnd}, {KindUserPut, kindAccessEnd}, {KindAnswered, kindSessionsEnd}, {KindNodeAddress, KindNodeAddress + 1}, {KindLinkAttach, kindLinkEnd}, {KindVhostPut, kindVhostsEnd}, {KindParameter, KindParameter + 1}, {KindNodeAlarm, kindNodesEnd}, {KindCredit, KindProgress + 1}, {KindMove, KindQueuePause + 1}, {KindVhostParameter, KindVhostParameter + 1}, {KindBrowse, KindBar + 1}, {KindFragmentedPut, kindFragmentsEnd}, {KindPullOffer, kindPullEnd}, {KindVhostPlace, kindRelocateEnd}} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)
 		}

@@ -32,6 +32,7 @@ var told = map[string]string{
 	"/api/cluster/placement":            "the moves in progress, the planned ones, and rules that are not met",
 	"/api/cluster/balance":              "`{\"on\"}`: turns balancing on or off",
 	"/api/cluster/moves":                "`{\"group\",\"from\",\"to\"}`: begins to move a replica; without `from` it adds one, and without `to` it removes one",
+	"/api/vhosts/{vhost}/move":          "`{\"to_group\"}` or `{\"fragments\"}`: begins to move the vhost. `GET` shows the move, and `DELETE` cancels it",
 	"/api/cluster/moves/{id}":           "cancels the move in that group",
 	"/api/groups":                       "each Raft group's rule, class, replicas, leader and progress; `POST {\"rule\",\"total\"}` adds groups until the rule has that many",
 	"/api/status":                       "the [verdict](monitoring.md): role, quorum, node states, replication lag and problems",

@@ -16,6 +16,11 @@ type Vhosts interface {
 	DeleteVhost(ctx context.Context, by, name string) error
 	// ProtectVhost says whether a vhost may be deleted: DeleteVhost of one that may not is a Precondition error.
 	ProtectVhost(ctx context.Context, by, name string, protected bool) error
+	// MoveVhost begins a move to other groups, CancelVhostMove cancels it, and VhostMove describes
+	// it.
+	MoveVhost(ctx context.Context, by, name string, m api.NewVhostMove) error
+	CancelVhostMove(ctx context.Context, by, name string) error
+	VhostMove(ctx context.Context, name string) (*api.VhostMove, error)
 }
 
 func (h *Handler) vhostRoutes() router {
@@ -26,6 +31,9 @@ func (h *Handler) vhostRoutes() router {
 		{"DELETE", "/api/vhosts/{vhost}", h.administrators(h.deleteVhost)},
 		{"POST", "/api/vhosts/{vhost}/deletion/protection", h.administrators(h.protectVhost)},
 		{"DELETE", "/api/vhosts/{vhost}/deletion/protection", h.administrators(h.protectVhost)},
+		{"GET", "/api/vhosts/{vhost}/move", h.monitors(h.vhostMove)},
+		{"POST", "/api/vhosts/{vhost}/move", h.administrators(h.moveVhost)},
+		{"DELETE", "/api/vhosts/{vhost}/move", h.administrators(h.cancelVhostMove)},
 	}
 }
 
@@ -57,4 +65,24 @@ func (h *Handler) protectVhost(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) deleteVhost(w http.ResponseWriter, r *http.Request) {
 	made(w, true, h.on(r).Vhosts.DeleteVhost(r.Context(), caller(r).Name, r.PathValue("vhost")))
+}
+
+func (h *Handler) vhostMove(w http.ResponseWriter, r *http.Request) {
+	m, err := h.on(r).Vhosts.VhostMove(r.Context(), r.PathValue("vhost"))
+	if err != nil {
+		done(w, err)
+		return
+	}
+	answer(w, http.StatusOK, m)
+}
+
+func (h *Handler) moveVhost(w http.ResponseWriter, r *http.Request) {
+	var m api.NewVhostMove
+	if decodeStrictly(w, r, &m) {
+		done(w, h.on(r).Vhosts.MoveVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), m))
+	}
+}
+
+func (h *Handler) cancelVhostMove(w http.ResponseWriter, r *http.Request) {
+	done(w, h.on(r).Vhosts.CancelVhostMove(r.Context(), caller(r).Name, r.PathValue("vhost")))
 }

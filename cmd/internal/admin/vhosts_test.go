@@ -13,6 +13,18 @@ func (f *fake) ProtectVhost(_ context.Context, by, name string, protected bool) 
 	return f.called("%s protects %s: %v", by, name, protected)
 }
 
+func (f *fake) MoveVhost(_ context.Context, by, name string, m api.NewVhostMove) error {
+	return f.called("%s moves %s: %+v", by, name, m)
+}
+
+func (f *fake) CancelVhostMove(_ context.Context, by, name string) error {
+	return f.called("%s cancels the move of %s", by, name)
+}
+
+func (f *fake) VhostMove(context.Context, string) (*api.VhostMove, error) {
+	return &api.VhostMove{}, nil
+}
+
 func (f *fake) PutVhost(_ context.Context, by, name string, v api.NewVhost) (bool, error) {
 	text := ""
 	if v.Description != nil {

@@ -22,6 +22,8 @@ type Vhost struct {
 	MessageStats                  map[string]any    `json:"message_stats"`
 	// Waiting describes the limit because of which its commands wait, and is absent otherwise.
 	Waiting string `json:"waiting,omitempty"`
+	// Move is its present or last move, without the progress.
+	Move *VhostMove `json:"move,omitempty"`
 }
 
 // VhostMetadata is what people say of a vhost.

@@ -18,20 +18,28 @@ func (s *Set) Synchronize(ctx context.Context, ids []uint64) {
 	defer cancel()
 	var all sync.WaitGroup
 	for _, id := range ids {
-		g, err := s.Raft(id)
-		if err != nil {
-			continue
-		}
 		all.Go(func() {
 			defer panics.Recover(s.log, panics.Request, nil)
-			switch index, err := g.Committed(ctx); {
-			case err != nil:
-			case s.Replica(id).Local():
-				_ = s.Replica(id).catchUp(ctx, index) // a query reports a replica that has stopped
-			default:
-				s.Replica(id).see(index)
-			}
+			_, _ = s.CatchUp(ctx, id) // a query reports a replica that has stopped
 		})
 	}
 	all.Wait()
+}
+
+// CatchUp is Synchronize for one group, without its time limit. It returns the commit index.
+func (s *Set) CatchUp(ctx context.Context, id uint64) (uint64, error) {
+	g, err := s.Raft(id)
+	if err != nil {
+		return 0, err
+	}
+	index, err := g.Committed(ctx)
+	if err != nil {
+		return 0, err
+	}
+	r := s.Replica(id)
+	if r.Local() {
+		return index, r.catchUp(ctx, index)
+	}
+	r.see(index)
+	return index, nil
 }

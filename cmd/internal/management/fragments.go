@@ -212,7 +212,7 @@ func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
 		return 0, fmt.Errorf("fragments is %d, but must be from 1 to %d", n, core.FragmentsMax)
 	case now.ID != "" && n != max(has, 1):
 		return 0, api.Conflict{Err: fmt.Errorf(
-			"vhost '%s' exists with fragments=%d, which cannot be changed to %d: add another vhost, and move the messages with a shovel", now.Name, max(has, 1), n)}
+			"vhost '%s' exists with fragments=%d, which cannot be changed to %d here: see understudy vhosts move --help", now.Name, max(has, 1), n)}
 	case n == 1:
 		return 0, nil
 	}

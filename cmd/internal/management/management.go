@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
+	"github.com/understudy-mq/understudy/cmd/internal/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/longlock"
@@ -26,17 +27,18 @@ import (
 
 // Options are what a Cluster is made of, and what only its node knows.
 type Options struct {
-	Config   config.Config
-	Version  string
-	Logger   *slog.Logger
-	Limits   *limits.Tally // of Logger; may be nil
-	Audit    *audit.Log
-	Accounts *Accounts
-	Groups   *groups.Set
-	Mover    *mover.Service
-	Broker   *session.Broker
-	Reports  session.ReportsGuard
-	Clients  *amqp.Server
+	Config    config.Config
+	Version   string
+	Logger    *slog.Logger
+	Limits    *limits.Tally // of Logger; may be nil
+	Audit     *audit.Log
+	Accounts  *Accounts
+	Groups    *groups.Set
+	Mover     *mover.Service
+	Relocator *relocate.Service
+	Broker    *session.Broker
+	Reports   session.ReportsGuard
+	Clients   *amqp.Server
 
 	Fragments *fragments.Service
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/relocate"
 	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -108,7 +109,7 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
 	return api.Vhost{
 		Name: v.Name, ID: v.ID, Group: v.Group, Class: string(c.o.Mover.Class(v.Group)), Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
-		Fragments: v.Fragments.Len(), Groups: v.Fragments.Groups(), Waiting: held.Waiting,
+		Fragments: v.Fragments.Len(), Groups: v.Fragments.Groups(), Waiting: held.Waiting, Move: relocate.Describe(v),
 		Messages: ready + unacknowledged, MessagesReady: ready, MessagesUnacknowledged: unacknowledged,
 		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
 		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: held.traffic(api.Range{}).MessageStats,

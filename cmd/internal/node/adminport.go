@@ -69,7 +69,7 @@ func (n *Node) manage() {
 		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.site.ReadOnly, Listeners: n.Listeners,
 		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site,
 		AwaitStandby: n.holding.awaitStandby, BackupAge: n.backedUp.age, Limits: n.limits, Encryption: n.encryption,
-		Mover: n.mover, Fragments: n.fragments, Restore: n.identities.Restore, Renewer: n.signIn, Reports: n.reports,
+		Mover: n.mover, Relocator: n.relocator, Fragments: n.fragments, Restore: n.identities.Restore, Renewer: n.signIn, Reports: n.reports,
 		Rejoin:      func() (api.Rejoin, []string) { return n.rejoin.Status(), n.rejoin.LostTails() },
 		LoginProbes: func() map[string]string { return n.identities.Status().Probes },
 	})

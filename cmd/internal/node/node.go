@@ -359,9 +359,10 @@ func (n *Node) openStore() error {
 		OwnedElsewhere: usageElsewhere(n.groups), FindPolicy: n.lookups.sessionPolicy,
 		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
 		IsTopic: n.lookups.isTopic, ExchangeType: n.lookups.exchangeType, HeldFrom: n.lookups.heldFrom, Logger: n.log, Reports: n.reports, Fragments: n.fragments,
-		Pull:  n.pulls.Before,
-		Enter: func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
-		Admit: func(ctx context.Context) error { return n.site.Admit(ctx) },
+		AwaitVhost: n.awaitMove,
+		Pull:       n.pulls.Before,
+		Enter:      func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
+		Admit:      func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
 	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker
 	n.reports.readBindings()

@@ -8,6 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/pull"
+	"github.com/understudy-mq/understudy/cmd/internal/relocate"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
@@ -23,6 +24,7 @@ type tasks struct {
 	mover      *mover.Service
 	pulls      *pull.Service
 	reconciler *reconciler
+	relocator  *relocate.Service
 	streams    *streamFetcher
 }
 
@@ -37,6 +39,7 @@ func (n *Node) newTasks() {
 		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
 		mover:      n.newMover(),
 		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
+		relocator:  newRelocator(n),
 		streams:    &streamFetcher{groups: set, log: log, woken: make(chan struct{}, 1)},
 		levels: &leveler{
 			groups: set, log: log, dir: n.dir, reads: n.o.program().Level, clusterID: n.ClusterID,
@@ -59,7 +62,7 @@ func (n *Node) runTasks(ctx context.Context) {
 		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
 		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
 		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.holding.pinHeld,
-		n.mover.Run, n.pulls.Run, n.encryption.WatchKeys, n.encryption.Run, n.fragments.Run,
+		n.mover.Run, n.pulls.Run, n.encryption.WatchKeys, n.encryption.Run, n.fragments.Run, n.relocator.Run,
 	} {
 		n.spawn(ctx, panics.Task, run)
 	}

@@ -1180,6 +1180,20 @@ declare namespace api {
   interface Limit {
     value: number;
   }
+  interface NewVhostMove {
+    to_group?: number;
+    fragments?: number;
+  }
+  interface VhostMove {
+    step: string;
+    from: number;
+    to: number[];
+    since: number;
+    reason?: string;
+    messages?: number;
+    copied?: number;
+    copied_bytes?: number;
+  }
   interface Vhost extends VhostMetadata {
     name: string;
     id: string;
@@ -1198,6 +1212,7 @@ declare namespace api {
     messages_unacknowledged_details: Rate;
     message_stats: Record<string, any>;
     waiting?: string;
+    move?: VhostMove;
   }
   interface VhostMetadata {
     description: string;

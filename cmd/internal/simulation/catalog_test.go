@@ -81,6 +81,9 @@ func (c Catalog) Run(w *World) {
 		c.runRound(w, round*stepsPerRound+1)
 	}
 
+	if w.vhostsMove {
+		w.Check(vhostMovesEnded)
+	}
 	for _, clients := range w.workloads {
 		clients.Finish()
 	}

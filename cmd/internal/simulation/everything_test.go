@@ -61,6 +61,7 @@ var everything = Catalog{
 		{MoveReplica, severalNodes},
 		{TransferLeader, severalNodes},
 		{ChangeReplicas, oneSite},
+		{MoveVhost, anyWorld},
 		{AddGroup, anyWorld},
 		{ChangePolicy, anyWorld},
 		{RotateKey, encrypted},
@@ -81,6 +82,7 @@ var everything = Catalog{
 		{FadePrimaryThatIsProtected, withWitness},
 		{IsolatePrimaryThatIsProtected, withWitness},
 		{LoseQuorumThatIsProtected, withWitness},
+		{LoseStandbyThatIsProtected, withWitness},
 		{LosePrimaryAndPromote, lossCanBeChecked},
 	},
 	Checks: []Part[Check]{

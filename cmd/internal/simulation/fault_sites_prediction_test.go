@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
@@ -61,11 +63,78 @@ func LoseQuorumThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-func ifProtected(w *World, random *rand.Rand, limit time.Duration, harm func(primary *Site) (end func())) (end func()) {
+// LoseStandbyThatIsProtected is the fault in which the standby is lost if any node says that the
+// pair is protected. The primary must confirm again in time.
+func LoseStandbyThatIsProtected(w *World, random *rand.Rand) (end func()) {
+	primary := protectedPrimary(w, random)
+	if primary == nil {
+		return nothing
+	}
+	end = primary.Site.Other().lose(random)
+	time.Sleep(takeoverTime + 4*w.Witness.roundTrip() - probeTime)
+	if err := primary.Site.confirmsWithin(probeTime); err != nil {
+		w.Errorf("the primary does not serve after the loss of its standby: %v", err)
+	}
+	w.awaitProgress()
+	return end
+}
+
+// probeTime is the time for a new client's login and first confirm.
+const probeTime = time.Second
+
+// confirmsWithin returns nil if some node of a site confirms a message in the default vhost.
+func (s *Site) confirmsWithin(limit time.Duration) (all error) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	nodes := s.Running()
+	results := make(chan error, len(nodes))
+	for _, n := range nodes {
+		s.world.running.Go(func() { results <- n.probe(ctx) })
+	}
+	for range nodes {
+		err := <-results
+		if err == nil {
+			return nil
+		}
+		all = errors.Join(all, err)
+	}
+	return fmt.Errorf("no node confirms: %w", all)
+}
+
+func (n *Node) probe(ctx context.Context) error {
+	conn, err := amqp.DialConfig(n.AMQPURL(), configUntil(ctx, n.world))
+	if err != nil {
+		return err
+	}
+	ch, err := conn.Channel()
+	if err != nil {
+		return err
+	}
+	if err := ch.Confirm(false); err != nil {
+		return err
+	}
+	pending, err := ch.PublishWithDeferredConfirm("amq.direct", "", false, false, amqp.Publishing{})
+	if err == nil && !pending.Wait() {
+		err = errors.New("the message was not confirmed")
+	}
+	return err
+}
+
+// protectedPrimary waits until the status must reflect the faults, and returns a node of the
+// primary if any node says that the pair is protected.
+func protectedPrimary(w *World, random *rand.Rand) *Node {
 	time.Sleep(statusDelay - noticeTime + Between(random, 0, time.Second))
 	primary, _, err := w.FindPrimary()
 	if err != nil || w.switching.Load() || !slices.ContainsFunc(w.Nodes(), (*Node).saysProtected) {
 		w.Eventf("no node says that the pair is protected, or a switchover may be under way")
+		return nil
+	}
+	return primary
+}
+
+func ifProtected(w *World, random *rand.Rand, limit time.Duration, harm func(primary *Site) (end func())) (end func()) {
+	primary := protectedPrimary(w, random)
+	if primary == nil {
 		return nothing
 	}
 	end = harm(primary.Site)

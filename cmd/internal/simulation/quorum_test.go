@@ -13,6 +13,14 @@ type confined interface {
 	Groups() []uint64
 }
 
+// groupsNeededBy returns the data groups of a vhost, or nil if they are not known.
+func (w *World) groupsNeededBy(vhost api.Vhost) []uint64 {
+	if w.vhostsMove || vhost.Group == 0 {
+		return nil
+	}
+	return dataGroupsOf(vhost)
+}
+
 // needs reports whether the clients depend on a group.
 func needs(clients Clients, group uint64) bool {
 	c, ok := clients.(confined)

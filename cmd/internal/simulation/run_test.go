@@ -59,6 +59,9 @@ func replayCommand(t *testing.T, seed uint64, faults string) string {
 	if faults != "" {
 		command += " -faults " + faults
 	}
+	if *themeFlag != "" {
+		command += " -theme " + *themeFlag
+	}
 	if *sitesFlag != 0 {
 		command += fmt.Sprint(" -sites ", *sitesFlag)
 	}

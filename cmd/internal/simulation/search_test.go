@@ -120,7 +120,8 @@ func faultList(steps []string) string {
 // end the process.
 func failsInChild(t *testing.T, seed uint64, faults string) (output string, failed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.failfast",
-		"-test.count", fmt.Sprint(shrinkTries), "-seed", fmt.Sprint(seed), "-seeds", "1", "-faults", faults)
+		"-test.count", fmt.Sprint(shrinkTries), "-seed", fmt.Sprint(seed), "-seeds", "1", "-faults", faults,
+		"-theme", *themeFlag, "-sites", fmt.Sprint(*sitesFlag))
 	text, err := child.CombinedOutput()
 	if child.ProcessState == nil {
 		t.Fatalf("cannot start the test binary again: %v", err)

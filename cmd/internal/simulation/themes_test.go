@@ -1,10 +1,22 @@
 package simulation
 
-import "github.com/understudy-mq/understudy/cmd/internal/api"
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+var themeFlag = flag.String("theme", "", "give every world of TestEverything this theme; without it the seed chooses")
 
 // themes are small catalogs for the mechanisms that need one shape, one workload and one fault at
 // the same time. The whole catalog seldom makes such a choice.
-var themes = []Catalog{movesTheme, feedsTheme, pullsTheme, quorumsTheme, rejoinsTheme}
+var themes = map[string]Catalog{
+	"moves": movesTheme, "feeds": feedsTheme, "pulls": pullsTheme, "quorums": quorumsTheme, "rejoins": rejoinsTheme,
+	"vhosts": vhostsTheme, "witness": witnessTheme,
+}
 
 var movesTheme = Catalog{
 	Shapes: []Shape{func(w *World) {
@@ -54,6 +66,22 @@ var rejoinsTheme = Catalog{
 	Checks:         everything.Checks,
 }
 
+var vhostsTheme = Catalog{
+	Shapes:    []Shape{movesTheme.Shapes[0], unequalPair(3, 1)},
+	Workloads: []Part[Workload]{{PlainQueues, anyWorld}, {NamedSessions, anyWorld}, {DeadLettersAndTransactions, anyWorld}, {Shovel, anyWorld}},
+	Faults:    []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
+	Checks:    everything.Checks,
+}
+
+var witnessTheme = Catalog{
+	Shapes:      []Shape{unequalPair(1, 1), unequalPair(1, 1), unequalPair(3, 1), unequalPair(1, 3)},
+	Workloads:   []Part[Workload]{{PlainQueues, anyWorld}},
+	Faults:      []Part[Fault]{{IsolateNode, severalNodes}, {CutOneWay, severalNodes}, {ResetConnections, anyWorld}},
+	PairFaults:  everything.PairFaults,
+	Predictions: []Part[Fault]{{LosePrimaryThatIsProtected, anyWorld}, {LoseStandbyThatIsProtected, anyWorld}},
+	Checks:      everything.Checks,
+}
+
 func unequalPair(primary, standby int) Shape {
 	return func(w *World) {
 		protectedSites(w, primary, standby, Pick(w.Random("link"), []Link{ByToken, ByInvitation}))
@@ -65,11 +93,17 @@ func sessionsAtLastNode(w *World) Clients {
 	return startSessions(w, addVhost(w, "named", placementRule{}, api.NewVhost{}), nodes[len(nodes)-1:])
 }
 
-// everythingOrTheme gives every fourth seed a theme, unless the flag -sites chooses the shape.
+// everythingOrTheme gives every fourth seed a theme, unless a flag chooses the theme or the shape.
 func everythingOrTheme(w *World) {
-	if w.seed%4 != 0 || *sitesFlag != 0 {
+	names := slices.Sorted(maps.Keys(themes))
+	switch {
+	case slices.Contains(names, *themeFlag):
+		themes[*themeFlag].Run(w)
+	case *themeFlag != "":
+		w.Must("choose the theme", fmt.Errorf("the themes are %v", names))
+	case w.seed%4 != 0 || *sitesFlag != 0:
 		everything.Run(w)
-		return
+	default:
+		themes[names[w.seed/4%uint64(len(names))]].Run(w)
 	}
-	themes[w.seed/4%uint64(len(themes))].Run(w)
 }

@@ -65,12 +65,7 @@ func startTrafficIn(w *World, vhost api.Vhost, o load.Options) *Traffic {
 }
 
 // Groups implements confined.
-func (t *Traffic) Groups() []uint64 {
-	if t.vhost.Fragments == 0 && t.vhost.Group != 0 {
-		return []uint64{t.vhost.Group}
-	}
-	return t.vhost.Groups
-}
+func (t *Traffic) Groups() []uint64 { return t.world.groupsNeededBy(t.vhost) }
 
 // AwaitProgress implements Clients.
 func (t *Traffic) AwaitProgress() { t.awaitProgress(t.History.Delivered) }

@@ -179,7 +179,7 @@ func (r *resumed) consume(c *resume.Consumer) {
 }
 
 // Groups implements confined.
-func (r *resumed) Groups() []uint64 { return dataGroupsOf(r.vhost) }
+func (r *resumed) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 
 // AwaitProgress implements Clients.
 func (r *resumed) AwaitProgress() { r.awaitReceived(r.published.Load() + 1) }
@@ -220,7 +220,7 @@ func (r *resumed) checkThatMovesEndNoConnection() {
 	r.lastBreak.Store(nil)
 	random := w.Random("moves under " + r.vhost.Name)
 	for range 2 {
-		reshuffleGroup(w, random, Pick(random, r.Groups()))
+		reshuffleGroup(w, random, Pick(random, dataGroupsOf(r.vhost)))
 		r.AwaitProgress()
 	}
 	if e := r.lastBreak.Load(); e != nil {

@@ -126,7 +126,7 @@ func (r *redeclared) getOnce(ch *amqp.Channel, queue string) error {
 }
 
 // Groups implements confined.
-func (r *redeclared) Groups() []uint64 { return dataGroupsOf(r.vhost) }
+func (r *redeclared) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 
 // AwaitProgress implements Clients.
 func (r *redeclared) AwaitProgress() {

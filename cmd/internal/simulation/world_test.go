@@ -51,6 +51,7 @@ type World struct {
 	target     *Site                // see Target
 	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
 	losses     []loss
+	vhostsMove bool // so clients may need any group
 	cleanups   []func()
 	running    sync.WaitGroup // servers and processes, including those that have crashed
 }

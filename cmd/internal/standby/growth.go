@@ -3,6 +3,7 @@ package standby
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -85,4 +86,11 @@ func (s *Site) concernsRemote(group uint64, holds func(id uint64) bool) bool {
 // waitsElsewhere reports whether confirms of a remote group wait for the position in group.
 func (s *Site) waitsElsewhere(group uint64) bool {
 	return s.concernsRemote(group, func(id uint64) bool { return s.groups.Link(id).Confirms != entry.GateOff })
+}
+
+// Readers returns the last entry of a group that each standby and backup has.
+func (s *Site) Readers(ctx context.Context, group uint64) (map[string]uint64, error) {
+	positions, err := s.groups.Node().Readers(ctx, group)
+	maps.DeleteFunc(positions, func(reader string, _ uint64) bool { return kindOf(reader) == health.KindFormerPrimary })
+	return positions, err
 }

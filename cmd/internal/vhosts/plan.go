@@ -42,7 +42,7 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 	}
 	for _, v := range known {
 		for _, group := range v.Groups() {
-			if _, is := held[group]; is && !v.Buried && as[place{v.ID, group}] != Held(v) {
+			if _, is := held[group]; is && !v.Buried && !v.Relocation.Moving && as[place{v.ID, group}] != Held(v) {
 				steps = append(steps, Step{group, Create(v)})
 			}
 		}

@@ -81,6 +81,22 @@ func (l *Ledger) Add(p *Pool, r Record) uint64 {
 	return l.last
 }
 
+// Put enters a delivery under a tag that was given out earlier. The tag must be above those of all
+// deliveries in the ledger, and none may have been taken.
+func (l *Ledger) Put(p *Pool, tag uint64, r Record) {
+	defer l.Loaded(l.last)
+	l.last = tag - 1
+	if n := len(l.chunks); n > 0 && tag < l.chunks[n-1].base+ChunkRecords { // fill the gap
+		l.last = l.chunks[n-1].base + uint64(len(l.chunks[n-1].records)) - 1
+	}
+	for l.last < tag-1 {
+		l.last++
+		c := l.tail(p)
+		c.records = append(c.records, Record{})
+	}
+	l.Add(p, r)
+}
+
 // tail answers the chunk that the tag l.last goes to.
 func (l *Ledger) tail(p *Pool) *chunk {
 	if len(l.chunks) > 0 {

@@ -1,6 +1,9 @@
 package ready
 
-import "sort"
+import (
+	"iter"
+	"sort"
+)
 
 // AppendAfter appends the messages with a number above the given one to dst, in order, until dst
 // has limit entries.
@@ -16,4 +19,28 @@ func (l *List) AppendAfter(dst []Ref, number uint64, limit int) []Ref {
 		dst = append(dst, live[:min(len(live), limit-len(dst))]...)
 	}
 	return dst
+}
+
+// Find returns the message with a number.
+func (l *List) Find(number uint64) (Ref, bool) {
+	var found [1]Ref
+	l.AppendAfter(found[:0], number-1, 1)
+	return found[0], found[0].Number == number
+}
+
+// After yields the notes with a number above the given one, in order.
+func (l *Notes) After(number uint64) iter.Seq[Note] {
+	return func(yield func(Note) bool) {
+		if l.n == 0 {
+			return
+		}
+		at, _, _ := l.find(number)
+		for _, c := range l.chunks[at:] {
+			for _, x := range c.notes[c.first:] {
+				if x.Number > number && !yield(x) {
+					return
+				}
+			}
+		}
+	}
 }

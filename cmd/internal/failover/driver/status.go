@@ -49,8 +49,8 @@ func (d *Driver) Enabled() bool {
 }
 
 // AwaitSettings returns once a standby has stored its primary's settings. A switchover before that
-// would turn failover off. A primary without a witness sends none, so the wait for the first note is
-// bounded. The error is that of ctx.
+// would turn failover off. A primary without a witness sends none, so the wait for the first note
+// is bounded. The error is that of ctx.
 func (d *Driver) AwaitSettings(ctx context.Context) error {
 	for began := time.Now(); d.witness != nil && ctx.Err() == nil; sleep(ctx, stepInterval) {
 		s, n := d.snapshot()

@@ -1,0 +1,43 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/relocate"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// A new client of a vhost that is paused for its move waits up to moveWait, which is below the
+// connection timeouts of client libraries.
+const (
+	moveWait = 5 * time.Second
+	movePoll = 20 * time.Millisecond
+)
+
+// newRelocator creates the service that moves vhosts. The gate and the site do not exist yet.
+func newRelocator(n *Node) *relocate.Service {
+	return relocate.New(relocate.Options{
+		Groups: n.groups, Logger: n.log, ClusterID: n.ClusterID, ReadOnly: func() error { return n.site.ReadOnly() },
+		MayLoseEntries:  func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
+		StandbyPosition: func(standby string, group uint64) uint64 { return n.gate.Position(standby, group) },
+		Readers:         func(ctx context.Context, group uint64) (map[string]uint64, error) { return n.site.Readers(ctx, group) },
+		Blocked: func(group uint64) string {
+			var nodes []core.NodeInfo
+			n.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
+			return blockReason(n.groups.Self(), n.alarms.own(), n.groups.Status(group).Voters, nodes)
+		},
+	})
+}
+
+// awaitMove implements session.Options.AwaitVhost.
+func (n *Node) awaitMove(ctx context.Context, name string) {
+	for waited := time.Duration(0); waited < moveWait && ctx.Err() == nil; waited += movePoll {
+		if v, _ := n.accounts.Vhost(name); !v.Relocation.Halted {
+			return
+		}
+		time.Sleep(movePoll)
+	}
+}

@@ -1,0 +1,158 @@
+package relocate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// This file carries contents and state from the origin to the new copies.
+
+const (
+	// batchBytes is the size at which a proposal of contents ends.
+	batchBytes = 512 << 10
+	// remainderBytes is the size of a pass after which the rest is copied during the pause.
+	remainderBytes = 4 << 20
+)
+
+var errBusy = errors.New("waiting for the vhost to finish a purge, a change of policy or its dead letters")
+
+func (s *Service) excerpt(ctx context.Context, v *vhost, r core.ExcerptRequest) (core.Excerpt, error) {
+	r.CopyKey, r.Fragmented = v.origin(), len(v.To) > 1
+	x, err := ask(ctx, s, excerptQuery, v.From, r)
+	switch {
+	case err != nil:
+		return x, err
+	case x.Obstacle != "":
+		return x, obstacle(x.Obstacle)
+	case !x.Found && r.Move != 0:
+		return x, errBusy
+	case !x.Found:
+		return x, obstacle(fmt.Sprintf("group %d does not have it", v.From))
+	}
+	return x, nil
+}
+
+// findObstacle reads the topology of a vhost that serves.
+func (s *Service) findObstacle(ctx context.Context, v *vhost) (err error) {
+	for x := (core.Excerpt{}); !x.Last() && err == nil; {
+		x, err = s.excerpt(ctx, v, core.ExcerptRequest{From: x.Next, Scope: core.ExcerptTopology})
+	}
+	return err
+}
+
+// stageBacklog copies contents in passes, until a pass is short or no shorter than the one before.
+func (m *move) stageBacklog(ctx context.Context) error {
+	for before := math.MaxInt; ; {
+		copied := 0
+		for x := (core.Excerpt{}); !x.Last(); {
+			var err error
+			if x, err = m.excerpt(ctx, &m.vhost, core.ExcerptRequest{From: x.Next, Scope: core.ExcerptContents}); err != nil {
+				return err
+			}
+			n, err := m.stage(ctx, x.Contents)
+			if err == nil && m.Waiting != "" && (n > 0 || x.Last()) {
+				err = m.save(ctx, &m.vhost, func(*record) {})
+			}
+			if err != nil {
+				return err
+			}
+			copied += n
+		}
+		if copied <= remainderBytes || copied >= before {
+			return nil
+		}
+		before = copied
+	}
+}
+
+// stage gives the first new copy those of some contents that it has not got, and returns their
+// size.
+func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, err error) {
+	if len(contents) == 0 {
+		return 0, nil
+	}
+	missing, err := ask(ctx, m.Service, unstagedQuery, m.To[0], contentsRequest{m.target(), contents})
+	slices.SortFunc(missing, func(a, b message.Part) int { return cmp.Compare(a.Loc, b.Loc) })
+	for missing = slices.Compact(missing); len(missing) > 0 && err == nil; {
+		n := 0
+		for end := bytes + batchBytes; n < len(missing) && bytes < end; n++ {
+			bytes += int(missing[n].Size)
+		}
+		err, missing = m.stageBatch(ctx, missing[:n]), missing[n:]
+	}
+	return bytes, err
+}
+
+func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
+	group := m.To[0]
+	if reason := m.o.Blocked(group); reason != "" {
+		return fmt.Errorf("group %d takes no messages: %s", group, reason)
+	}
+	target, err := m.arriving(ctx, group)
+	if err != nil {
+		return err
+	}
+	bodies, err := m.set.Replica(m.From).Contents(ctx, contents)
+	if err != nil { // also if a message was consumed meanwhile, and its part of the log is gone
+		return err
+	}
+	commands := make([]byte, 0, 2*batchBytes)
+	for i, body := range bodies {
+		commands = entry.Append(commands, &entry.CopyContent{Vhost: target.Vhost, Copy: m.Number, Origin: uint64(contents[i].Loc), Content: body})
+	}
+	err = m.commit(ctx, group, commands, func(ctx context.Context) bool {
+		missing, err := unstagedQuery.Ask(ctx, m.set, group, contentsRequest{m.target(), contents[len(contents)-1:]})
+		return err == nil && len(missing) == 0
+	})
+	if err == nil {
+		m.noteProgress()
+	}
+	return err
+}
+
+// arriving returns the new copy in a group, if the work on it should go on.
+func (m *move) arriving(ctx context.Context, group uint64) (core.CopyInfo, error) {
+	x, err := m.find(ctx, group, m.target())
+	switch {
+	case err != nil:
+		return x, err
+	case x.Broken || x.Phase == entry.CopyDiscarded:
+		return x, fmt.Errorf("group %d has no usable copy", group)
+	}
+	return x, m.proceed(ctx)
+}
+
+// sendState sends the paused origin's state to the new copy in a group, from that copy's position
+// on.
+func (m *move) sendState(ctx context.Context, group uint64) error {
+	scope := core.ExcerptAll
+	if group != m.To[0] {
+		scope = core.ExcerptTopology
+	}
+	for {
+		at, err := m.arriving(ctx, group)
+		if err != nil || complete(at) {
+			return err
+		}
+		x, err := m.excerpt(ctx, &m.vhost, core.ExcerptRequest{From: at.Imported, Scope: scope, Move: m.Number, Bindings: at.Bindings})
+		if err != nil {
+			return err
+		}
+		if _, err := m.stage(ctx, x.Contents); err != nil {
+			return err
+		}
+		state := &entry.CopyState{CopyKey: m.target(), From: at.Imported, To: x.Next, State: x.State}
+		if err := m.change(ctx, group, m.target(), state, func(now core.CopyInfo) bool { return now.Imported != at.Imported }); err != nil {
+			return err
+		}
+		m.noteProgress()
+	}
+}

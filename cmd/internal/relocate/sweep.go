@@ -1,0 +1,106 @@
+package relocate
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// This file removes the remains of moves: old copies, cancelled attempts, the effects of late
+// commands, and the parts of a move that a promoted standby has in some groups only.
+
+const (
+	sweepInterval = 2 * time.Second
+	// lookTimeout is how long a group without a quorum delays the work on the others.
+	lookTimeout = time.Second
+)
+
+// placedCopy is a copy with its group.
+type placedCopy struct {
+	core.CopyInfo
+	group uint64
+}
+
+// look returns the copies of a vhost in some groups, or without an id those of all moved vhosts.
+// The error names a group that is left out.
+func (s *Service) look(ctx context.Context, id string, ids []uint64) (copies []placedCopy, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	answers, failed := copiesQuery.AskEach(ctx, s.set, slices.Compact(slices.Sorted(slices.Values(ids))), id)
+	for group, list := range answers {
+		for _, x := range list {
+			copies = append(copies, placedCopy{x, group})
+		}
+	}
+	if len(failed) > 0 {
+		err = unresponsive(slices.Min(slices.Collect(maps.Keys(failed))))
+	}
+	return copies, err
+}
+
+// sweep tidies every vhost that has a copy which does not serve in the vhost's groups.
+func (s *Service) sweep(ctx context.Context) {
+	copies, _ := s.look(ctx, "", s.set.Data())
+	suspects := map[string][]uint64{}
+	for _, x := range copies {
+		if v := decode(s.read(x.ID)); x.Phase != entry.CopyServing || !v.isHome(x) {
+			suspects[x.ID] = append(suspects[x.ID], x.group)
+		}
+	}
+	for id, ids := range suspects {
+		_ = s.tidy(ctx, id, append(ids, s.read(id).Groups()...)) // the next sweep tries again
+	}
+}
+
+// tidy proposes the corrections of a vhost's copies in some groups, and returns nil if there are
+// none. It reads the record last, so that the record knows every attempt that has left a trace.
+func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
+	copies, result := s.look(ctx, id, ids)
+	v, err := s.load(ctx, id)
+	if err != nil {
+		return err
+	}
+	for _, x := range copies {
+		if phase, needed := v.correction(x, copies); needed {
+			step := &entry.CopyStep{CopyKey: x.CopyKey, Move: x.Move, Phase: phase}
+			_ = s.set.Propose(x.group, entry.Append(nil, step)) // the caller tries again
+			result = errLeftover
+		}
+	}
+	return result
+}
+
+// isHome reports whether clients belong to a copy.
+func (v *vhost) isHome(x placedCopy) bool {
+	return x.Copy == v.serving() && slices.Contains(v.Groups(), x.group)
+}
+
+// correction returns the phase that a copy should be given. No copy is discarded unless the vhost
+// is deleted, or all of its groups are seen to have their own.
+func (v *vhost) correction(x placedCopy, all []placedCopy) (phase entry.CopyPhase, needed bool) {
+	switch {
+	case v.ID == "":
+		return 0, false
+	case v.Buried:
+		return entry.CopyDiscarded, true
+	case v.advancing() && (x.Copy == v.Number || x.Move == v.Number):
+		return 0, false
+	case v.isHome(x), v.advancing() && x.Copy == v.Origin && x.group == v.From:
+		return entry.CopyServing, x.Phase != entry.CopyServing
+	}
+	homes := 0
+	for _, other := range all {
+		if v.isHome(other) && complete(other.CopyInfo) {
+			homes++
+		}
+	}
+	phase = entry.CopyDiscarded
+	if x.Copy > v.Number && x.Phase <= entry.CopyRetired {
+		phase = entry.CopyRetired // it has served after a move that the system group has lost: keep its data
+	}
+	return phase, homes == len(v.Groups()) && x.Phase != phase
+}

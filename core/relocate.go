@@ -1,0 +1,250 @@
+package core
+
+import (
+	"math"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A vhost moves to another group as a copy with the same name and id. The new copy first receives
+// the contents of the messages, and then the state of its paused origin. This file has the phases
+// of both. cmd/internal/relocate proposes the commands, and its DESIGN.md has the reasons.
+
+// copyRow is the part of a vhost's row that is zero until the vhost moves.
+type copyRow struct {
+	Copy     uint64 // entry.CopyKey.Copy
+	MoveOf   uint64 // the move that has set Phase; 0 while the copy serves
+	Phase    entry.CopyPhase
+	Imported entry.CopyCursor // of an arriving copy
+	Staged   uint64           // bytes of content that an arriving copy has received
+	Lenient  bool             // headerRow.Predates of the group in which the vhost was created
+}
+
+func (r *copyRow) code(c *rowCoder) {
+	c.u64(&r.Copy)
+	c.u64(&r.MoveOf)
+	c.u8((*uint8)(&r.Phase))
+	c.u8(&r.Imported.Section)
+	c.u64(&r.Imported.Object)
+	c.u64(&r.Imported.Part)
+	c.u64(&r.Imported.Item)
+	c.u64(&r.Staged)
+	c.boolean(&r.Lenient)
+}
+
+// suspended reports whether neither clients nor timers may change the copy.
+func (r *copyRow) suspended() bool { return r.Phase >= entry.CopyClosing }
+
+// hidden reports whether the copy is left out of its group's listings and reports.
+func (r *copyRow) hidden() bool { return r.Phase >= entry.CopyRetired }
+
+// listed reports whether the vhost counts as one of its group's.
+func (v *vhost) listed() bool { return !v.Deleted && !v.hidden() }
+
+// claimsName reports whether v answers to its name instead of holder, which may be nil. Hidden
+// copies do too, so that a query finds the vhost in both groups while the registry changes.
+func (v *vhost) claimsName(holder *vhost) bool {
+	return !v.Deleted && v.Phase != entry.CopyArriving && (holder == nil || v.Phase < holder.Phase)
+}
+
+// assignName finds the copy that answers to a name.
+func (m *Machine) assignName(name string) {
+	delete(m.vhost, name)
+	for _, v := range m.vhosts {
+		if v.Name == name && v.claimsName(m.vhost[name]) {
+			m.vhost[name] = v
+		}
+	}
+}
+
+func (m *Machine) copyBy(k entry.CopyKey) *vhost {
+	for _, v := range m.vhosts {
+		if v.ID == k.ID && v.Copy == k.Copy && !v.Deleted {
+			return v
+		}
+	}
+	return nil
+}
+
+func movingText(vhost string) string {
+	return "vhost '" + vhost + "' is moving to another Raft group: connect again"
+}
+
+func (m *Machine) applyVhostPlace(x *entry.VhostPlace) {
+	s := &m.vhostRegistry
+	r := s.byID[x.ID]
+	if r == nil || r.Buried != 0 || r.Record != x.Was || m.header.Level < entry.LevelReports {
+		return
+	}
+	s.count(&r.registeredRow, -1)
+	r.Group, r.Fragments, r.Relocation = x.Group, x.Fragments, x.Relocation
+	s.count(&r.registeredRow, 1)
+	m.changedVhosts()
+	m.touch(r)
+}
+
+func (m *Machine) applyCopyStep(x *entry.CopyStep) {
+	v := m.copyBy(x.CopyKey)
+	switch {
+	case m.header.Level < entry.LevelReports:
+	case v == nil:
+		if x.Phase == entry.CopyArriving {
+			m.createCopy(x)
+		}
+	case x.Phase == entry.CopyDiscarded:
+		m.setPhase(v, x.Phase)
+		m.deleteVhost(v)
+	case x.Phase == entry.CopyServing:
+		if v.MoveOf == x.Move && v.Phase != entry.CopyServing && v.Phase != entry.CopyArriving {
+			m.startCopy(v)
+		}
+	case v.Phase < x.Phase && x.Phase <= entry.CopyRetired && (v.Phase == entry.CopyServing || v.MoveOf == x.Move):
+		v.MoveOf = x.Move
+		if m.setPhase(v, x.Phase); x.Phase >= entry.CopyPaused {
+			m.passOver(v, passVhostMoves, 0)
+		}
+	}
+}
+
+func (m *Machine) createCopy(x *entry.CopyStep) {
+	row := vhostRow{ID: x.ID, Name: x.Name, copyRow: copyRow{Copy: x.Copy, MoveOf: x.Move, Phase: entry.CopyArriving}}
+	row.Remains = []pendingPurgeRow{{Last: math.MaxUint32}}
+	m.createVhost(row, x.Fragments)
+}
+
+// startCopy lets a copy serve, unless another vhost of the group serves under its name.
+func (m *Machine) startCopy(v *vhost) {
+	if holder := m.vhost[v.Name]; holder != v && !holder.hidden() {
+		return
+	}
+	if v.Phase == entry.CopyClosing { // its clients have missed replies
+		m.passOver(v, passVhostMoves, 0)
+	}
+	v.MoveOf, v.Imported, v.Staged = 0, entry.CopyCursor{}, 0
+	m.setPhase(v, entry.CopyServing)
+	if len(v.pendingPurges) > 0 {
+		m.drainLater(v)
+	}
+	for _, pass := range [...]taskKind{passSpare, passRestartExpiry, passWake} {
+		m.passOver(v, pass, 0)
+	}
+}
+
+func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
+	wasSuspended := v.suspended()
+	v.Phase = phase
+	m.touch(v)
+	m.assignName(v.Name)
+	m.fx.Rebound = true
+	if !m.replaying { // the gate must know the vhost's confirm mode
+		m.linked(entry.KindCopyStep, "")
+	}
+	if v.suspended() == wasSuspended {
+		return
+	}
+	m.steps += (len(v.queues) + v.delayed.len() + v.sessions.len()) * stepsSession
+	for _, q := range v.queues {
+		m.schedule(q)
+	}
+	v.delayed.each(func(x *delayed) { m.schedule(x) })
+	v.sessions.each(func(s *session) {
+		if s.named() {
+			m.schedule(s)
+		}
+	})
+}
+
+// An arriving copy stages contents as a pending purge of queue 0, which begins when the copy
+// serves. Checkpoints, snapshots and the log's retention therefore need not know about moves.
+
+// staging reports whether the vhost's first pending purge is its staged contents.
+func (v *vhost) staging() bool { return v.Phase == entry.CopyArriving || v.Phase == entry.CopyArrived }
+
+// stagedNumber orders a content by its location at the origin. No message has such a number.
+func stagedNumber(origin message.Loc) uint64 { return 1<<63 | uint64(origin) }
+
+// staged returns the local location of a content of the origin.
+func (v *vhost) staged(origin message.Loc) (message.Loc, bool) {
+	r, ok := v.pendingPurges[0].list.Find(stagedNumber(origin))
+	return message.Loc(r.Loc), ok
+}
+
+// applyCopyContent stages a content. loc is its location in this group's log.
+func (m *Machine) applyCopyContent(x *entry.CopyContent, loc message.Loc) {
+	at, ok := searchVhost(m.vhosts, x.Vhost)
+	if !ok || m.vhosts[at].Phase != entry.CopyArriving || m.vhosts[at].Copy != x.Copy {
+		return
+	}
+	v := m.vhosts[at]
+	if _, repeated := v.staged(message.Loc(x.Origin)); repeated {
+		return
+	}
+	r := ready.Ref{Number: stagedNumber(message.Loc(x.Origin)), Loc: uint64(loc), Size: uint32(len(x.Content))}
+	v.pendingPurges[0].list.Push(&m.queuePool, r)
+	v.Staged += uint64(r.Size)
+	m.fingerprint += refHash(v.Vhost, 0, &r)
+	m.live.add(r.Loc, r.Size)
+	m.steps += stepsDecode
+	m.touch(v)
+}
+
+// CopyInfo describes one copy of a vhost.
+type CopyInfo struct {
+	entry.CopyKey
+	Vhost uint32 // its number in the group
+	Move  uint64 // that has set Phase
+	Phase entry.CopyPhase
+	// Still is set once a paused copy has finished its work, and no longer changes.
+	Still          bool
+	Sync           bool   // its confirms wait for a standby
+	Messages       uint64 // ready, unacknowledged and delayed
+	Unacknowledged uint64
+
+	// The progress of an arriving copy. A copy that is Broken could not import a part of the state.
+	Imported       entry.CopyCursor
+	Bindings       int
+	StagedContents int
+	StagedBytes    uint64
+	Broken         bool
+}
+
+// Copies lists the group's copies of the vhost with an id. Without an id it lists the copies of all
+// vhosts that are moving or have moved.
+func (m *Machine) Copies(id string) (list []CopyInfo) {
+	for _, v := range m.vhosts {
+		if v.Deleted || v.ID != id && (id != "" || v.copyRow == copyRow{}) {
+			continue
+		}
+		x := CopyInfo{
+			CopyKey: entry.CopyKey{ID: v.ID, Copy: v.Copy}, Vhost: v.Vhost, Move: v.MoveOf, Phase: v.Phase, Still: v.still(),
+			Sync: v.confirm().Mode == ConfirmSync, Messages: v.ready + v.unacked + uint64(v.delayed.len()), Unacknowledged: v.unacked,
+			Imported: v.Imported, Bindings: len(v.bindings), StagedBytes: v.Staged, Broken: v.Imported.Section == sectionBroken,
+		}
+		if v.staging() {
+			x.StagedContents = v.pendingPurges[0].list.Len()
+		}
+		list = append(list, x)
+	}
+	return list
+}
+
+func (v *vhost) still() bool {
+	return v.Phase == entry.CopyPaused && len(v.backlog)+len(v.pendingPurges)+v.toRead == 0
+}
+
+// Unstaged returns those of the origin's contents that an arriving copy has not received.
+func (m *Machine) Unstaged(k entry.CopyKey, contents []message.Part) (missing []message.Part) {
+	v := m.copyBy(k)
+	if v == nil || !v.staging() {
+		return slices.Clone(contents)
+	}
+	for _, x := range contents {
+		if _, ok := v.staged(x.Loc); !ok {
+			missing = append(missing, x)
+		}
+	}
+	return missing
+}

@@ -1,0 +1,111 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// partial reports whether a copy may have only some of its messages and consumers.
+func (v *vhost) partial() bool {
+	return v.Phase == entry.CopyArriving || v.Phase == entry.CopyDiscarded
+}
+
+// DescribeCopy lists every row and message of a copy, without the numbers that belong to its group.
+// It finds the rows as the fingerprint does, so it also has a table that a move forgets.
+func DescribeCopy(m *Machine, k entry.CopyKey, read func(message.Loc, uint32) []byte) []string {
+	d := description{m: m, v: m.copyBy(k), read: read}
+	var current *vhost
+	m.each(func(o object) {
+		switch x := o.(type) {
+		case *vhost:
+			current = x
+		case *session:
+			current, d.session = x.vhost, x
+		case *traced: // a group may drop a trace at any time
+			current = nil
+		}
+		if current == d.v {
+			d.object(o)
+		}
+	})
+	slices.Sort(d.lines)
+	return d.lines
+}
+
+type description struct {
+	m       *Machine
+	v       *vhost
+	session *session
+	read    func(message.Loc, uint32) []byte
+	lines   []string
+}
+
+func (d *description) add(values ...any) { d.lines = append(d.lines, fmt.Sprintf("%+v", values)) }
+
+func (d *description) name(id uint64) string {
+	if s := d.m.session[id]; s != nil && s.vhost == d.v {
+		return s.principal() + "/" + s.Key
+	}
+	return fmt.Sprint(id)
+}
+
+func (d *description) message(r ready.Ref, parts ...message.Part) string {
+	text := fmt.Sprintf("#%d %b %q", r.Number, r.Flags, d.read(message.Loc(r.Loc), r.Size))
+	for _, x := range slices.Concat(parts, d.v.partsOf(&r)) {
+		text += fmt.Sprintf(" %q", d.read(x.Loc, x.Size))
+	}
+	return text
+}
+
+// encoded returns a row without its locations and its first field, which is its vhost or session.
+func encoded(r codable) string {
+	c := rowCoder{encoding: true, hashing: true}
+	r.code(&c)
+	c.encoding = false
+	c.u64(new(uint64))
+	return fmt.Sprintf("%T %q", r, c.buf)
+}
+
+func (d *description) object(o object) {
+	switch x := o.(type) {
+	case *vhost:
+		row := x.vhostRow
+		row.Remains, row.Busy, row.copyRow = nil, 0, copyRow{}
+		d.add(encoded(&row))
+	case *queue:
+		row := x.queueRow
+		row.Owner, row.Maker = 0, 0
+		row.Used, row.Behind = 0, false // elections and restarts set these in a paused vhost too
+		d.add(encoded(&row), d.name(x.Owner), d.name(x.Maker), *x.set)
+		x.ready.each(func(r ready.Ref) { d.add(x.Name, d.message(r)) })
+		x.notes.Each(func(n ready.Note) { d.add(x.Name, n) })
+	case *consumer:
+		row := x.consumerRow
+		row.Session = 0
+		d.add(encoded(&row), d.name(x.Session))
+	case *delayed:
+		row := x.delayedRow
+		row.Annotations.Vhost = 0
+		d.add(encoded(&row), d.message(x.ref(), x.Parts...))
+	case *session:
+		row := x.sessionRow
+		row.Vhost, row.FirstID, row.Left = 0, 0, 0
+		d.add(encoded(&row))
+	case *channel:
+		d.add(encoded(x), d.name(x.Session))
+		x.flight.Each(func(tag uint64, r *ledger.Record) {
+			d.add(d.name(x.Session), x.Number, tag, r.Queue, r.Consumer, d.message(r.Ref))
+		})
+	case *window:
+		if d.m.bounds.groupIDs == ourBounds.groupIDs { // otherwise one copy evicts the other's
+			d.add(d.name(x.Session), x.Stamp, d.session.mask(clone(x.Digests)))
+		}
+	default:
+		d.add(encoded(o))
+	}
+}

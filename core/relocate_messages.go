@@ -1,0 +1,279 @@
+package core
+
+import (
+	"github.com/understudy-mq/understudy/core/internal/ledger"
+	"github.com/understudy-mq/understudy/core/internal/ready"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// This file has the sections of a moving vhost's messages. Messages and queues keep their numbers.
+
+// stepsImport is the cost of a note or a reference.
+const stepsImport = 30
+
+func (e *exporter) notes() bool {
+	return e.eachQueue(func(q *queue) bool {
+		for x := range q.notes.After(e.at.Item) {
+			if e.full() {
+				return false
+			}
+			e.item(stepsImport)
+			e.u32(&q.ID)
+			e.rowCoder.note(&x)
+			e.at.Item = x.Number
+		}
+		return true
+	})
+}
+
+// queueByID returns nil for an unknown queue.
+func (in *importer) queueByID() *queue {
+	var id uint32
+	in.u32(&id)
+	return in.v.queueByID(id)
+}
+
+func (in *importer) note() {
+	var x ready.Note
+	q := in.queueByID()
+	if in.rowCoder.note(&x); in.need(q != nil) {
+		in.m.addNote(q, &ready.Ref{}, x)
+		in.m.touch(q)
+	}
+}
+
+func (e *exporter) ready() bool {
+	var page [64]ready.Ref
+	return e.eachQueue(func(q *queue) bool {
+		for q.ready.len() > 0 && q.ready.has(int(e.at.Part)) {
+			refs := q.ready.lane(int(e.at.Part)).AppendAfter(page[:0], e.at.Item, len(page))
+			if len(refs) == 0 {
+				e.at.Part, e.at.Item = e.at.Part+1, 0
+			}
+			for i := range refs {
+				if e.full() {
+					return false
+				}
+				e.item(stepsImport)
+				e.u32(&q.ID)
+				e.reference(&refs[i])
+				e.at.Item = refs[i].Number
+			}
+		}
+		return true
+	})
+}
+
+func (in *importer) ready() {
+	q := in.queueByID()
+	if !in.need(q != nil) {
+		return
+	}
+	if r, ok := in.reference(); ok {
+		in.m.enqueue(q, r)
+	}
+}
+
+func (e *exporter) deliveries() bool {
+	return e.eachSession(func(s *session) bool {
+		for ; e.at.Part < uint64(len(s.channels)); e.at.Part, e.at.Item = e.at.Part+1, 0 {
+			h := s.channels[e.at.Part]
+			for tag := h.flight.Next(e.at.Item + 1); tag != 0; tag = h.flight.Next(tag + 1) {
+				if e.full() {
+					return false
+				}
+				r := h.flight.Get(tag)
+				e.owned(s, &deliveryRow{h.Number, tag, r.Queue, r.Consumer})
+				e.reference(&r.Ref)
+				e.at.Item = tag
+			}
+			e.steps += stepsVisit
+		}
+		return true
+	})
+}
+
+// deliveryRow is an unsettled delivery without its message.
+type deliveryRow struct {
+	channel         uint16
+	tag             uint64
+	queue, consumer uint32
+}
+
+func (d *deliveryRow) code(c *rowCoder) {
+	c.u16(&d.channel)
+	c.u64(&d.tag)
+	c.u32(&d.queue)
+	c.u32(&d.consumer)
+}
+
+func (in *importer) delivery() {
+	var d deliveryRow
+	s := in.owned(&d)
+	if !in.need(s != nil && s.channel(d.channel) != nil) {
+		return
+	}
+	ref, ok := in.reference()
+	if !ok {
+		return
+	}
+	m, v, h := in.m, in.v, s.channel(d.channel)
+	r := ledger.Record{Ref: ref, Queue: d.queue, Consumer: d.consumer}
+	h.flight.Put(&m.tagPool, d.tag, r)
+	m.fingerprint += flightHash(h, d.tag, &r)
+	m.touch(h)
+	s.flying++
+	if q := v.queue[d.queue]; q != nil {
+		q.Unacked++
+		v.unacked++
+		q.flying += v.sizeOf(&ref)
+		m.touch(q)
+	}
+}
+
+func (e *exporter) delayed() bool {
+	return byID(e, e.v.delayed.list, func(x *delayed) uint64 { return x.ID }, func(x *delayed) bool {
+		e.object(new(x.delayedRow))
+		e.Contents = append(e.Contents, x.Parts...)
+		e.reference(new(x.ref()))
+		return true
+	})
+}
+
+func (in *importer) delayed() {
+	var row delayedRow
+	if !in.row(&row) || !in.locate(row.Parts) {
+		return
+	}
+	r, ok := in.reference()
+	if !ok {
+		return
+	}
+	row.Vhost, row.Loc = in.v.Vhost, message.Loc(r.Loc)
+	if row.Annotations.Vhost != 0 {
+		row.Annotations.Vhost = row.Vhost
+	}
+	in.m.live.addParts(row.Parts)
+	in.m.touch(in.v.addDelayed(row))
+}
+
+// movedRef is a reference with the rows that lie beside its message. They accompany every
+// reference, because their own lists have no order.
+type movedRef struct {
+	ready.Ref
+	parts  []message.Part
+	sides  []string // rows of the tables with flagSideData, each after its table's number
+	traced *tracedRow
+}
+
+func (x *movedRef) code(c *rowCoder) {
+	c.u64(&x.Number)
+	c.u64(&x.Loc)
+	c.u32(&x.Size)
+	c.u32(&x.Flags)
+	if x.Flags&flagFragmented != 0 {
+		c.parts(&x.parts)
+	}
+	if x.Flags&flagSideData != 0 {
+		c.strs(&x.sides)
+	}
+	traced := x.traced != nil
+	if c.boolean(&traced); traced {
+		if !c.encoding {
+			x.traced = &tracedRow{}
+		}
+		x.traced.code(c)
+	}
+}
+
+func (e *exporter) reference(r *ready.Ref) {
+	x := movedRef{Ref: *r, parts: e.v.partsOf(r)}
+	e.Contents = append(e.Contents, message.Part{Loc: message.Loc(r.Loc), Size: r.Size})
+	e.Contents = append(e.Contents, x.parts...)
+	e.steps += len(x.parts) * stepsImport
+	for _, side := range e.m.sides {
+		if r.Flags&side.flag != flagSideData {
+			continue
+		}
+		if o := side.find(e.v, r.Number); o != nil {
+			c := rowCoder{buf: o.key(nil)[:1], encoding: true}
+			o.code(&c)
+			x.sides = append(x.sides, string(c.buf))
+			e.steps += stepsRow + len(c.buf)
+		}
+	}
+	if t := e.v.tracedBy(r.Number); t != nil {
+		x.traced = &t.tracedRow
+		e.steps += stepsObject + len(t.Attempts)
+	}
+	x.code(&e.rowCoder)
+}
+
+// reference adds a reference to a staged content, which the caller must keep. It changes nothing if
+// a content is missing.
+func (in *importer) reference() (ready.Ref, bool) {
+	var x movedRef
+	x.code(&in.rowCoder)
+	m, v := in.m, in.v
+	loc, ok := v.staged(message.Loc(x.Loc))
+	if !in.need(ok) || !in.locate(x.parts) {
+		return x.Ref, false
+	}
+	x.Loc = uint64(loc)
+	m.live.add(x.Loc, x.Size)
+	if len(x.parts) > 0 && v.contents.of[x.Number] == nil {
+		m.live.addParts(x.parts)
+		contentTable{}.lay(m, v, x.Number, 0, sideData{parts: x.parts})
+	}
+	for _, side := range m.sides {
+		if x.Flags&side.flag != 0 {
+			in.countSideRow(side, &x)
+		}
+	}
+	in.countTraced(&x)
+	return x.Ref, true
+}
+
+// locate replaces the origin's locations by local ones, and reports whether the import continues.
+func (in *importer) locate(parts []message.Part) bool {
+	for i := range parts {
+		loc, ok := in.v.staged(parts[i].Loc)
+		parts[i].Loc = loc
+		in.need(ok)
+	}
+	return in.err == nil
+}
+
+// countSideRow counts a reference in its message's row of a side table. The first reference creates
+// the row, if the origin has one.
+func (in *importer) countSideRow(side sideTable, x *movedRef) {
+	for _, text := range x.sides {
+		if side.find(in.v, x.Number) != nil || !in.need(text != "") {
+			break
+		}
+		theirs, ours := rowCoder{buf: []byte(text[1:])}, rowCoder{encoding: true}
+		new(sideRow).codeSide(&theirs)
+		(&sideRow{Vhost: in.v.Vhost, Number: x.Number}).codeSide(&ours)
+		c := rowCoder{buf: append(ours.buf, theirs.buf...)}
+		if side.load(in.m, table(text[0]), &c) && in.need(c.err == nil) {
+			side.find(in.v, x.Number).state().stored = false
+		}
+	}
+	if o := side.find(in.v, x.Number); o != nil {
+		row, _ := o.side()
+		row.Refs++
+		in.m.touch(o)
+	}
+}
+
+// countTraced continues the trace of a message with one reference. A group may drop a trace at any
+// time, so the count of further references could not be kept right.
+func (in *importer) countTraced(x *movedRef) {
+	if x.traced == nil || x.traced.Refs != 1 {
+		return
+	}
+	in.m.follow(in.v, x.Number, 1, &sideData{tracing: &tracing{x.traced.Trace, x.traced.Origin}})
+	if t := in.v.tracedBy(x.Number); t != nil {
+		t.Attempts = x.traced.Attempts
+	}
+}

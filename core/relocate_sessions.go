@@ -1,0 +1,165 @@
+package core
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// This file has the sections of a moving vhost's sessions. A paused vhost has only detached named
+// sessions. They get new ids, because an id belongs to its group, so items name them by their keys.
+
+func (e *exporter) sessionKey(s *session) {
+	var k sessionKey
+	if s != nil {
+		k = sessionKey{s.principal(), s.Key}
+	}
+	e.str(&k.principal)
+	e.str(&k.key)
+	e.steps += len(k.principal) + len(k.key)
+}
+
+// sessionByKey returns nil for none.
+func (in *importer) sessionByKey() *session {
+	var k sessionKey
+	in.str(&k.principal)
+	in.str(&k.key)
+	return in.v.byKey[k]
+}
+
+// owned appends an item that is a row of a session.
+func (e *exporter) owned(s *session, r codable) {
+	e.object(r)
+	e.sessionKey(s)
+}
+
+// owned decodes such an item. It returns nil if the import has failed.
+func (in *importer) owned(r codable) *session {
+	in.row(r)
+	if s := in.sessionByKey(); in.need(s != nil) {
+		return s
+	}
+	return nil
+}
+
+func (e *exporter) sessions() bool {
+	return e.eachSession(func(s *session) bool {
+		if e.Fragmented && s.named() {
+			e.Obstacle = fmt.Sprintf("the named session %.100q of user '%s' cannot be divided among fragments: "+
+				"stop its client or bridge, and close the session", s.Key, s.User)
+		}
+		e.object(&s.sessionRow)
+		return true
+	})
+}
+
+func (in *importer) session() {
+	m, s := in.m, &session{vhost: in.v}
+	if !in.row(s) || !in.need(s.named() && !s.attached()) {
+		return
+	}
+	m.header.Sessions++
+	m.touch(&m.header)
+	s.FirstID = cmp.Or(s.FirstID, s.ID)
+	s.ID, s.Vhost = m.header.Sessions, in.v.Vhost
+	m.addSession(s)
+	m.touch(s)
+}
+
+func (e *exporter) channels() bool {
+	return e.eachSession(func(s *session) bool {
+		return byIndex(e, s.channels, &e.at.Item, func(h *channel) { e.owned(s, new(h.channelRow)) })
+	})
+}
+
+func (in *importer) channel() {
+	var row channelRow
+	s := in.owned(&row)
+	if !in.need(row.Parked && len(row.Parts)+len(row.Pending) == 0) {
+		return
+	}
+	row.Session = s.ID
+	h := newChannel(s, row)
+	h.flight.Loaded(h.LastTag)
+	s.channels = append(s.channels, h)
+	in.m.touch(h)
+}
+
+func (e *exporter) consumers() bool {
+	return e.eachQueue(func(q *queue) bool {
+		return byIndex(e, q.consumers, &e.at.Item, func(c *consumer) {
+			e.owned(c.channel.session, &c.consumerRow)
+			e.boolean(new(q.Active == c.Number))
+			e.steps += len(c.channel.consumers) / pointersMoved
+		})
+	})
+}
+
+func (in *importer) consumer() {
+	c, active := &consumer{}, false
+	s := in.owned(c)
+	in.boolean(&active)
+	q := in.v.queue[c.Queue]
+	if !in.need(s != nil && q != nil && s.channel(c.Channel) != nil) {
+		return
+	}
+	c.Vhost, c.Session = in.v.Vhost, s.ID
+	h := s.channel(c.Channel)
+	at, _ := slices.BinarySearchFunc(h.consumers, c, func(a, b *consumer) int { return compare(a.Number, b.Number) })
+	in.m.linkConsumer(c, q, h)
+	h.consumers = slices.Insert(h.consumers[:len(h.consumers)-1], at, c)
+	if active {
+		q.Active = c.Number
+		in.m.touch(q)
+	}
+	in.m.touch(c)
+}
+
+// windows goes by the chunks' numbers, because windows expire in a paused vhost too.
+func (e *exporter) windows() bool {
+	return e.eachSession(func(s *session) bool {
+		for _, w := range s.windows {
+			if w.Chunk <= e.at.Item {
+				continue
+			}
+			if e.full() {
+				return false
+			}
+			e.owned(s, &windowRow{Stamp: w.Stamp, Digests: s.mask(clone(w.Digests))})
+			e.at.Item = w.Chunk
+		}
+		return true
+	})
+}
+
+func (in *importer) window() {
+	m, w := in.m, &window{}
+	w.session = in.owned(w)
+	if !in.need(len(w.Digests)%digestBytes == 0) {
+		return
+	}
+	m.header.Chunks++
+	m.touch(&m.header)
+	w.Session, w.Chunk, w.Digests = w.session.ID, m.header.Chunks, w.session.mask(w.Digests)
+	m.dedup.add(w)
+	m.touch(w)
+	for len(m.dedup.seen) > m.bounds.groupIDs {
+		m.evictWindow()
+	}
+}
+
+func (e *exporter) publishers() bool {
+	return e.eachSession(func(s *session) bool {
+		return byIndex(e, s.publishers, &e.at.Item, func(p *publisher) { e.owned(s, &p.publisherRow) })
+	})
+}
+
+func (in *importer) publisher() {
+	p := &publisher{}
+	if s := in.owned(p); in.need(len(p.Bits) == sequenceBits/8) {
+		p.Session = s.ID
+		s.publishers = append(s.publishers, p)
+		in.m.dedup.publishers++
+		in.m.touch(p)
+	}
+}

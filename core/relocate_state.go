@@ -1,0 +1,221 @@
+package core
+
+import (
+	"math"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// A vhost's state travels in excerpts. An excerpt is a run of items, each of which begins with the
+// number of its section. Most items are rows, whose ids and locations the importer translates. The
+// encoding is part of the log's format.
+
+// section exports and imports one kind of object.
+type section struct {
+	// export appends items from the cursor on, and reports whether the section has ended.
+	export func(*exporter) (done bool)
+	add    func(*importer)
+}
+
+// sections has each object before those that refer to it.
+var sections = [...]section{
+	{(*exporter).vhost, (*importer).vhost},
+	{(*exporter).policies, (*importer).policy},
+	{(*exporter).exchanges, (*importer).exchange},
+	{(*exporter).sessions, (*importer).session},
+	{(*exporter).queues, (*importer).queue},
+	{(*exporter).bindings, (*importer).binding},
+	sectionsOfTopology: {(*exporter).parameters, (*importer).parameter},
+	{(*exporter).channels, (*importer).channel},
+	{(*exporter).consumers, (*importer).consumer},
+	{(*exporter).windows, (*importer).window},
+	{(*exporter).publishers, (*importer).publisher},
+	{(*exporter).notes, (*importer).note},
+	sectionOfContents: {(*exporter).ready, (*importer).ready},
+	{(*exporter).deliveries, (*importer).delivery},
+	{(*exporter).delayed, (*importer).delayed},
+}
+
+const (
+	sectionsOfTopology = 6  // the sections that every fragment gets
+	sectionOfContents  = 12 // the first that refers to contents
+	sectionBroken      = math.MaxUint8 - 1
+	sectionEnd         = math.MaxUint8
+)
+
+// ExcerptScope selects the objects of an export.
+type ExcerptScope uint8
+
+// The scopes.
+const (
+	ExcerptAll      ExcerptScope = iota
+	ExcerptTopology              // for the fragments after the first, and to find obstacles
+	ExcerptContents              // only the objects that refer to contents
+)
+
+// ExcerptRequest asks for the next part of a vhost's state.
+type ExcerptRequest struct {
+	entry.CopyKey
+	From  entry.CopyCursor
+	Scope ExcerptScope
+	// Move is the move that has paused the vhost. If it is 0, the vhost may be changing, and the
+	// excerpt has no State.
+	Move       uint64
+	Bindings   int  // CopyInfo.Bindings of the new copy
+	Fragmented bool // the new copy is a fragment
+}
+
+// Excerpt is a part of a vhost's state.
+type Excerpt struct {
+	Found    bool   // the copy exists, and is still if the request names a move
+	Obstacle string // why the vhost cannot move; nothing else is valid then
+	State    []byte
+	Contents []message.Part // to which State refers, possibly more than once
+	Next     entry.CopyCursor
+}
+
+// Last reports whether no excerpt follows.
+func (x *Excerpt) Last() bool { return x.Next.Section == sectionEnd }
+
+type exporter struct {
+	rowCoder
+	ExcerptRequest
+	Excerpt
+	m     *Machine
+	v     *vhost
+	at    *entry.CopyCursor
+	steps int // that the import will take
+}
+
+// Excerpt returns as much of a vhost's state as one command may import.
+func (m *Machine) Excerpt(r ExcerptRequest) Excerpt {
+	v := m.copyBy(r.CopyKey)
+	if v == nil || r.Move != 0 && (v.MoveOf != r.Move || !v.still()) {
+		return Excerpt{}
+	}
+	e := &exporter{rowCoder: rowCoder{encoding: true}, ExcerptRequest: r, Excerpt: Excerpt{Found: true, Next: r.From}, m: m, v: v}
+	e.at = &e.Next
+	end := uint8(len(sections))
+	switch r.Scope {
+	case ExcerptTopology:
+		end = sectionsOfTopology
+	case ExcerptContents:
+		e.at.Section = max(e.at.Section, sectionOfContents)
+	}
+	for e.at.Section < end && sections[e.at.Section].export(e) {
+		*e.at = entry.CopyCursor{Section: e.at.Section + 1}
+	}
+	if e.at.Section >= end {
+		e.at.Section = sectionEnd
+	}
+	if r.Move != 0 {
+		e.State = e.buf
+	}
+	return e.Excerpt
+}
+
+func (e *exporter) full() bool { return e.steps >= e.m.budget.slice/2 || e.Obstacle != "" }
+
+// item begins an item of the current section.
+func (e *exporter) item(steps int) {
+	e.buf = append(e.buf, e.at.Section)
+	e.steps += steps
+}
+
+// codable is a row.
+type codable interface{ code(*rowCoder) }
+
+// row appends a row with its length, since a row may end with optional fields.
+func (e *exporter) row(r codable) {
+	c := rowCoder{encoding: true}
+	r.code(&c)
+	e.bytes(&c.buf)
+	e.steps += stepsRow + len(c.buf)*stepsByte
+}
+
+// object appends an item that is one row.
+func (e *exporter) object(r codable) {
+	e.item(stepsObject)
+	e.row(r)
+}
+
+// byIndex exports the elements of a list from an index on, and reports whether it has ended.
+func byIndex[T any](e *exporter, list []T, index *uint64, export func(T)) (done bool) {
+	for ; *index < uint64(len(list)); *index++ {
+		if e.full() {
+			return false
+		}
+		export(list[*index])
+	}
+	return true
+}
+
+// byID exports the objects of a sorted list from the cursor's Object on, and reports whether it has
+// ended. export may use the cursor's other fields, and reports whether its object has ended.
+func byID[T object](e *exporter, list []T, id func(T) uint64, export func(T) (done bool)) (done bool) {
+	at, _ := slices.BinarySearchFunc(list, e.at.Object, func(o T, want uint64) int { return compare(id(o), want) })
+	for _, o := range list[at:] {
+		if id(o) != e.at.Object {
+			e.at.Object, e.at.Part, e.at.Item = id(o), 0, 0
+		}
+		if e.full() || !o.state().gone && !export(o) {
+			return false
+		}
+		e.steps += stepsSession
+	}
+	return true
+}
+
+func (e *exporter) eachQueue(export func(*queue) (done bool)) bool {
+	return byID(e, e.v.queues, func(q *queue) uint64 { return uint64(q.ID) }, export)
+}
+
+func (e *exporter) eachSession(export func(*session) (done bool)) bool {
+	return byID(e, e.v.sessions.list, func(s *session) uint64 { return s.ID }, export)
+}
+
+// importer adds the items of an excerpt to an arriving copy. It adds nothing after an error.
+type importer struct {
+	rowCoder
+	m *Machine
+	v *vhost
+}
+
+func (m *Machine) applyCopyState(x *entry.CopyState) {
+	v := m.copyBy(x.CopyKey)
+	if v == nil || v.Phase != entry.CopyArriving || v.Imported != x.From {
+		return
+	}
+	in := &importer{rowCoder{buf: x.State}, m, v}
+	for len(in.buf) > 0 {
+		var number uint8
+		if in.u8(&number); in.need(int(number) < len(sections)) {
+			sections[number].add(in)
+		}
+	}
+	v.Imported = x.To
+	m.touch(v)
+	if in.err != nil {
+		v.Imported.Section = sectionBroken
+	} else if x.To.Section == sectionEnd {
+		m.setPhase(v, entry.CopyArrived)
+	}
+}
+
+// need fails the import unless a condition holds, and reports whether the import continues.
+func (in *importer) need(holds bool) bool {
+	if !holds {
+		in.fail("an excerpt does not fit its copy")
+	}
+	return in.err == nil
+}
+
+// row decodes a row, and reports whether the import continues.
+func (in *importer) row(r codable) bool {
+	c := rowCoder{buf: in.view()}
+	in.m.steps += stepsObject
+	r.code(&c)
+	return in.need(c.err == nil && len(c.buf) == 0)
+}

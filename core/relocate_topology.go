@@ -1,0 +1,167 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// This file has the sections of a moving vhost's topology, and finds the obstacles to a move.
+
+// refuseInFragments notes an obstacle if the new copy is a fragment, which would refuse cmd.
+func (e *exporter) refuseInFragments(kind, name string, cmd entry.Command) {
+	if !e.Fragmented {
+		return
+	}
+	if feature, _ := unfragmentable(cmd); feature != "" {
+		e.Obstacle = fmt.Sprintf("%s '%s' needs a feature that a fragmented vhost does not support: %s", kind, name, feature)
+	}
+}
+
+func (e *exporter) vhost() bool {
+	v := e.v
+	switch {
+	case v.fragmented():
+		e.Obstacle = "it is fragmented, and fragments stay in their groups"
+	case e.Fragmented && v.QueueType == queueTypeStream:
+		e.Obstacle = "its default queue type is stream, which a fragmented vhost does not support"
+	}
+	e.object(&vhostRow{
+		Messages: v.Messages, Queues: v.Queues, Consumers: v.Consumers, Delayed: v.Delayed,
+		QueueType: v.QueueType, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections, copyRow: copyRow{Lenient: v.lenient()},
+	})
+	return true
+}
+
+func (in *importer) vhost() {
+	var row vhostRow
+	if !in.row(&row) {
+		return
+	}
+	v := in.v
+	v.Queues, v.Consumers, v.Delayed = row.Queues, row.Consumers, row.Delayed
+	v.QueueType, v.MaxQueues, v.MaxConnections, v.Lenient = row.QueueType, row.MaxQueues, row.MaxConnections, row.Lenient
+	if v.pulls == nil {
+		v.Messages = row.Messages
+		return
+	}
+	// The messages count as pulled, so that a fragment's share of a length limit drops none.
+	v.pulls.Pulled = max(v.pulls.Pulled, row.Messages)
+	v.pulls.PulledTimes.note(v.pulls.Pulled, in.m.header.Stamp)
+	in.m.touch(v.pulls)
+}
+
+func (e *exporter) policies() bool {
+	return byIndex(e, e.v.policies, &e.at.Item, func(p *policy) {
+		e.refuseInFragments("policy", p.Name, &entry.PolicySet{Definition: p.Definition})
+		e.object(&p.policyRow)
+		e.steps += p.compileSteps() + len(e.v.policies)
+	})
+}
+
+func (in *importer) policy() {
+	v, p := in.v, &policy{}
+	if !in.row(p) || !in.need(p.read() == nil) {
+		return
+	}
+	p.Vhost = v.Vhost
+	v.policies = append(v.policies, p)
+	list := v.rankingOf(p.Operator)
+	at, _ := slices.BinarySearchFunc(*list, p, byRank)
+	*list = slices.Insert(*list, at, p)
+	in.m.steps += p.compileSteps() + v.matchOwn(p)
+	in.m.touch(p)
+}
+
+func (e *exporter) exchanges() bool {
+	return byIndex(e, e.v.exchanges, &e.at.Item, func(x *exchange) {
+		if e.Fragmented && Builtin(x.Name).OnDemand && len(x.from)+len(x.to) == 0 {
+			return
+		}
+		e.refuseInFragments("exchange", x.Name, &entry.ExchangeDeclare{Name: x.Name})
+		e.object(&x.exchangeRow)
+	})
+}
+
+func (in *importer) exchange() {
+	var row exchangeRow
+	if v := in.v; in.row(&row) {
+		row.Vhost = v.Vhost
+		in.m.touch(v.addExchange(row, v.chosenBefore(subject{}, row.chosenRow, false)))
+	}
+}
+
+func (e *exporter) queues() bool {
+	return e.eachQueue(func(q *queue) bool {
+		e.refuseInFragments("queue", q.Name, &entry.Consume{Exclusive: q.exclusive != nil})
+		e.refuseInFragments("queue", q.Name, &entry.QueueDeclare{
+			Name: q.Name, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete, Generated: q.Generated, Arguments: q.Arguments,
+		})
+		if q.stream != nil {
+			e.Obstacle = "queue '" + q.Name + "' is a stream, and streams stay in their group"
+		}
+		e.object(&q.queueRow)
+		e.sessionKey(e.m.session[q.Owner])
+		e.sessionKey(e.m.session[q.Maker])
+		return true
+	})
+}
+
+func (in *importer) queue() {
+	var row queueRow
+	in.row(&row)
+	v, owner, maker := in.v, in.sessionByKey(), in.sessionByKey()
+	if !in.need((owner == nil) == (row.Owner == 0) && (maker == nil) == (row.Maker == 0)) {
+		return
+	}
+	row.Vhost, row.Unacked, row.Active = v.Vhost, 0, 0 // deliveries and consumers restore the last two
+	if v.fragmented() {
+		row.Used = 0 // a fragment abandons no queue
+	}
+	q := v.addQueue(row, v.chosenBefore(subject{}, row.chosenRow, false))
+	if owner != nil {
+		q.Owner, owner.exclusive = owner.ID, append(owner.exclusive, q)
+	}
+	if maker != nil {
+		q.Maker, maker.generated = maker.ID, append(maker.generated, q)
+	}
+	in.m.touch(q)
+}
+
+// bindings exports a list whose order differs between replicas. So the section ends only once the
+// new copy has as many bindings, and otherwise begins again.
+func (e *exporter) bindings() bool {
+	list := e.v.bindings
+	if e.Move == 0 || e.Bindings == len(list) {
+		return true
+	}
+	if byIndex(e, list, &e.at.Item, func(b *binding) { e.object(&b.bindingRow) }) {
+		e.at.Part, e.at.Item = e.at.Part+1, 0
+	}
+	return false
+}
+
+func (in *importer) binding() {
+	v, b := in.v, &binding{}
+	if !in.row(b) {
+		return
+	}
+	b.Vhost = v.Vhost
+	if v.binding[bindingIdentity(&b.bindingRow, tableOf(b.Arguments))] == nil && in.need(v.linkBinding(b) == nil) {
+		v.configureBinding(b)
+		in.m.touch(b)
+	}
+}
+
+func (e *exporter) parameters() bool {
+	return byIndex(e, e.v.parameters, &e.at.Item, func(p *vhostParameter) { e.object(&p.vhostParameterRow) })
+}
+
+func (in *importer) parameter() {
+	if v, p := in.v, (&vhostParameter{}); in.row(p) {
+		p.Vhost = v.Vhost
+		v.parameters = append(v.parameters, p)
+		in.m.touch(p)
+	}
+}
