@@ -84,6 +84,7 @@ func (m *Machine) applyVhostPlace(x *entry.VhostPlace) {
 	s.count(&r.registeredRow, 1)
 	m.changedVhosts()
 	m.touch(r)
+	m.answerAccess(x.Kind(), 0, CodeOK, "") // every node reads the registry again
 }
 
 func (m *Machine) applyCopyStep(x *entry.CopyStep) {

@@ -3,7 +3,10 @@ package core
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 	"github.com/understudy-mq/understudy/core/internal/ready"
@@ -108,4 +111,17 @@ func (d *description) object(o object) {
 	default:
 		d.add(encoded(o))
 	}
+}
+
+// An excerpt is stored in logs, so its form is pinned like that of rows.
+func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
+	m := populated(t)
+	var now strings.Builder
+	for number, s := range sections {
+		e := &exporter{rowCoder: rowCoder{encoding: true}, m: m, v: m.vhosts[0], at: &entry.CopyCursor{Section: uint8(number)}}
+		e.Move = 1
+		s.export(e)
+		fmt.Fprintf(&now, "section %d %x\n", number, e.buf)
+	}
+	golden.Check(t, "testdata/excerpts.golden", now.String())
 }

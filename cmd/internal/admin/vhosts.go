@@ -70,7 +70,7 @@ func (h *Handler) deleteVhost(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) vhostMove(w http.ResponseWriter, r *http.Request) {
 	m, err := h.on(r).Vhosts.VhostMove(r.Context(), r.PathValue("vhost"))
 	if err != nil {
-		done(w, err)
+		made(w, true, err)
 		return
 	}
 	answer(w, http.StatusOK, m)
@@ -79,10 +79,10 @@ func (h *Handler) vhostMove(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) moveVhost(w http.ResponseWriter, r *http.Request) {
 	var m api.NewVhostMove
 	if decodeStrictly(w, r, &m) {
-		done(w, h.on(r).Vhosts.MoveVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), m))
+		made(w, true, h.on(r).Vhosts.MoveVhost(r.Context(), caller(r).Name, r.PathValue("vhost"), m))
 	}
 }
 
 func (h *Handler) cancelVhostMove(w http.ResponseWriter, r *http.Request) {
-	done(w, h.on(r).Vhosts.CancelVhostMove(r.Context(), caller(r).Name, r.PathValue("vhost")))
+	made(w, true, h.on(r).Vhosts.CancelVhostMove(r.Context(), caller(r).Name, r.PathValue("vhost")))
 }

@@ -56,6 +56,7 @@ var changes = [][3]string{
 	{"PUT", "/api/vhosts/VHOST", `{"description":"d"}`},
 	{"POST", "/api/vhosts/VHOST/deletion/protection"},
 	{"DELETE", "/api/vhosts/VHOST/deletion/protection"},
+	{"DELETE", "/api/vhosts/VHOST/move"},
 	{"PUT", "/api/permissions/VHOST/guest", `{"configure":".*","write":".*","read":".*"}`},
 	{"PUT", "/api/topic-permissions/VHOST/guest", `{"exchange":"amq.topic","write":"^a","read":".*"}`},
 	{"POST", "/api/definitions/VHOST", `{"queues":[{"name":"it","durable":true},{"name":"other","durable":true,"arguments":{"x-queue-type":"quorum"}},
@@ -252,6 +253,9 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 			t.Errorf("a shovel whose replica has left counts as deleted: %v, then %v", before, after)
 		}
 		compareRoutes(t, second, first, "far")
+		nodetest.Talk(t, first, []nodetest.Exchange{
+			{Method: "POST", Path: "/api/vhosts/far/move", Body: fmt.Sprintf(`{"to_group":%d}`, near), Status: 409, Says: "'log' is a stream"},
+		})
 
 		// The only replica of far is down: nothing of it looks empty, and near works.
 		nodetest.Stop(t, second)
@@ -285,8 +289,9 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 }
 
 func TestEveryRouteThatChangesAVhostIsTriedWithoutAReplica(t *testing.T) {
-	// These change only the system group, or are another name of a route that is tried.
-	exempt := regexp.MustCompile(`^DELETE /api/(vhosts/\{vhost\}|(topic-)?permissions/.*|shovels/vhost/\{vhost\}/\{name\})$`)
+	// These change only the system group, or are another name of a route that is tried. The move of
+	// a vhost is tried apart from changes, because it depends on the groups.
+	exempt := regexp.MustCompile(`^POST /api/vhosts/\{vhost\}/move$|^DELETE /api/(vhosts/\{vhost\}|(topic-)?permissions/.*|shovels/vhost/\{vhost\}/\{name\})$`)
 	for _, method := range []string{"PUT", "POST", "DELETE"} {
 		for _, route := range recordedRoutes(t, method) {
 			pattern := regexp.MustCompile("^" + variable.ReplaceAllString(route, `[^/]+`) + `(\?.*)?$`)

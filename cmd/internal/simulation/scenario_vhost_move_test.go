@@ -224,6 +224,8 @@ func TestAMoveThatCannotSucceedIsRefused(t *testing.T) {
 		} {
 			n.mustRefuse(http.MethodPost, defaultMovePath, body, reason)
 		}
+		n.mustRefuse(http.MethodPost, vhostMovePath("missing"), toSecondGroup, "404")
+		n.mustRefuse(http.MethodGet, defaultMovePath, "", "404")
 		s.createVhost("wide", intoFragments)
 		n.mustRefuse(http.MethodPost, vhostMovePath("wide"), toSecondGroup, "it is fragmented")
 
@@ -236,6 +238,7 @@ func TestAMoveThatCannotSucceedIsRefused(t *testing.T) {
 		// An obstacle may also appear during the move.
 		n.storeBacklog()
 		n.mustSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
+		w.Must("list the move at once", n.shows("/api/vhosts", true, `"move":`))
 		n.awaitMoveStep(api.VhostMovePausing)
 		c.declare("stream", "log")
 		n.awaitMoveStep(api.VhostMoveFailed)
