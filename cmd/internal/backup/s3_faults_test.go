@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -23,6 +22,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
 // warnings counts the log lines that are written to it.
@@ -30,21 +31,18 @@ type warnings struct{ atomic.Int64 }
 
 func (w *warnings) Write(p []byte) (int, error) { w.Add(1); return len(p), nil }
 
-func impatient(t *testing.T, w *warnings) Place {
-	t.Helper()
-	p, err := PlaceOptions{StallTimeout: 500 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(w, nil))}.Open(t.Context(), "s3://kept")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p
-}
-
 // The first upload of a file, of a part, the first download and the first listing each stall.
 func TestStalledTransfersAreRetriedAndLogged(t *testing.T) {
+	synctest.Test(t, stallEveryKindOfTransfer)
+}
+
+func stallEveryKindOfTransfer(t *testing.T) {
+	host := platform.Host{Network: simnet.New(time.Millisecond).Host("store")}
+	t.Cleanup(func() { time.Sleep(time.Hour) }) // the client's idle connections end
 	want := make([]byte, wholeBytes+1000)
 	_, _ = rand.Read(want)
 	var seen sync.Map
-	store(t, func(w http.ResponseWriter, r *http.Request) bool {
+	storeOn(t, host, "store:9000", func(w http.ResponseWriter, r *http.Request) bool {
 		kind := fmt.Sprint(r.Method, r.URL.Query().Has("partNumber"), r.URL.Query().Has("list-type"))
 		if r.Method == http.MethodPut && r.Header.Get("Content-Md5") == "" {
 			t.Errorf("%s has no checksum", r.URL)
@@ -61,13 +59,15 @@ func TestStalledTransfersAreRetriedAndLogged(t *testing.T) {
 		return true
 	})
 	var logged warnings
-	p := impatient(t, &logged)
+	o := PlaceOptions{Host: host, StallTimeout: 500 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&logged, nil))}
+	p, err := o.Open(t.Context(), "s3://kept")
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := p.Put(t.Context(), "small", bytes.NewReader(want[:9]), 9); err != nil {
 		t.Fatal(err)
 	}
-	// On a busy host, completing the upload counts as a stall too, and the retry finds it completed.
-	err := p.Put(t.Context(), "big", bytes.NewBuffer(want), int64(len(want)))
-	if refused := (minio.ErrorResponse{}); err != nil && (!errors.As(err, &refused) || refused.Code != "NoSuchUpload") {
+	if err := p.Put(t.Context(), "big", bytes.NewBuffer(want), int64(len(want))); err != nil {
 		t.Fatal(err)
 	}
 	in, err := p.Open(t.Context(), "big")

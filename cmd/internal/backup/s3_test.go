@@ -16,6 +16,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 const secretKey = "a-secret-that-is-nowhere"
@@ -23,16 +24,27 @@ const secretKey = "a-secret-that-is-nowhere"
 // store is an S3 store in this process with a bucket "kept". Where trouble answers true it has answered a request itself.
 func store(t *testing.T, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
+	storeOn(t, platform.Host{}, "127.0.0.1:0", fault)
+}
+
+// storeOn is store at an address of a host.
+func storeOn(t *testing.T, host platform.Host, address string, fault func(w http.ResponseWriter, r *http.Request) bool) {
+	t.Helper()
+	listener, err := host.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
 	back := s3mem.New()
 	if err := back.CreateBucket("kept"); err != nil {
 		t.Fatal(err)
 	}
 	serve := gofakes3.New(back).Server()
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if fault == nil || !fault(w, r) {
 			serve.ServeHTTP(w, r)
 		}
-	}))
+	})}}
+	s.Start()
 	t.Cleanup(s.Close)
 	for name, value := range map[string]string{
 		"AWS_ENDPOINT_URL": s.URL, "AWS_ENDPOINT_URL_S3": "", "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "who", "AWS_SECRET_ACCESS_KEY": secretKey,

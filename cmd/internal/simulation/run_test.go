@@ -117,19 +117,30 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 	last, moved := int64(-1), time.Now()
 	used := processorTime()
+	// A simulated second may take slowSecond on a busy host. One sample of the stacks proves no
+	// deadlock, because a goroutine leaves its bubble while it helps the garbage collector.
+	const slowSecond, blockedSamples = 5 * time.Second, 5
+	blocked := 0
 	return every(time.Second, func() {
 		if now := seconds.Load(); now != last && now < secondsMax {
 			last = now
+			blocked = 0
 			moved = time.Now()
 			used = processorTime()
 			return
 		}
+		if time.Since(moved) < slowSecond {
+			return
+		}
 		stacks := bubbleStacks()
+		if blocked++; !waitsForMutex.MatchString(stacks) || canRun.MatchString(stacks) {
+			blocked = 0
+		}
 		var cause string
 		switch {
 		case seconds.Load() >= secondsMax:
 			cause = "a wait has no timeout"
-		case waitsForMutex.MatchString(stacks) && !canRun.MatchString(stacks):
+		case blocked >= blockedSamples:
 			cause = "a goroutine waits for a mutex whose holder waits too"
 		case processorTime()-used > spinTimeout, time.Since(moved) > stallTimeout:
 			cause = "a goroutine spins, or waits for something outside the simulation"
