@@ -195,10 +195,14 @@ func TestTwoRunsIntoOneFolderMakeOneGoodBackupEach(t *testing.T) {
 	take(t, o)
 	end()
 	o.Pace.Mark = 30 * time.Millisecond
-	ends := []func(){follow(t, o), follow(t, o)} // both go on with the newest
+	other := o
+	other.Pace.Mark = 47 * time.Millisecond
+	ends := []func(){follow(t, o), follow(t, other)} // both go on with the newest
 	nodetest.Send(t, nodetest.Dial(t, n), "work", "2")
-	time.Sleep(10 * o.Pace.Mark)
-	reaches(t, o.To)
+	nodetest.Eventually(t, "both runs have written a piece with the same number", func() bool {
+		pieces := reaches(t, o.To).pieces
+		return len(pieces) > 0 && len(pieces) > int(pieces[len(pieces)-1].number)
+	})
 	for _, end := range ends {
 		end()
 	}
@@ -335,5 +339,14 @@ func TestWhatAPlaceHasTakenOutlastsAPowerCut(t *testing.T) {
 	}
 	if l, err := p.List(t.Context()); err != nil || len(l) != 1 {
 		t.Errorf("%v, %v", l, err)
+	}
+}
+
+func TestAFolderTakesAFileAgainOnlyWithTheSameContent(t *testing.T) {
+	p := open(t, t.TempDir())
+	for _, content := range []string{"one", "one", "two"} {
+		if err := p.Put(t.Context(), "piece", strings.NewReader(content), 3); (err == nil) != (content == "one") {
+			t.Errorf("storing %q: %v", content, err)
+		}
 	}
 }

@@ -1,7 +1,9 @@
 package backup
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -46,11 +48,30 @@ func (f folder) String() string { return f.path }
 
 func (f folder) at(name string) string { return f.fs.PathJoin(f.path, filepath.FromSlash(name)) }
 
+// putAgain accepts a file that exists, if it has the same content. Two runs that continue one
+// backup can make the same piece.
+func (f folder) putAgain(at string, from io.Reader) error {
+	file, err := f.fs.Open(at)
+	if err != nil {
+		return placeError{err}
+	}
+	stored, offered := sha256.New(), sha256.New()
+	_, storedErr := io.Copy(stored, file)
+	_, offeredErr := io.Copy(offered, from)
+	if err := errors.Join(storedErr, offeredErr, file.Close()); err != nil || !bytes.Equal(stored.Sum(nil), offered.Sum(nil)) {
+		return placeError{errors.Join(fmt.Errorf("%s already exists", at), err)}
+	}
+	if err := durable.SyncDir(f.fs, f.fs.PathDir(at)); err != nil {
+		return placeError{err}
+	}
+	return nil
+}
+
 // Put implements Place.
 func (f folder) Put(_ context.Context, name string, from io.Reader, size int64) error {
 	at := f.at(name)
 	if _, err := f.fs.Stat(at); err == nil {
-		return placeError{fmt.Errorf("%s already exists", at)}
+		return f.putAgain(at, from)
 	}
 	if err := durable.MakeDir(f.fs, f.fs.PathDir(at), 0o700); err != nil {
 		return placeError{err}
