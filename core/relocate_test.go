@@ -74,7 +74,7 @@ func relocate(from, to *coretest.Driver, fragments entry.Fragments) (obstacle st
 	return ""
 }
 
-// The storm's vhost moves again and again, while the storm goes on. Moves are cancelled at any
+// The storm's vhost moves again and again, while the storm runs. Moves are cancelled at any
 // step, and their commands are repeated.
 func TestAMovedVhostEqualsItsOrigin(t *testing.T) {
 	compared := map[string]int{}

@@ -218,7 +218,7 @@ func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
 		m.mustSubmit(100, 200)
 		eventually(t, "applied", func() bool { return m.machine.Count() == 200 })
 		if r := m.read(place{e.Index(), e.Term(), e.Hash}, 1000); r.Status != replication.ReadEntries || len(r.Entries) == 0 {
-			t.Errorf("the log does not go on from the export at entry %d: %+v", e.Index(), r)
+			t.Errorf("the log does not continue from the export at entry %d: %+v", e.Index(), r)
 		}
 	})
 }

@@ -197,7 +197,7 @@ func TestTwoRunsIntoOneFolderMakeOneGoodBackupEach(t *testing.T) {
 	o.Pace.Mark = 30 * time.Millisecond
 	other := o
 	other.Pace.Mark = 47 * time.Millisecond
-	ends := []func(){follow(t, o), follow(t, other)} // both go on with the newest
+	ends := []func(){follow(t, o), follow(t, other)} // both continue the newest
 	nodetest.Send(t, nodetest.Dial(t, n), "work", "2")
 	nodetest.Eventually(t, "both runs have written a piece with the same number", func() bool {
 		pieces := reaches(t, o.To).pieces

@@ -118,7 +118,7 @@ func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 	return err
 }
 
-// arriving returns the new copy in a group, if the work on it should go on.
+// arriving returns the new copy in a group, if the move should continue.
 func (m *move) arriving(ctx context.Context, group uint64) (core.CopyInfo, error) {
 	x, err := m.find(ctx, group, m.target())
 	switch {
