@@ -14,7 +14,7 @@ SEED ?=
 PACKAGES := $(GO) list ./...
 
 # Lint vets, so the tests are built without vet; nobody debugs their binaries. Tests that run in parallel wait for the most part.
-RUNTESTS := $(GO) run ./cmd/internal/tidy/runtests -vet=off -ldflags='-s -w' -parallel 4
+RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
 # Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
 test check lint lint-go macos race simulate: export GOGC ?= 400
@@ -75,7 +75,7 @@ lint-modules: linter
 
 .PHONY: linter
 linter:
-	$(GO) build -o bin/lint/go ./cmd/internal/tidy/lint
+	$(GO) build -o bin/lint/go ./cmd/internal/testing/lint
 
 .PHONY: lint-go
 lint-go: linter
@@ -107,7 +107,7 @@ installs: clients
 
 .PHONY: unit
 unit:
-	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/simulation ./cmd/internal/node ./core ./cmd/internal/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
+	$(RUNTESTS) -timeout 30m -p 3 ./cmd/internal/testing/simulation ./cmd/internal/node ./core ./cmd/internal/testing/faulttest $$($(PACKAGES) | grep -v -e /interop -e '/replication/log$$')
 	TMPDIR=$(DISK_TMPDIR) $(RUNTESTS) -timeout 10m ./replication/log
 	@if unshare -m true 2>/dev/null && losetup -f >/dev/null 2>&1 && command -v filefrag >/dev/null; then \
 	  $(MAKE) --no-print-directory device; \
@@ -139,11 +139,11 @@ screenshot: ## take docs/web-ui.png again, of a busy cluster with a standby; fiv
 
 .PHONY: reference
 reference: ## write the tables of docs/reference.md from the code
-	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config ./cmd/internal/admin ./cmd/internal/telemetry -args -manual
+	$(GO) test -count=1 -p 1 -run 'TestTheManualHas|InTheManual' ./cmd/understudy ./cmd/internal/config ./cmd/internal/admin ./cmd/internal/monitor/telemetry -args -manual
 
 .PHONY: surface
 surface: ## add new exported names, flags, settings, routes, JSON fields and metrics to their records; removes none
-	$(GO) test -count=1 -run TestSurfaceOf ./cmd/internal/tidy ./cmd/understudy ./cmd/internal/admin ./cmd/internal/telemetry -args -surface
+	$(GO) test -count=1 -run TestSurfaceOf ./cmd/internal/testing/tidy ./cmd/understudy ./cmd/internal/admin ./cmd/internal/monitor/telemetry -args -surface
 
 .PHONY: profile
 profile: build ## write cmd/understudy/default.pgo, which guides the compiler; after a change of the hot path
@@ -164,13 +164,13 @@ fuzz: ## every fuzz target for T (default 30s) each
 	$(GO) test ./core -count=1 -timeout 0 -run '^(TestWorkIsBounded|TestEventsThatConcernManyObjectsStayWithinBudget)$$' -args -work-seed=0 -work-for=$(or $(T),30s)
 	$(GO) test ./cmd/internal/node -count=1 -run '^TestWorkIsBoundedAtEveryEntrance$$' -args -work-seeds=20
 
-# The long targets. cmd/internal/tidy/runner/table.go lists their suites, and docs/develop.md their variables.
+# The long targets. cmd/internal/testing/runner/table.go lists their suites, and docs/develop.md their variables.
 RUNNER = GO=$(GO) exec bin/runner $@ $(if $(JOBS),-jobs=$(JOBS)) $(if $(JSON),-json=$(JSON)) $(if $(SEED),-seed=$(SEED))
 SUITES = $(RUNNER) -only='$(ONLY) $(CLIENT)' -runs=$(RUNS) $(if $(LIST),-list=$(LIST)) $(if $(RESUME),-resume=$(RESUME))
 
 .PHONY: runner
 runner:
-	@$(GO) build -o bin/runner ./cmd/internal/tidy/runner
+	@$(GO) build -o bin/runner ./cmd/internal/testing/runner
 
 .PHONY: simulate
 simulate: runner ## whole clusters in simulated time, for T (default 10m) or SEEDS=n; SEED=first RACE=1 COVER=1 SHRINK=0

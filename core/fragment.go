@@ -10,7 +10,7 @@ import (
 
 // A fragmented vhost is a vhost of the same name and id in each of several groups. The fragments
 // have the same topology, and each has its own sessions and messages. See
-// cmd/internal/fragments/DESIGN.md.
+// cmd/internal/cluster/fragments/DESIGN.md.
 
 // FragmentsMax is the most fragments of a vhost.
 const FragmentsMax = 64

@@ -10,7 +10,7 @@ import (
 
 // A pull moves messages from one fragment of a vhost to another. The origin sets them aside as
 // delayed rows, whose ids are their sequences. The destination accepts them in that order, and
-// records the last sequence. Only then does the origin release them. cmd/internal/pull proposes the
+// records the last sequence. Only then does the origin release them. cmd/internal/cluster/pull proposes the
 // commands, and its DESIGN.md has the reasons.
 //
 // A fragment numbers its own messages from ready.High on, and pulled ones below. Pulled messages

@@ -11,7 +11,7 @@ import (
 
 // A vhost moves to another group as a copy with the same name and id. The new copy first receives
 // the contents of the messages, and then the state of its paused origin. This file has the phases
-// of both. cmd/internal/relocate proposes the commands, and its DESIGN.md has the reasons.
+// of both. cmd/internal/cluster/relocate proposes the commands, and its DESIGN.md has the reasons.
 
 // copyRow is the part of a vhost's row that is zero until the vhost moves.
 type copyRow struct {

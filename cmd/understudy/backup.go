@@ -15,11 +15,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/backup"
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/standby"
-	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/ctl"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
 )
 
 func ctlCommand() *cobra.Command {

@@ -14,10 +14,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/ctl"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/manual"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
 )
 
 // links returns a directory in which the test binary has the names.
@@ -57,7 +57,7 @@ func TestCtlPrintsTheTranscriptThatWasRecordedFromRabbitMQ(t *testing.T) {
 	_, err = ch.Consume("live", "tag", false, false, false, false, nil)
 	succeeds(t, err)
 
-	data, _ := filepath.Abs("../internal/ctl/testdata")
+	data, _ := filepath.Abs("../internal/tools/ctl/testdata")
 	address, _ := url.Parse(s.amqp)
 	script := exec.Command("bash", "-c", `bash "$0/session.sh" | diff -u "$0/rabbitmq.txt" -`, data)
 	script.Dir, script.Env = t.TempDir(), []string{

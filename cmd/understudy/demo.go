@@ -22,7 +22,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/witness"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/session/resume"
 )

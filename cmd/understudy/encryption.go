@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 

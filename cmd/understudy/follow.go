@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
 // calmFor is how long RabbitMQ must stay empty before it can be stopped. It is far longer than the

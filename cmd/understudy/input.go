@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/units"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
 // acceptCommonForms makes the flags of every subcommand take the same forms as settings do.

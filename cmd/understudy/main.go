@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/keyring"
-	"github.com/understudy-mq/understudy/cmd/internal/units"
+	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
 // Exit codes.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/understudy-mq/understudy/cmd/internal/ctl"
-	"github.com/understudy-mq/understudy/cmd/internal/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
 )
 
 // chapters are the titles of the settings, each before its first one.

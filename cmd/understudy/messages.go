@@ -18,7 +18,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/units"
+	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
-	"github.com/understudy-mq/understudy/cmd/internal/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
 // migrateCommand returns the subcommands for a migration from RabbitMQ.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/definitions"
-	"github.com/understudy-mq/understudy/cmd/internal/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
-	"github.com/understudy-mq/understudy/cmd/internal/migrate"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication/log"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // protectOutput keeps control characters out of a command's output and errors, and the passwords of

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // instant formats a time in UTC, as --at accepts it. The zero time is empty.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // liveSeconds is how recently a primary must have answered to count as running.

@@ -15,13 +15,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/keyring"
-	"github.com/understudy-mq/understudy/cmd/internal/pairing"
-	"github.com/understudy-mq/understudy/cmd/internal/standby"
-	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 

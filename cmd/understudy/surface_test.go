@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/surface"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/surface"
 )
 
 func TestSurfaceOfCommands(t *testing.T) {

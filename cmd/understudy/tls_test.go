@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 )
 
 func TestVerbsAskAnAdminPortThatSpeaksHTTPS(t *testing.T) {

@@ -1,7 +1,7 @@
 package entry
 
 // The commands that move a vhost to other groups. They are of feature level 4, belong to no
-// session, and may be repeated, delayed or lost. cmd/internal/relocate proposes them.
+// session, and may be repeated, delayed or lost. cmd/internal/cluster/relocate proposes them.
 const (
 	KindVhostPlace Kind = iota + 180
 	KindCopyStep

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/page"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/page"
 )
 
 // State lists what the vhosts hold. vhost "" means all.

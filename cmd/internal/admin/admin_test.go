@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/identity/signin"
 )
 
 // fake is a node with a fixed state.

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
 // answerBytes of a long answer are gathered before they are sent.

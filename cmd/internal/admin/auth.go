@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 

@@ -7,10 +7,10 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/definitions"
-	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
 // Definitions are all that a cluster has but for messages; vhost "" is the whole cluster.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/definitions"
 )
 
 func (f *fake) Definitions(vhost string) api.Definitions {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/health"
-	"github.com/understudy-mq/understudy/cmd/internal/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 )
 
 // live passes whenever the process answers.

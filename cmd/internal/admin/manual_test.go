@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
 // told is what the manual says of routes that RabbitMQ does not have.

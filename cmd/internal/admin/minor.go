@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/page"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/page"
 )
 
 // frontPage is for whoever asks without a browser.

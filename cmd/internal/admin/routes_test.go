@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
 // referenceRoutes are those of the HTTP API's reference page of RabbitMQ 4.3.

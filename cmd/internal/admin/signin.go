@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/identity/signin"
 )
 
 // SignIn signs users of the web UI in at an OAuth 2 provider; see signin.Flow.

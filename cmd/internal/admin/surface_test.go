@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/understudy-mq/understudy/cmd/internal/surface"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/surface"
 )
 
 func TestSurfaceOfRoutes(t *testing.T) {

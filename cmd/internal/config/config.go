@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/understudy-mq/understudy/cmd/internal/alarm"
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 )
 
 // GroupsMax bounds the data groups of a cluster.

@@ -3,7 +3,7 @@ package config
 import (
 	"path/filepath"
 
-	"github.com/understudy-mq/understudy/cmd/internal/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 )
 
 // keyCommandKey is a setting that may contain a secret.

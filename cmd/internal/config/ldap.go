@@ -3,8 +3,8 @@ package config
 import (
 	"fmt"
 
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/identity/ldap"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 )
 
 // LDAP returns this node's settings for its directory.

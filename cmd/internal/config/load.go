@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/understudy-mq/understudy/cmd/internal/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // envPrefix begins the environment variables that are settings.

@@ -6,7 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/understudy-mq/understudy/cmd/internal/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // YAML returns c as a file for --config. Unless secrets is true, passwords are left out or masked.

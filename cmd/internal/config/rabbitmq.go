@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/understudy-mq/understudy/cmd/internal/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 )
 
 // equivalent maps a key of rabbitmq.conf to one of our settings, or to advice. The value is kept

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/understudy-mq/understudy/cmd/internal/manual"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
 func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {

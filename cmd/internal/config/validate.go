@@ -10,12 +10,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/placement"
-	"github.com/understudy-mq/understudy/cmd/internal/safetext"
-	"github.com/understudy-mq/understudy/cmd/internal/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
 // Faults is everything that is wrong with a configuration.

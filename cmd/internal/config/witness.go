@@ -1,6 +1,6 @@
 package config
 
-import "github.com/understudy-mq/understudy/cmd/internal/witness"
+import "github.com/understudy-mq/understudy/cmd/internal/site/witness"
 
 func (c Config) checkWitness(f *Faults) {
 	if (c.WitnessTLSCert == "") != (c.WitnessTLSKey == "") {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )

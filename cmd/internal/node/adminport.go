@@ -11,10 +11,10 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
-	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 )
 
 // serveAdmin serves the admin port and its metrics.

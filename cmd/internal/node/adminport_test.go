@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 )
 
 // secured starts a node whose admin port speaks HTTPS.

@@ -5,7 +5,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/core/entry"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/understudy-mq/understudy/cmd/internal/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 var protocolPairs = [][2]string{{"amqp091", "amqp091"}, {"amqp091", "amqp10"}, {"amqp10", "amqp091"}, {"amqp10", "amqp10"}}

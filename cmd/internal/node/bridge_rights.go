@@ -4,10 +4,10 @@ import (
 	"net"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/login"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/login"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
 )
 
 func (n *Node) bridgeRights() bridge.Rights {

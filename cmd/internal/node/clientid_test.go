@@ -8,7 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/v10"
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 

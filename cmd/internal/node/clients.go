@@ -6,9 +6,9 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/cmd/internal/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
-	"github.com/understudy-mq/understudy/cmd/internal/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/session"

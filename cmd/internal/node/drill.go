@@ -4,12 +4,12 @@ import (
 	"context"
 	"math"
 
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/drill"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
-	"github.com/understudy-mq/understudy/cmd/internal/standby"
-	"github.com/understudy-mq/understudy/cmd/internal/witness"
+	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/session"
 )

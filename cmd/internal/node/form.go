@@ -10,9 +10,9 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/mover"
-	"github.com/understudy-mq/understudy/cmd/internal/vhosts"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session/auth"

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	"github.com/understudy-mq/understudy/cmd/internal/fragments"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/session"

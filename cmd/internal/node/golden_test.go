@@ -7,8 +7,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/golden"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 )
 
 // The files of a data folder beside the log and the store. The first one's format is the folder's.

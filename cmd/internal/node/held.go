@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session/gate"
 )

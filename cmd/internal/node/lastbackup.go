@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 

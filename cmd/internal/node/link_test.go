@@ -15,10 +15,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/migrate"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
 // finishMigration runs `migrate follow --finish` between two nodes; the first stands for RabbitMQ.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/endpoint"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/session"
 )

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/management"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 )
 
 // peers are nodes that answer a roll, by what is attached to them; one that is not there says nothing until its time is up.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 func TestAFirstStartNeedsAPasswordForAnotherUserThanGuest(t *testing.T) {

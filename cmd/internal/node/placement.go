@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/mover"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 )
 
 // balanceNewClusters says whether a new cluster begins with balancing on.

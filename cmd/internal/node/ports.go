@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/management"
-	"github.com/understudy-mq/understudy/cmd/internal/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 

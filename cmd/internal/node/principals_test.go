@@ -13,10 +13,10 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // auditedChanges are further requests that need a body, or an object, to reach the audit log.

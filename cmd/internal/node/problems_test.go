@@ -11,8 +11,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/health"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -109,7 +109,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 var provokedIn = map[string][]string{
 	"mistakes_test.go":                             {api.ProblemNodeExcluded},
 	"bridge_holding_test.go":                       {api.ProblemBridgeWaits, api.ProblemSetAside},
-	"../management/watch_test.go":                  {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
+	"../admin/management/watch_test.go":            {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
 	"../../../interop/rabbitmq/cases/disk_test.go": {api.ProblemReadOnly},
 }
 

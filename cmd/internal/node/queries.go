@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication"
 )

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 )
 
 // Rejoining is closed once this node of a former primary has agreed to become a standby. The caller

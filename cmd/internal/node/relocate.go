@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/placement"
-	"github.com/understudy-mq/understudy/cmd/internal/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
 	"github.com/understudy-mq/understudy/core"
 )
 

@@ -11,7 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // moveByRequest moves a replica as understudy groups move does.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 )
 
 // RestoreOptions configure Restore. Config needs Data, NodeID and Peer.

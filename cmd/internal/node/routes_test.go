@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
-	"github.com/understudy-mq/understudy/cmd/internal/nodetest"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // These tests walk the recorded route table, so a new route is tried on a node without replicas.
@@ -22,7 +22,7 @@ import (
 // recordedRoutes returns the paths under /api/ that take a method.
 func recordedRoutes(t *testing.T, method string) (paths []string) {
 	t.Helper()
-	text, err := os.ReadFile("../tidy/testdata/routes.txt")
+	text, err := os.ReadFile("../testing/tidy/testdata/routes.txt")
 	succeed(t, err)
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); f[1] == method && strings.HasPrefix(f[0], "/api/") {

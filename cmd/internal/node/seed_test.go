@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 )
 
 func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/rejoin"
-	"github.com/understudy-mq/understudy/cmd/internal/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )

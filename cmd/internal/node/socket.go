@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
-	"github.com/understudy-mq/understudy/cmd/internal/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 )
 
 // protocolLocal names the data directory's socket, which Listeners does not list.

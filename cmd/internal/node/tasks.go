@@ -3,12 +3,12 @@ package node
 import (
 	"context"
 
-	"github.com/understudy-mq/understudy/cmd/internal/alarm"
-	"github.com/understudy-mq/understudy/cmd/internal/encryption"
-	"github.com/understudy-mq/understudy/cmd/internal/fragments"
-	"github.com/understudy-mq/understudy/cmd/internal/mover"
-	"github.com/understudy-mq/understudy/cmd/internal/pull"
-	"github.com/understudy-mq/understudy/cmd/internal/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 

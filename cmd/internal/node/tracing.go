@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/groups"
-	"github.com/understudy-mq/understudy/cmd/internal/telemetry"
-	"github.com/understudy-mq/understudy/cmd/internal/tracing"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/session"

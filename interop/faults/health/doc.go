@@ -9,7 +9,7 @@
 // alerts fire.
 //
 // Not guaranteed: what a browser draws. The web UI is checked at /api/status, which it renders.
-// cmd/internal/simulation has the time bound, and the states that need no process.
+// cmd/internal/testing/simulation has the time bound, and the states that need no process.
 //
 // Concurrency: groups of states run at the same time, each on clusters of its own.
 //

@@ -52,7 +52,7 @@ func TestTheAlertRulesPassTheirPromtoolTests(t *testing.T) {
 
 // The record of metrics and the constants of package api are kept true by other tests.
 func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T) {
-	metrics := "\n" + string(read(t, "../../../cmd/internal/tidy/testdata/metrics.txt"))
+	metrics := "\n" + string(read(t, "../../../cmd/internal/testing/tidy/testdata/metrics.txt"))
 	problems := ""
 	files, err := filepath.Glob("../../../cmd/internal/api/*.go")
 	must(t, err)

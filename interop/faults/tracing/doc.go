@@ -2,7 +2,7 @@
 // restarted, promoted and upgraded.
 //
 // Guarantees: each numbered case is a test. Those that need only one node are in cmd/internal/node
-// and cmd/internal/tracing.
+// and cmd/internal/monitor/tracing.
 //
 // Not guaranteed: other collectors. Instrumented clients in other languages run only with the tag
 // interop.

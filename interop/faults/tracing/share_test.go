@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Case 4 of the design at its full size; cmd/internal/tracing has the sampler alone.
+// Case 4 of the design at its full size; cmd/internal/monitor/tracing has the sampler alone.
 func TestTracingCase04_AShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
 	const messages, together = 100_000, 1000
 	r, args := collect(t)

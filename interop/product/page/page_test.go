@@ -29,7 +29,7 @@ func npm(t testing.TB) string {
 }
 
 // own is the folder of what is tested.
-const own = "../../../cmd/internal/page"
+const own = "../../../cmd/internal/admin/page"
 
 // TestTheModulesFitTheirTypes has TypeScript check the modules by what their comments say, against the API's types and the libraries'.
 func TestTheModulesFitTheirTypes(t *testing.T) {

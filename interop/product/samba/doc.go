@@ -6,7 +6,7 @@
 // reach another host. Every process ends with the test.
 //
 // Not guaranteed: that Windows Server behaves like Samba. Forests with several domains, which
-// cmd/internal/identity/ldap tests with a scripted server.
+// cmd/internal/access/identity/ldap tests with a scripted server.
 //
 // Concurrency: the tests share one domain and one node, and run one after the other.
 //

@@ -52,7 +52,7 @@ func checkSession(t *testing.T, broker string, env []string, record bool) {
 	_, err = ch.Consume("live", "tag", false, false, false, false, nil)
 	must(err)
 
-	data, err := filepath.Abs("../../../cmd/internal/ctl/testdata")
+	data, err := filepath.Abs("../../../cmd/internal/tools/ctl/testdata")
 	must(err)
 	u, err := url.Parse(broker)
 	must(err)

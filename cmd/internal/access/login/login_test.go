@@ -1,0 +1,85 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/coretest"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// While a login is judged a user is made, and nobody has looked since.
+func TestALoginIsJudgedByTheNewestState(t *testing.T) {
+	system := coretest.New(t)
+	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	a.Refresh()
+	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{})})
+	calls := 0
+	_, err := s.byNewestRules(func() (*auth.Identity, error) {
+		if calls++; calls == 2 {
+			return &auth.Identity{User: "app"}, nil
+		}
+		system.Control(&entry.UserPut{Name: "app"})
+		return nil, &auth.Refusal{}
+	})
+	if err != nil || calls != 2 {
+		t.Errorf("judged %d times: %v", calls, err)
+	}
+	_, err = s.byNewestRules(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
+	if err == nil || calls != 3 {
+		t.Errorf("where nothing has changed: judged %d times, %v", calls-2, err)
+	}
+}
+
+// A release cannot read the sessions of token users, and may have stored anything as "oauth2".
+func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
+	system := coretest.NewReleased(t)
+	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
+	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
+	a.UseLoginRules(identities)
+	reason := func() string {
+		a.Refresh()
+		_, err := identities.OAuth().Login(t.Context(), "", "token", nil)
+		return reasonOf(err)
+	}
+	if got := reason(); !strings.Contains(got, "not configured") {
+		t.Errorf("before: %s", got)
+	}
+	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
+	if got := reason(); !strings.Contains(got, "oauth2 is invalid") {
+		t.Errorf("after: %s", got)
+	}
+}
+
+// carelessDirectory admits everyone, with the password in brackets as the owner.
+type carelessDirectory struct{ identity.Backend }
+
+func (carelessDirectory) Name() string  { return "ldap" }
+func (carelessDirectory) Enabled() bool { return true }
+
+func (carelessDirectory) Login(_ context.Context, user, password string, _ *identity.Trace) (*auth.Identity, error) {
+	return &auth.Identity{User: user, Owner: strings.Trim(password, "[]"), Grants: identity.ParseScopes(nil, identity.ScopeOptions{})}, nil
+}
+
+func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
+	system := coretest.New(t)
+	view := func(look func(*core.Machine)) { look(system.Machine) }
+	a := management.NewAccounts(management.AccountsOptions{View: view, Changed: func() {}})
+	host := identity.Host{Local: a.Registry().User, Logger: slog.New(slog.DiscardHandler)}
+	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})
+	for owner, refused := range map[string]bool{"": true, "local:guest": true, audit.Socket: true, "ldap:cn=guest": false} {
+		_, err := s.Authenticate(t.Context(), Credentials{User: "guest", Password: "[" + owner + "]"})
+		if errors.As(err, new(*auth.Refusal)) != refused || !refused && err != nil {
+			t.Errorf("the owner %q: %v", owner, err)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// errRefresh is RabbitMQ's text.
+var errRefresh = errors.New("New secret was refused by one of the backends")
+
+// Refresh checks the new secret of a connected AMQP client, and renews its lease. A local user has
+// no lease and needs no secret, so only a token is refused. The error is for the client.
+func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer net.Addr) error {
+	c := Credentials{User: user, Password: secret, Peer: peer}
+	backend := s.o.Identities.BackendFor(c.secret())
+	var err error
+	switch {
+	case lease == nil && backend != identity.OAuthName:
+		return nil
+	case lease == nil:
+		err = auth.ErrOtherOwner
+	default:
+		// The secret of a token user must reach no other backend.
+		origin := lease.Identity().Origin
+		c.Bearer = origin != nil && origin.Backend() == identity.OAuthName
+		err = s.renew(lease, c)
+	}
+	if errors.As(err, new(identity.Unavailable)) {
+		return nil // the connection keeps the rights that it has, as it would without a refresh
+	}
+	if s.o.Identities.CountRefresh(err); err == nil {
+		return nil
+	}
+	principal := auth.Principal(user, "")
+	if lease != nil {
+		principal = lease.Identity().Principal()
+	}
+	text := "refresh: " + reasonOf(err)
+	s.o.Audit(audit.Event{Event: "login_refused", User: user, Principal: principal, Peer: peerText(peer), Text: text})
+	s.o.Logger.Warn("refresh refused", "user", user, "from", peerText(peer), "reason", reasonOf(err))
+	return errRefresh
+}
+
+func (s *Service) renew(lease *auth.Lease, c Credentials) error {
+	who, err := s.Authenticate(context.Background(), c)
+	// The client does not repeat a refresh, so its token waits for as long as the old one holds.
+	for errors.Is(err, identity.ErrBusy) && lease.Check() == nil {
+		who, err = s.Authenticate(context.Background(), c)
+	}
+	if err != nil {
+		return err
+	}
+	return lease.Renew(who)
+}
+
+// reasonOf returns the text of an error for the log.
+func reasonOf(err error) string {
+	if r := (*auth.Refusal)(nil); errors.As(err, &r) {
+		return r.Reason
+	}
+	return err.Error()
+}

@@ -1,0 +1,358 @@
+package definitions
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// State is what a cluster has, and its rules for what is not rehearsed by a machine.
+type State struct {
+	Users []string
+	// Vhost answers what a vhost has; false for one that there is not.
+	Vhost func(name string) (Vhost, bool)
+	// CheckUser, CheckVhost and CheckExchange apply the API's rules. CheckExchange is for the
+	// exchanges of topic permissions.
+	CheckUser     func(name string, u api.NewUser) error
+	CheckVhost    func(name string, v api.NewVhost) error
+	CheckExchange func(name string) error
+	// CheckGlobal checks the name and the size of a parameter.
+	CheckGlobal func(api.GlobalParameter) error
+	// Level is the feature level that all groups have.
+	Level uint64
+}
+
+// Vhost is what one vhost has.
+type Vhost struct {
+	Exchanges []core.ExchangeInfo
+	Queues    []core.QueueInfo
+	Limits    entry.VhostLimit
+	QueueType string // the default
+	Fragments int    // 0 for an ordinary vhost
+}
+
+// Plan is what a good file asks for, in the order in which it is carried out.
+type Plan struct {
+	Users            []api.DefinedUser
+	Vhosts           []api.DefinedVhost
+	Permissions      []api.Permission
+	TopicPermissions []api.TopicPermission
+	Globals          []api.GlobalParameter
+	Within           []Within // by vhost
+	LeftOut          Faults   // what is not in the plan, and why
+	Restores         bool     // the file is Understudy's own export, so the result must equal it
+}
+
+// Within is what a file asks for in one vhost.
+type Within struct {
+	Vhost      string
+	Policies   []*entry.PolicySet
+	Objects    []entry.Addressed // declarations and bindings, on channel Channel
+	Limits     map[string]int64  // max-queues, max-connections
+	Parameters []api.Parameter   // of bridges
+	queueType  string            // the default after the import
+	fragmented bool
+	Present    int // exchanges and queues of the file that are there, and not among Objects
+}
+
+// refusal returns an error if the vhost is fragmented and does not support a command.
+func (w *Within) refusal(cmd entry.Command) error {
+	if !w.fragmented {
+		return nil
+	}
+	if text := core.FragmentRefusal(w.Vhost, cmd); text != "" {
+		return errors.New(text)
+	}
+	return nil
+}
+
+// Channel is the channel of a Plan's commands.
+const Channel = 1
+
+// check is a file under examination.
+type check struct {
+	faults  Faults
+	place   string          // of the entry that is looked at
+	places  map[any]string  // of commands
+	skip    bool            // what is refused is left out, and all that follows from it told
+	partly  map[string]bool // a thing that is not found may stand where the file could not be read: of those nothing is said
+	faulty  map[string]bool // what is refused itself, as vhost and called: nor is of what is bound to it
+	earlier bool            // File.earlier
+	have    State
+	users   map[string]bool
+	vhosts  map[string]*Within
+	seen    map[string]bool // queues and exchanges
+	plan    Plan
+}
+
+// Check judges a file by what a cluster has. An error is Faults, all of them, but for what follows from another. What is there
+// already stays as it is where it is a queue, an exchange or a binding; all else is to become as the file says. With skip nothing is an
+// error: the plan is of the rest, and says what it leaves out.
+func Check(d *File, have State, skip bool) (Plan, error) {
+	c := &check{
+		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
+		users: map[string]bool{}, vhosts: map[string]*Within{}, seen: map[string]bool{}, plan: Plan{Restores: d.ours},
+		earlier: d.earlier,
+	}
+	if skip {
+		c.partly = nil
+	}
+	for _, name := range have.Users {
+		c.users[name] = true
+	}
+	each(c, d, "users", d.Users, c.user)
+	each(c, d, "vhosts", d.Vhosts, c.vhost)
+	each(c, d, "permissions", d.Permissions, c.permission)
+	each(c, d, "topic_permissions", d.TopicPermissions, c.topicPermission)
+	each(c, d, "parameters", d.Parameters, c.parameter)
+	each(c, d, "global_parameters", d.GlobalParameters, c.global)
+	each(c, d, "policies", d.Policies, func(p api.DefinedPolicy) { c.policy("policies", p.Vhost, p.Name, p.NewPolicy, false, exactIn(p.Exact)) })
+	each(c, d, "exchanges", d.Exchanges, c.exchange)
+	each(c, d, "queues", d.Queues, c.queue)
+	each(c, d, "bindings", d.Bindings, c.binding)
+	for _, vhost := range slices.Sorted(maps.Keys(c.vhosts)) {
+		c.rehearse(c.vhosts[vhost])
+		c.plan.Within = append(c.plan.Within, *c.vhosts[vhost])
+	}
+	if skip {
+		c.plan.LeftOut = c.faults
+		return c.plan, nil
+	}
+	return c.plan, c.faults.or()
+}
+
+// each judges the entries of a list.
+func each[T any](c *check, d *File, section string, entries []T, validate func(T)) {
+	for i, x := range entries {
+		c.place = d.places[section][i]
+		validate(x)
+	}
+}
+
+// fault notes what is wrong with the entry that is looked at.
+func (c *check) fault(format string, args ...any) {
+	c.faults = append(c.faults, c.place+": "+fmt.Sprintf(format, args...))
+}
+
+// sound says whether an entry had no fault since there were so many.
+func (c *check) sound(before int) bool { return len(c.faults) == before }
+
+func (c *check) user(u api.DefinedUser) {
+	before := len(c.faults)
+	if err := c.have.CheckUser(u.Name, u.NewUser); err != nil {
+		c.fault("users: '%s': %s", u.Name, oneLine(err))
+	}
+	for limit, value := range u.Limits {
+		if limit != "max-connections" && limit != "max-channels" || value >= math.MaxUint32 {
+			c.fault("users: '%s': limit %s: %d: the limits are max-connections and max-channels", u.Name, limit, value)
+		}
+	}
+	if c.sound(before) {
+		c.plan.Users = append(c.plan.Users, u)
+	}
+	c.users[u.Name] = c.users[u.Name] || c.sound(before) || !c.skip
+}
+
+func (c *check) vhost(v api.DefinedVhost) {
+	if v.New().Tracing && c.have.Level < entry.LevelGuards {
+		c.fault("vhosts: '%s': older versions have no firehose: finalize the upgrade first (see understudy upgrade status)", v.Name)
+		v.Tracing = nil
+	}
+	err, fragmented := c.have.CheckVhost(v.Name, v.New()), v.New().Fragments != nil && *v.New().Fragments > 1
+	if err == nil && fragmented && c.have.Level < entry.LevelGuards {
+		err = errors.New("fragments: " + tooNew)
+	}
+	if err != nil {
+		c.fault("vhosts: '%s': %s", v.Name, oneLine(err))
+		if c.skip {
+			return
+		}
+	}
+	if c.vhosts[v.Name] == nil {
+		have, _ := c.have.Vhost(v.Name)
+		c.vhosts[v.Name] = &Within{Vhost: v.Name, Limits: map[string]int64{}, queueType: have.QueueType, fragmented: have.Fragments > 0 || fragmented}
+	}
+	if kind := v.New().DefaultQueueType; kind != nil {
+		c.vhosts[v.Name].queueType = *kind
+	}
+	c.plan.Vhosts = append(c.plan.Vhosts, v)
+}
+
+// within is what the file asks for in a vhost; nil, and a fault, if there is no such vhost (or nil alone, if that follows from another fault).
+func (c *check) within(section, name, vhost string) *Within {
+	if w := c.vhosts[vhost]; w != nil {
+		return w
+	}
+	have, ok := c.have.Vhost(vhost)
+	if !ok {
+		if vhost == "" {
+			c.fault("%s: '%s' names no vhost: import the definitions of a single vhost with --vhost", section, name)
+		} else if c.skip || !c.partly["vhosts"] {
+			c.fault("%s: '%s': vhost '%s' not found", section, name, vhost)
+		}
+		return nil
+	}
+	w := &Within{Vhost: vhost, Limits: map[string]int64{}, queueType: have.QueueType, fragmented: have.Fragments > 0}
+	c.vhosts[vhost] = w
+	return w
+}
+
+// granted judges what permissions of both kinds have.
+func (c *check) granted(section, user, vhost string, patterns ...string) (sound bool) {
+	before := len(c.faults)
+	if !c.users[user] && !c.partly["users"] {
+		c.fault("%s: user '%s' not found", section, user)
+	}
+	w := c.within(section, user, vhost)
+	for _, p := range patterns {
+		if err := auth.CheckPattern(p); err != nil {
+			c.fault("%s: '%s': %s", section, user, oneLine(err))
+		} else if auth.PatternLevel(p) > c.have.Level {
+			c.fault("%s: '%s': pattern %.100q: %s", section, user, p, tooNew)
+		}
+	}
+	return w != nil && c.sound(before)
+}
+
+// tooNew is the fault of what only nodes of a newer version than some of the cluster can read.
+const tooNew = "older versions cannot read this: finalize the upgrade first (understudy upgrade finish)"
+
+func (c *check) permission(p api.Permission) {
+	if c.granted("permissions", p.User, p.Vhost, p.Configure, p.Write, p.Read) {
+		c.plan.Permissions = append(c.plan.Permissions, p)
+	}
+}
+
+func (c *check) topicPermission(p api.TopicPermission) {
+	if err := c.have.CheckExchange(p.Exchange); err != nil {
+		c.fault("topic_permissions: '%s': %s", p.User, oneLine(err))
+	} else if c.granted("topic_permissions", p.User, p.Vhost, p.Write, p.Read) {
+		c.plan.TopicPermissions = append(c.plan.TopicPermissions, p)
+	}
+}
+
+func (c *check) parameter(p api.Parameter) {
+	switch p.Component {
+	case api.ComponentOperatorPolicy:
+		var policy api.NewPolicy
+		if err := jsontext.Unmarshal(p.Value, &policy); err != nil {
+			c.fault("parameters: operator policy '%s': %v", p.Name, jsontext.Explain(err))
+			return
+		}
+		c.policy("operator policies", p.Vhost, p.Name, policy, true, exactIn(p.Exact))
+	case api.ComponentLimits:
+		c.limits(p)
+	default:
+		if !bridge.Known(p.Component) {
+			c.fault("parameters: '%s' in vhost '%s': component %s not found", p.Name, p.Vhost, p.Component)
+			return
+		}
+		c.bridge(p)
+	}
+}
+
+func (c *check) bridge(p api.Parameter) {
+	w := c.within("parameters", p.Name, p.Vhost)
+	err := errors.Join(bridge.Check(p.Component, p.Name, p.Value), c.have.CheckGlobal(api.GlobalParameter{Name: p.Name, Value: p.Value}))
+	switch {
+	case err == nil && c.have.Level < 2:
+		err = errors.New(tooNew)
+	case err == nil && w != nil:
+		w.Parameters = append(w.Parameters, p)
+	}
+	if err != nil {
+		c.fault("parameters: %s '%s' in vhost '%s': %s", p.Component, p.Name, p.Vhost, oneLine(err))
+	}
+}
+
+func (c *check) limits(p api.Parameter) {
+	var values map[string]int64
+	if err := jsontext.Unmarshal(p.Value, &values); err != nil {
+		c.fault("parameters: limits of vhost '%s': %v", p.Vhost, jsontext.Explain(err))
+		return
+	}
+	w := c.within("parameters", "limits", p.Vhost)
+	for limit, value := range values {
+		if limit != "max-queues" && limit != "max-connections" {
+			c.fault("parameters: limits of vhost '%s': unknown limit '%s'", p.Vhost, limit)
+		} else if w != nil {
+			w.Limits[limit] = value
+		}
+	}
+}
+
+// global: those that nobody here knows are kept for who does. A cluster has an id of its own.
+func (c *check) global(p api.GlobalParameter) {
+	switch err := c.have.CheckGlobal(p); {
+	case p.Name == "internal_cluster_id", err == nil && len(p.Value) == 0: // setting no value would delete it
+	case err != nil:
+		c.fault("global_parameters: '%s': %s", p.Name, oneLine(err))
+	case c.have.Level < 2 && p.Name != "cluster_name" && p.Name != "cluster_tags":
+		c.fault("global_parameters: '%s': %s", p.Name, tooNew)
+	case c.have.Level >= 2:
+		c.plan.Globals = append(c.plan.Globals, p)
+	}
+}
+
+func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bool, exact api.Exact) {
+	w := c.within(section, name, vhost)
+	if w == nil {
+		return
+	}
+	cmd, err := policyCommand(vhost, exactText(name, exact.Name), p, operator, exact.Legacy)
+	if c.predates(err) {
+		cmd, err = policyCommand(vhost, exactText(name, exact.Name), p, operator, true)
+	}
+	if err == nil && core.PolicyLevel(cmd) > c.have.Level {
+		err = errors.New(tooNew)
+	}
+	if err == nil {
+		err = w.refusal(cmd)
+	}
+	if err != nil {
+		c.fault("%s: '%s' in vhost '%s': %s", section, name, vhost, oneLine(err))
+		return
+	}
+	w.Policies = append(w.Policies, cmd)
+}
+
+// PolicyCommand makes the command that sets a policy. Errors say what is wrong with it.
+func PolicyCommand(vhost, name string, p api.NewPolicy, operator bool) (*entry.PolicySet, error) {
+	return policyCommand(vhost, name, p, operator, false)
+}
+
+// policyCommand is PolicyCommand, without validation for a policy of an earlier version.
+func policyCommand(vhost, name string, p api.NewPolicy, operator, legacy bool) (*entry.PolicySet, error) {
+	if p.Pattern == nil || len(p.Definition) == 0 {
+		return nil, fmt.Errorf("a policy needs a pattern and a definition with at least one key")
+	}
+	definition, err := jsontable.Encode(p.Definition)
+	if err != nil {
+		return nil, fmt.Errorf("definition of policy '%s': %w", name, err)
+	}
+	cmd := &entry.PolicySet{
+		Vhost: vhost, Name: name, Pattern: *p.Pattern, ApplyTo: p.ApplyTo, Priority: p.Priority, Operator: operator, Definition: definition,
+	}
+	if cmd.ApplyTo == "" {
+		cmd.ApplyTo = "all"
+	}
+	if err := session.ValidatePolicy(cmd); err != nil && !legacy {
+		return nil, err
+	}
+	return cmd, core.CheckPolicy(cmd)
+}
+
+// oneLine keeps joined errors on one line.
+func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

@@ -1,0 +1,130 @@
+package definitions
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// JSON cannot carry everything that a client can declare. An export therefore adds an api.Exact to
+// an entry whose plain fields would import as something else. An import uses an exact value only
+// while the plain field still shows it, so an edit of the plain field wins.
+
+// ExactOf returns the addition to the exported entry for a declaration or binding, or nil if the
+// plain fields are enough.
+func ExactOf(cmd entry.Addressed) *api.Exact {
+	x := api.Exact{Legacy: session.Validate(cmd) != nil}
+	binding := func(b *entry.Binding) {
+		x.Source, x.Destination, x.RoutingKey = notUTF8(b.Source), notUTF8(b.Destination), notUTF8(b.Key)
+		if !jsontable.SurvivesExactly(b.Arguments) { // integer widths tell bindings apart
+			x.Arguments = b.Arguments
+		}
+	}
+	declaration := func(name string, arguments []byte) {
+		if x.Name = notUTF8(name); !jsontable.Survives(arguments) {
+			x.Arguments = arguments
+		}
+	}
+	switch c := cmd.(type) {
+	case *entry.QueueDeclare:
+		declaration(c.Name, c.Arguments)
+	case *entry.ExchangeDeclare:
+		declaration(c.Name, c.Arguments)
+	case *entry.QueueBind:
+		binding(&c.Binding)
+	case *entry.ExchangeBind:
+		binding(&c.Binding)
+	}
+	if reflect.ValueOf(x).IsZero() {
+		return nil
+	}
+	return &x
+}
+
+// ExactOfPolicy is ExactOf for a policy, whose definition has come from JSON.
+func ExactOfPolicy(name string, definition []byte) *api.Exact {
+	if session.ValidatePolicy(&entry.PolicySet{Name: name, Definition: definition}) == nil {
+		return nil
+	}
+	return &api.Exact{Legacy: true, Name: notUTF8(name)}
+}
+
+// predates reports whether the file is older than the rule by which err refuses a route into an
+// exchange of reports, and so could not mark that entry as legacy. The route carries nothing.
+func (c *check) predates(err error) bool {
+	var refusal *session.Error
+	return c.earlier && errors.As(err, &refusal) && slices.ContainsFunc(core.BuiltinExchanges(), func(x core.BuiltinExchange) bool {
+		return x.Reports != 0 && *refusal == *session.Validate(&entry.ExchangeBind{Binding: entry.Binding{Destination: x.Name}})
+	})
+}
+
+// ExactOfBridge records whose permissions a bridge with this value has.
+func ExactOfBridge(owner string, value json.RawMessage) *api.Exact {
+	return &api.Exact{Owner: owner, Digest: digestOf(value)}
+}
+
+// OwnerOf returns the owner that the file records for a bridge, or importer if the file records
+// none or the value was edited since the export.
+func OwnerOf(p api.Parameter, importer string) string {
+	if x := p.Exact; x != nil && x.Owner != "" && x.Digest == digestOf(p.Value) {
+		return x.Owner
+	}
+	return importer
+}
+
+// digestOf hashes a JSON value independently of its layout and the order of its keys.
+func digestOf(value json.RawMessage) string {
+	var v any
+	if json.Unmarshal(value, &v) == nil {
+		value, _ = json.Marshal(v) // it came from JSON
+	}
+	sum := sha256.Sum256(value)
+	return hex.EncodeToString(sum[:])
+}
+
+// SameJSON reports whether two texts are the same JSON value.
+func SameJSON(a, b json.RawMessage) bool { return bytes.Equal(a, b) || digestOf(a) == digestOf(b) }
+
+func notUTF8(s string) []byte {
+	if utf8.ValidString(s) {
+		return nil
+	}
+	return []byte(s)
+}
+
+func exactIn(x *api.Exact) api.Exact {
+	if x == nil {
+		return api.Exact{}
+	}
+	return *x
+}
+
+// exactText returns the exact bytes if JSON shows them as plain, and otherwise plain.
+func exactText(plain string, exact []byte) string {
+	if exact != nil && string([]rune(string(exact))) == plain {
+		return string(exact)
+	}
+	return plain
+}
+
+// exactTable returns the exact table if JSON shows it as plain, and otherwise plain as a table.
+func exactTable(plain map[string]json.RawMessage, exact []byte) ([]byte, error) {
+	if exact != nil && len(plain) > 0 {
+		shown, _ := json.Marshal(jsontable.DecodeRaw(exact)) // pieces of JSON
+		if given, _ := json.Marshal(plain); SameJSON(shown, given) {
+			return exact, nil
+		}
+	}
+	return jsontable.Encode(plain)
+}

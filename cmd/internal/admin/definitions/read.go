@@ -1,0 +1,260 @@
+package definitions
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// Faults are all that is wrong with a file, each a line.
+type Faults []string
+
+func (f Faults) Error() string { return strings.Join(f, "\n") }
+
+func (f *Faults) add(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
+
+// or answers nil where there is no fault.
+func (f Faults) or() error {
+	if len(f) == 0 {
+		return nil
+	}
+	return f
+}
+
+// Source is a file's text, with its name where there are several.
+type Source struct {
+	Name string
+	Text []byte
+}
+
+// lists are those of a file; each entry is read by itself, so that a fault in one does not hide those of the next.
+func lists(d *api.Definitions) map[string]func(json.RawMessage) error {
+	return map[string]func(json.RawMessage) error{
+		"users":             into(&d.Users),
+		"vhosts":            into(&d.Vhosts),
+		"permissions":       into(&d.Permissions),
+		"topic_permissions": intoTopicPermissions(&d.TopicPermissions),
+		"parameters":        into(&d.Parameters),
+		"global_parameters": into(&d.GlobalParameters),
+		"policies":          into(&d.Policies),
+		"queues":            intoWith(&d.Queues, api.DefinedQueue{Durable: true}),
+		"exchanges":         intoWith(&d.Exchanges, api.DefinedExchange{Durable: true}),
+		"bindings":          into(&d.Bindings),
+	}
+}
+
+// into reads an entry of a list.
+func into[T any](to *[]T) func(json.RawMessage) error {
+	var zero T
+	return intoWith(to, zero)
+}
+
+// intoWith is into for entries whose missing keys have defaults.
+func intoWith[T any](to *[]T, defaults T) func(json.RawMessage) error {
+	return func(text json.RawMessage) error {
+		x := defaults
+		if err := jsontext.Unmarshal(text, &x); err != nil {
+			return jsontext.Explain(err)
+		}
+		*to = append(*to, x)
+		return nil
+	}
+}
+
+func intoTopicPermissions(to *[]api.TopicPermission) func(json.RawMessage) error {
+	return func(text json.RawMessage) error {
+		var entry api.NewTopicPermission
+		if err := jsontext.Unmarshal(text, &entry); err != nil {
+			return jsontext.Explain(err)
+		}
+		p, err := entry.Checked()
+		if err == nil {
+			*to = append(*to, p)
+		}
+		return err
+	}
+}
+
+// File is what could be read of one or more files.
+type File struct {
+	api.Definitions
+	places  map[string][]string          // where each entry of a list is
+	texts   map[string][]json.RawMessage // of the entries
+	faults  Faults                       // what could not be read, among others
+	partly  map[string]bool              // the lists that are not wholly here: nobody knows what else they define
+	ours    bool                         // Understudy has exported one of the files
+	earlier bool                         // and did so before entry.LevelReports
+	scanned int                          // bytes that countLines has read: the measure of work that must stay linear
+}
+
+func (f *File) countLines(text []byte) int {
+	f.scanned += len(text)
+	return bytes.Count(text, []byte("\n"))
+}
+
+// Text is all that was read, as one file.
+func (f *File) Text() []byte {
+	text, _ := json.Marshal(f.texts) // pieces of JSON
+	return text
+}
+
+// Read reads files; with a vhost all that they define is of that vhost, whatever they say. Texts and numbers that RabbitMQ's
+// later versions add beside the lists are not looked at; a list that is not known is a fault, as leaving it out would lose what it
+// defines. An error is Faults, for a text that is no file of definitions at all; other faults are for Check to tell with its own.
+func Read(vhost string, sources ...Source) (*File, error) {
+	f := &File{places: map[string][]string{}, texts: map[string][]json.RawMessage{}, partly: map[string]bool{}}
+	for _, s := range sources {
+		if err := f.read(vhost, s); err != nil {
+			if s.Name != "" {
+				err = fmt.Errorf("%s: %w", s.Name, err)
+			}
+			return nil, Faults{err.Error()}
+		}
+	}
+	if vhost != "" {
+		within(&f.Definitions, vhost, &f.faults)
+	}
+	return f, nil
+}
+
+// read adds a file. A list may be there more than once, as in files that were put together by hand.
+func (f *File) read(vhost string, s Source) error {
+	text, err := jsontext.Read(s.Text)
+	if err != nil {
+		return err
+	}
+	counted, lines := int64(0), 1
+	place := func(at int64) string { // at never decreases, so each byte is counted once
+		lines += f.countLines(text[counted:at])
+		counted = at
+		line := fmt.Sprintf("line %d", lines)
+		if s.Name != "" {
+			return s.Name + ", " + line
+		}
+		return line
+	}
+	known := lists(&f.Definitions)
+	d := json.NewDecoder(bytes.NewReader(text))
+	if begin, _ := d.Token(); begin != json.Delim('{') {
+		return errors.New("line 1: definitions must be a JSON object with lists such as \"queues\": [...]")
+	}
+	firstUser := len(f.Users)
+	firstParameter, ours, hasLevel, level := len(f.Parameters), false, false, 0
+	for d.More() {
+		key, err := d.Token()
+		if err != nil {
+			return err
+		}
+		name, value := fmt.Sprint(key), json.RawMessage{}
+		if err := d.Decode(&value); err != nil {
+			return err
+		}
+		begin := d.InputOffset() - int64(len(value))
+		ours = ours || name == "product_name" && string(value) == `"Understudy"`
+		if name == "understudy_feature_level" {
+			hasLevel = true
+			level, _ = strconv.Atoi(string(value)) // anything else counts as the oldest
+		}
+		read := known[name]
+		switch {
+		case read != nil && value[0] == '[':
+			f.list(name, value, read, func(at int64) string { return place(begin + at) })
+		case read != nil && string(value) != "null":
+			f.partly[name] = true
+			f.faults.add("%s: %s must be a list", place(begin), name)
+		case read != nil, vhost != "" && name == "metadata", vhost != "" && name == "limits": // of an export of one vhost of RabbitMQ 4
+		case value[0] == '{' && string(value) != "{}", value[0] == '[' && string(value) != "[]":
+			f.faults.add("%s: %s: unknown section", place(begin), name)
+		}
+	}
+	f.nameOldHashes(firstUser)
+	f.ours = f.ours || ours
+	f.earlier = f.earlier || ours && level < entry.LevelReports
+	if ours && !hasLevel {
+		f.upgradeBridges(vhost, firstParameter)
+	}
+	return nil
+}
+
+// nameOldHashes sets the algorithm of the MD5 hashes among the users from first on. Exports before
+// RabbitMQ 3.6.1 name no algorithm, and the oldest no version, so the length of the hash decides.
+func (f *File) nameOldHashes(first int) {
+	for i := first; i < len(f.Users); i++ {
+		u := &f.Users[i]
+		if u.HashingAlgorithm == "" && u.PasswordHash != nil && *u.PasswordHash != "" && auth.CheckHash(*u.PasswordHash, auth.AlgorithmMD5) == nil {
+			u.HashingAlgorithm = auth.AlgorithmMD5
+		}
+	}
+}
+
+// upgradeBridges rewrites the parameters from first on, which a version before feature level 3 has
+// exported, so that their URIs keep their meaning.
+func (f *File) upgradeBridges(vhost string, first int) {
+	for i := first; i < len(f.Parameters); i++ {
+		p := &f.Parameters[i]
+		b := bridge.Bridge{Vhost: cmp.Or(vhost, p.Vhost), Component: p.Component, Value: string(p.Value)}
+		if value := b.CurrentValue(); value != b.Value {
+			p.Value = json.RawMessage(value)
+			f.texts["parameters"][i], _ = json.Marshal(p) // it was decoded from JSON
+		}
+	}
+}
+
+// list reads the entries of a list.
+func (f *File) list(name string, text json.RawMessage, read func(json.RawMessage) error, place func(int64) string) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	_, _ = d.Token() // [
+	for d.More() {
+		var entry json.RawMessage
+		if err := d.Decode(&entry); err != nil {
+			return // what has been read as a whole is JSON
+		}
+		at := place(d.InputOffset() - int64(len(entry)))
+		if err := read(entry); err != nil {
+			f.partly[name] = true
+			f.faults.add("%s: %s: %v", at, name, err)
+			continue
+		}
+		f.places[name] = append(f.places[name], at)
+		f.texts[name] = append(f.texts[name], entry)
+	}
+}
+
+// within makes all that is defined vhost's.
+func within(d *api.Definitions, vhost string, faults *Faults) {
+	for name, n := range map[string]int{
+		"users": len(d.Users), "vhosts": len(d.Vhosts), "permissions": len(d.Permissions), "topic_permissions": len(d.TopicPermissions),
+	} {
+		if n > 0 {
+			faults.add("%s: this section belongs to the whole cluster, and cannot be imported into one vhost", name)
+		}
+	}
+	d.Users, d.Vhosts, d.Permissions, d.TopicPermissions = nil, nil, nil, nil
+	for i := range d.Parameters {
+		d.Parameters[i].Vhost = vhost
+	}
+	for i := range d.Policies {
+		d.Policies[i].Vhost = vhost
+	}
+	for i := range d.Queues {
+		d.Queues[i].Vhost = vhost
+	}
+	for i := range d.Exchanges {
+		d.Exchanges[i].Vhost = vhost
+	}
+	for i := range d.Bindings {
+		d.Bindings[i].Vhost = vhost
+	}
+	slices.SortFunc(*faults, cmp.Compare)
+}

@@ -1,0 +1,193 @@
+package management
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+const (
+	// accessInterval is between looks at the system group's state: changes announce themselves, but not those that come
+	// with a snapshot.
+	accessInterval = 250 * time.Millisecond
+	accessTimeout  = 10 * time.Second // for a change to be applied
+)
+
+// AccountsOptions are what Accounts work with.
+type AccountsOptions struct {
+	View     func(func(*core.Machine)) // reads the system group
+	Submit   func(commands []byte, n int) error
+	ReadOnly func() error // as in Options
+	Changed  func()       // called after a change of the registry, the login rules or the vhosts
+	Audit    func(audit.Event)
+	Events   *events.Hub // may be nil
+	// Loopback are the users that log in from the node's own machine only.
+	Loopback []string
+}
+
+// Accounts keep what the node knows of users and vhosts up to date with the system group, and change it there.
+type Accounts struct {
+	o        AccountsOptions
+	registry *auth.Registry
+	rules    LoginRules // may be nil
+	homes    homes
+	limiting longlock.Mutex
+	predates atomic.Bool
+
+	refreshing sync.Mutex
+	wake       chan struct{} // holds one: something may have changed
+
+	mu      sync.Mutex
+	request uint64
+	waiting map[uint64]chan core.Effect // by request
+}
+
+// NewAccounts makes Accounts that know nobody before the first Refresh.
+func NewAccounts(o AccountsOptions) *Accounts {
+	return &Accounts{
+		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: make(chan struct{}, 1),
+		request: rand.Uint64(), // unlike an earlier run's, whose changes may still be applied
+		waiting: map[uint64]chan core.Effect{},
+	}
+}
+
+// Registry knows who may do what.
+func (a *Accounts) Registry() *auth.Registry { return a.registry }
+
+// Vhost is a vhost as the system group has it.
+func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.homes.of(name) }
+
+// PredatesReportRules reports whether a version before feature level 4 has run the cluster.
+func (a *Accounts) PredatesReportRules() bool { return a.predates.Load() }
+
+// Watch follows the system group until ctx is done.
+func (a *Accounts) Watch(ctx context.Context) {
+	tick := time.NewTicker(accessInterval)
+	defer tick.Stop()
+	for {
+		a.Refresh()
+		select {
+		case <-ctx.Done():
+			return
+		case <-a.wake:
+		case <-tick.C:
+		}
+	}
+}
+
+// Refresh makes the registry what the system group says.
+func (a *Accounts) Refresh() {
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	var version uint64
+	var users []core.UserInfo
+	var permissions []core.PermissionInfo
+	var topics []core.TopicPermissionInfo
+	known := a.registry.Version()
+	moved := false
+	var rules map[string]string
+	a.o.View(func(m *core.Machine) {
+		a.predates.Store(m.PredatesReportRules())
+		moved, rules = a.homes.refresh(m), a.ruleValues(m)
+		if version = m.AccessVersion(); version != known {
+			users, permissions, topics = m.Users(), m.Permissions(), m.TopicPermissions()
+		}
+	})
+	if version != known {
+		a.registry.Update(version, users, permissions, topics)
+	}
+	if a.rules != nil && a.rules.Update(rules) || moved || version != known {
+		a.o.Changed()
+	}
+}
+
+// Applied takes the system group's effects, in its apply goroutine.
+func (a *Accounts) Applied(node uint64, fx *core.Effects) {
+	for i := range fx.List {
+		e := &fx.List[i]
+		if e.Session != 0 || e.Command < entry.KindUserPut {
+			continue
+		}
+		select {
+		case a.wake <- struct{}{}:
+		default:
+		}
+		if e.Node == node {
+			a.answer(e)
+		}
+	}
+}
+
+func (a *Accounts) answer(e *core.Effect) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if to := a.waiting[e.Request]; to != nil {
+		to <- *e // holds one, and gets no more
+		delete(a.waiting, e.Request)
+	}
+}
+
+// expect makes the number of a change, and where its answer comes.
+func (a *Accounts) expect() (uint64, chan core.Effect) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.request++
+	to := make(chan core.Effect, 1)
+	a.waiting[a.request] = to
+	return a.request, to
+}
+
+func (a *Accounts) forget(request uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.waiting, request)
+}
+
+// change carries out a change and takes note of it. Errors: api.ErrNoUser; those of propose.
+func (a *Accounts) change(ctx context.Context, what audit.Event, command func(request uint64) entry.Command) error {
+	e, err := a.propose(ctx, command)
+	switch {
+	case err != nil:
+		return err
+	case e.Kind == core.EffectRefused:
+		return api.ErrNoUser
+	}
+	a.record(ctx, what)
+	a.o.Events.Changed(what.By, command(0))
+	return nil
+}
+
+// propose has the system group carry out a command and answers its reply or refusal: by then this node judges by the new
+// state. command makes it with its number. Errors: api.Unavailable, and then the change may still come.
+func (a *Accounts) propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
+	if err := a.o.ReadOnly(); err != nil {
+		return core.Effect{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	request, answer := a.expect()
+	defer a.forget(request)
+	if err := a.o.Submit(entry.Append(nil, command(request)), 1); err != nil {
+		return core.Effect{}, api.Unavailable{Err: fmt.Errorf("the system group cannot accept changes now: %w", err)}
+	}
+	select {
+	case e := <-answer:
+		a.Refresh()
+		return e, nil
+	case <-ctx.Done():
+		return core.Effect{}, api.Unavailable{Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying")}
+	}
+}

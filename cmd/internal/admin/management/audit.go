@@ -1,0 +1,74 @@
+package management
+
+import (
+	"context"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+)
+
+// auditor writes the lines of one request under that request's principal, which Cluster.For sets.
+type auditor struct {
+	log       *audit.Log
+	principal string
+}
+
+// Keep is audit.Log.Keep.
+func (a auditor) Keep(e audit.Event) {
+	e.Principal = a.principal
+	a.log.Keep(e)
+}
+
+// Note is audit.Log.Note.
+func (a auditor) Note(e audit.Event) {
+	e.Principal = a.principal
+	a.log.Note(e)
+}
+
+// record writes the line of a change under the principal of its request.
+func (a *Accounts) record(ctx context.Context, e audit.Event) {
+	e.Principal = audit.PrincipalOf(ctx)
+	a.o.Audit(e)
+}
+
+// Record implements admin.Cluster.
+func (c *Cluster) Record(ctx context.Context, by, event string) {
+	c.scoped(ctx).audit.Keep(audit.Event{Event: event, By: by})
+}
+
+// onlookers are the events by which nothing has changed.
+var onlookers = []string{"login", "login_refused", "login_explained", "denied"}
+
+// Audit lists what the nodes have on record, the newest first. A node that does not answer is left out.
+func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
+	rows := []api.AuditLine{}
+	for id, lines := range askAll[[]api.AuditLine](ctx, c, question{Want: "audit", Audit: &ask}) {
+		for i := range lines {
+			lines[i].Node = api.NodeName(id)
+		}
+		rows = append(rows, lines...)
+	}
+	slices.SortStableFunc(rows, func(a, b api.AuditLine) int { return b.Time.Compare(a.Time) })
+	return rows[:min(len(rows), ask.Count)]
+}
+
+func (c *Cluster) ownAudit(ask *api.AuditAsk) []api.AuditLine {
+	rows := []api.AuditLine{}
+	if ask == nil {
+		return rows
+	}
+	events, err := c.audit.log.Last(ask.Count, func(e *audit.Event) bool {
+		return (ask.Before.IsZero() || e.Time.Before(ask.Before)) && !(ask.Changes && slices.Contains(onlookers, e.Event))
+	})
+	if err != nil {
+		c.log.Error("read the audit log", "error", err)
+	}
+	for _, e := range events {
+		rows = append(rows, api.AuditLine{
+			Time: e.Time, Event: e.Event, User: e.User, By: e.By, Peer: e.Peer, Vhost: e.Vhost, Text: e.Text,
+			Principal: e.Principal, UserPrincipal: e.UserPrincipal,
+		})
+	}
+	return rows
+}

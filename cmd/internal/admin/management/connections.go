@@ -1,0 +1,127 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// ownConnections lists this node's clients.
+func (c *Cluster) ownConnections() []api.Connection {
+	infos := c.clients.Connections()
+	rows := make([]api.Connection, len(infos))
+	for i, x := range infos {
+		peerHost, peerPort := HostPort(x.Peer)
+		host, port := HostPort(x.Local)
+		rows[i] = api.Connection{
+			Type: "network", Name: x.Name, UserProvidedName: x.Title, ContainerID: x.Container, Node: c.Name(), User: x.User, Vhost: x.Vhost, Protocol: x.Protocol,
+			State: x.State, PeerHost: peerHost, PeerPort: peerPort, Host: host, Port: port, Channels: x.Channels, ChannelMax: x.ChannelMax,
+			FrameMax: x.FrameMax, TimeoutSeconds: int64(x.Heartbeat.Seconds()), ConnectedAt: x.Since.UnixMilli(),
+			ReceivedBytes: x.Received, SentBytes: x.Sent, UserWhoPerformedAction: x.User, Owner: x.Owner, Group: x.Group,
+			SSL: c.secured(port), AuthMechanism: x.Mechanism, ClientProperties: jsontable.Decode(x.Properties),
+		}
+	}
+	return rows
+}
+
+// Connections lists the clients of all nodes that answer, by name.
+func (c *Cluster) Connections(ctx context.Context) []api.Connection {
+	rows := []api.Connection{}
+	for _, own := range askAll[[]api.Connection](ctx, c, question{Want: "connections"}) {
+		rows = append(rows, own...)
+	}
+	slices.SortFunc(rows, func(a, b api.Connection) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
+	return rows
+}
+
+// secured says whether the port is the one for TLS.
+func (c *Cluster) secured(port int) bool {
+	for _, l := range c.Listeners() {
+		if l.Protocol == ProtocolAMQPS && l.Port == port {
+			return true
+		}
+	}
+	return false
+}
+
+// CloseConnection closes a client's connection with 320, at whatever node it is; false if there is none of that name.
+func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (bool, error) {
+	answers := askAll[bool](ctx, c, question{Want: "close", Name: name, Reason: reason})
+	for _, closed := range answers {
+		if closed {
+			return true, nil
+		}
+	}
+	return false, c.heardAll(len(answers))
+}
+
+// CloseConnectionsOf closes the connections with a user name with 320, on every node. A principal
+// other than "" selects one of the users with that name.
+func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reason string) error {
+	if principal != "" {
+		named := slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.User != user })
+		other := func(x api.Connection) bool { return auth.Principal(x.User, x.Owner) != principal }
+		if slices.ContainsFunc(named, other) { // nodes of earlier releases would ignore the principal
+			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
+		}
+	}
+	return c.heardAll(len(askAll[bool](ctx, c, question{Want: "close-user", Name: user, Principal: principal, Reason: reason})))
+}
+
+func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
+	for _, x := range list {
+		if _, err := c.CloseConnection(ctx, x.Name, reason); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeOwnConnectionsOf is CloseConnectionsOf for this node's clients.
+func (c *Cluster) closeOwnConnectionsOf(q question) bool {
+	if q.Principal == "" {
+		c.clients.CloseConnectionsOf(q.Name, q.Reason)
+	} else {
+		c.clients.CloseConnectionsOfPrincipal(q.Name, q.Principal, q.Reason)
+	}
+	return true
+}
+
+// heardAll is an error if fewer answered than run.
+func (c *Cluster) heardAll(answers int) error {
+	if all := len(c.running()); answers < all {
+		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes are unreachable, and the object may be on one of them", all-answers, all)}
+	}
+	return nil
+}
+
+// ConnectionsByUser counts the clients of all nodes that answer.
+func (c *Cluster) ConnectionsByUser(ctx context.Context) map[string]int {
+	users := map[string]int{}
+	for _, own := range askAll[map[string]int](ctx, c, question{Want: "users"}) {
+		for user, connections := range own {
+			users[user] += connections
+		}
+	}
+	return users
+}
+
+// HostPort takes an address apart; one without a port has 0.
+func HostPort(address string) (string, int) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return address, 0
+	}
+	n, err := strconv.Atoi(port)
+	if err != nil {
+		return host, 0
+	}
+	return host, n
+}

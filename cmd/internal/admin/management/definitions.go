@@ -1,0 +1,328 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+const (
+	importTimeout = 5 * time.Minute
+	importChunk   = 500 // commands that are under way at once
+)
+
+// Definitions are all that the cluster has, or of one vhost; no messages, and nothing that ends with a client's connection.
+func (c *Cluster) Definitions(vhost string) api.Definitions {
+	d := api.Definitions{
+		RabbitVersion: api.CompatibleVersion, RabbitMQVersion: api.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
+		FeatureLevel: entry.Level, Format: "cluster",
+		Parameters: c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
+		Bindings: []api.DefinedBinding{},
+	}
+	for _, p := range c.definedPolicies(vhost, false) {
+		d.Policies = append(d.Policies, api.DefinedPolicy{Vhost: p.Vhost, Name: p.Name, NewPolicy: newPolicy(p), Exact: definitions.ExactOfPolicy(p.Name, p.Definition)})
+	}
+	if vhost != "" {
+		d.Format = "single_virtual_host"
+		c.defineObjects(&d, vhost)
+		return d
+	}
+	for _, name := range c.VhostNames() {
+		c.defineObjects(&d, name)
+	}
+	c.defineCluster(&d)
+	return d
+}
+
+// defineCluster fills in what is no vhost's.
+func (c *Cluster) defineCluster(d *api.Definitions) {
+	for _, u := range c.accounts.Users() {
+		tags := u.Tags
+		if tags == nil {
+			tags = api.Tags{}
+		}
+		d.Users = append(d.Users, api.DefinedUser{
+			NewUser: api.NewUser{Name: u.Name, PasswordHash: &u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: &tags}, Limits: u.Limits,
+		})
+	}
+	for _, v := range c.Vhosts() {
+		tags := api.Tags(v.Tags)
+		row := api.DefinedVhost{Name: v.Name, Description: &v.Description, Tags: &tags, DefaultQueueType: &v.DefaultQueueType}
+		row.Metadata = &api.NewVhost{Description: row.Description, Tags: row.Tags, DefaultQueueType: row.DefaultQueueType} // where RabbitMQ reads them
+		if v.Protected {
+			row.Metadata.Protected = &v.Protected
+		}
+		if v.Fragments > 0 {
+			row.Fragments = &v.Fragments
+		}
+		if v.Tracing {
+			row.Tracing = &v.Tracing
+		}
+		d.Vhosts = append(d.Vhosts, row)
+	}
+	d.Permissions, d.TopicPermissions = c.accounts.Permissions(), c.accounts.TopicPermissions()
+	d.GlobalParameters = c.GlobalParameters() // without the cluster's id, which a RabbitMQ would take for its own
+	for i, p := range d.GlobalParameters {
+		d.GlobalParameters[i].Value = validJSON(p.Value)
+	}
+}
+
+// definedPolicies are as their commands, definitions exact.
+func (c *Cluster) definedPolicies(vhost string, operator bool) []core.PolicyInfo {
+	return slices.DeleteFunc(gather(c, vhost, c.policies, same), func(p core.PolicyInfo) bool { return p.Operator != operator })
+}
+
+func same[T any](item T) T { return item }
+
+func newPolicy(p core.PolicyInfo) api.NewPolicy {
+	return api.NewPolicy{Pattern: &p.Pattern, Definition: jsontable.DecodeRaw(p.Definition), ApplyTo: p.ApplyTo, Priority: p.Priority}
+}
+
+// settingParameters returns limits and operator policies, which RabbitMQ keeps as parameters.
+func (c *Cluster) settingParameters(vhost string) []api.Parameter {
+	rows := []api.Parameter{}
+	add := func(component, vhost, name string, value any) {
+		text, err := json.Marshal(value)
+		if err != nil {
+			c.log.Error("parameter", "component", component, "name", name, "error", err)
+			return
+		}
+		rows = append(rows, api.Parameter{Component: component, Vhost: vhost, Name: name, Value: text})
+	}
+	for _, l := range c.VhostLimits(vhost) {
+		add(api.ComponentLimits, l.Vhost, api.ParameterLimits, l.Value)
+	}
+	for _, p := range c.definedPolicies(vhost, true) {
+		add(api.ComponentOperatorPolicy, p.Vhost, p.Name, newPolicy(p))
+	}
+	return rows
+}
+
+// Parameters lists runtime parameters.
+func (c *Cluster) Parameters(vhost string) []api.Parameter {
+	return append(c.settingParameters(vhost), gather(c, vhost, c.vhostParameters, bridgeParameter)...)
+}
+
+// ImportDefinitions implements admin.Definitions.
+func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip bool, sources ...definitions.Source) (leftOut definitions.Faults, err error) {
+	d, err := definitions.Read(vhost, sources...)
+	if err != nil {
+		return nil, err
+	}
+	c = c.scoped(ctx)
+	c.importing.Lock()
+	defer c.importing.Unlock()
+	plan, err := definitions.Check(d, c.definitionState(), skip)
+	if err := cmp.Or(c.Err(), err); err != nil {
+		return nil, err
+	}
+	for i := range plan.Within {
+		(&preview{Cluster: c}).dropUnchanged(&plan.Within[i])
+	}
+	if err := cmp.Or(c.Err(), checkBridgeOwners(ctx, by, &plan)); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, importTimeout)
+	defer cancel()
+	if err := c.carryOut(ctx, by, &plan); err != nil {
+		return nil, fmt.Errorf("the definitions are valid, but only part of them was applied: import them again: %w", err)
+	}
+	text := fmt.Sprintf("%d users, %d vhosts, %d entries skipped", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
+	c.audit.Keep(audit.Event{Event: "definitions_imported", By: by, Vhost: vhost, Text: text})
+	return plan.LeftOut, nil
+}
+
+// definitionState is what definitions are judged by.
+func (c *Cluster) definitionState() definitions.State {
+	state := DefinitionRules()
+	state.Vhost = c.definedVhost
+	state.CheckVhost = func(name string, v api.NewVhost) error {
+		now, _ := c.accounts.Vhost(name)
+		return errors.Join(checkName("vhost name", name), describe(&entry.VhostPut{}, now, v))
+	}
+	checkGlobal := state.CheckGlobal
+	state.CheckGlobal = func(p api.GlobalParameter) error {
+		return cmp.Or(checkGlobal(p), c.checkGlobal(p.Name, p.Value))
+	}
+	for _, u := range c.accounts.Users() {
+		state.Users = append(state.Users, u.Name)
+	}
+	state.Level = min(state.Level, c.lowestLevel())
+	return state
+}
+
+func checkDefinedUser(name string, u api.NewUser) error {
+	_, err := userPut(name, u)
+	return err
+}
+
+func checkDefinedVhost(name string, v api.NewVhost) error {
+	var cmd entry.VhostPut
+	return errors.Join(checkName("vhost name", name), describe(&cmd, core.RegisteredVhost{}, v))
+}
+
+func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
+	limits, ok := c.limitsOf(name)
+	if !ok {
+		return v, false
+	}
+	p := newPace()
+	home, _ := c.accounts.Vhost(name)
+	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, listQueues), Limits: *limits, QueueType: home.QueueType, Fragments: home.Fragments.Len()}, true
+}
+
+// carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is defined may be more than they let
+// clients make.
+func (c *Cluster) carryOut(ctx context.Context, by string, p *definitions.Plan) error {
+	if err := c.carryOutCluster(ctx, by, p); err != nil {
+		return err
+	}
+	for _, w := range p.Within {
+		if err := c.carryOutWithin(ctx, by, &w); err != nil {
+			return fmt.Errorf("vhost '%s': %w", w.Vhost, err)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions.Plan) error {
+	for _, u := range p.Users {
+		if u.Password == nil && u.PasswordHash == nil && !c.accounts.has(u.Name) {
+			u.PasswordHash = new(string) // who logs in with a certificate has none
+		}
+		if err := c.accounts.PutUser(ctx, by, u.Name, u.NewUser); err != nil {
+			return fmt.Errorf("user '%s': %w", u.Name, err)
+		}
+		for limit, value := range u.Limits {
+			if err := c.accounts.SetUserLimit(ctx, by, u.Name, limit, value); err != nil {
+				return fmt.Errorf("user '%s': %w", u.Name, err)
+			}
+		}
+	}
+	owner := localCaller(ctx, by) // gets every permission in new vhosts, as in RabbitMQ
+	if p.Restores {
+		owner = ""
+	}
+	if err := c.setGlobals(ctx, by, p.Globals, true); err != nil { // the rules place the vhosts
+		return err
+	}
+	for _, v := range p.Vhosts {
+		if _, err := c.putVhost(ctx, by, owner, v.Name, v.New(), true); err != nil {
+			return fmt.Errorf("vhost '%s': %w", v.Name, err)
+		}
+	}
+	for _, x := range p.Permissions {
+		if err := c.accounts.SetPermission(ctx, by, x); err != nil {
+			return fmt.Errorf("permission of '%s' in '%s': %w", x.User, x.Vhost, err)
+		}
+	}
+	for _, x := range p.TopicPermissions {
+		if err := c.accounts.SetTopicPermission(ctx, by, x); err != nil {
+			return fmt.Errorf("topic permission of '%s' in '%s': %w", x.User, x.Vhost, err)
+		}
+	}
+	return c.setGlobals(ctx, by, p.Globals, false)
+}
+
+// setGlobals sets either the placement rules among the parameters, or all the others.
+func (c *Cluster) setGlobals(ctx context.Context, by string, globals []api.GlobalParameter, rules bool) error {
+	for _, x := range globals {
+		if rules != (x.Name == placement.Parameter) {
+			continue
+		}
+		if err := c.SetGlobalParameter(ctx, by, x.Name, x.Value); err != nil {
+			return fmt.Errorf("global parameter '%s': %w", x.Name, err)
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) carryOutWithin(ctx context.Context, by string, w *definitions.Within) error {
+	for _, cmd := range w.Policies {
+		if err := c.setPolicy(ctx, by, cmd); err != nil {
+			return err
+		}
+	}
+	if err := c.declareAll(ctx, by, w.Vhost, w.Objects); err != nil {
+		return err
+	}
+	for _, p := range w.Parameters {
+		importer := actingUser(ctx, by)
+		owner := definitions.OwnerOf(p, importer)
+		if err := c.setOwnedParameter(ctx, definitions.OwnerOf(p, by), owner, p.Component, w.Vhost, p.Name, p.Value); err != nil {
+			return err
+		}
+		if owner != importer { // the line before names the owner
+			c.audit.Keep(audit.Event{Event: "parameter_restored", By: by, User: owner, Vhost: w.Vhost, Text: p.Component + " " + p.Name})
+		}
+	}
+	for limit, value := range w.Limits {
+		if err := c.SetVhostLimit(ctx, by, w.Vhost, limit, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// declareAll has a vhost's group carry out commands, many at once.
+func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []entry.Addressed) error {
+	if len(commands) == 0 {
+		return nil
+	}
+	if v, _ := c.accounts.Vhost(vhost); v.Fragments != "" {
+		return c.declareInFragments(ctx, by, v, commands)
+	}
+	t, err := c.trusted(ctx, by, vhost)
+	if err != nil {
+		return err
+	}
+	defer t.End()
+	for len(commands) > 0 {
+		chunk := commands[:min(len(commands), importChunk)]
+		commands = commands[len(chunk):]
+		for _, cmd := range chunk {
+			t.DoValidated(cmd)
+		}
+		for range chunk {
+			if _, err := t.answer(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// DefinitionRules are the rules for definitions, whatever there is.
+func DefinitionRules() definitions.State {
+	return definitions.State{
+		CheckExchange: checkTopicExchange,
+		CheckUser:     checkDefinedUser,
+		CheckVhost:    checkDefinedVhost,
+		CheckGlobal: func(p api.GlobalParameter) error {
+			_, err := parameterText(p.Name, p.Value)
+			if err == nil && p.Name == identity.OAuthName {
+				err = identity.CheckOAuth(p.Value)
+			} else if err == nil && p.Name == ldap.Parameter {
+				_, err = ldap.ParseRules(p.Value)
+			} else if err == nil && p.Name == placement.Parameter && len(p.Value) > 0 {
+				_, err = placement.Parse(p.Value)
+			}
+			return err
+		},
+		Level: entry.Level,
+	}
+}

@@ -1,0 +1,256 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// A Cluster reads and changes a fragmented vhost in its first fragment, which has all definitions.
+// Code about messages or clients goes through the copies that fragments returns.
+
+// in returns a copy of c that works on the fragment in a group.
+func (c *Cluster) in(group uint64) *Cluster {
+	pinned := *c
+	pinned.fragment = group
+	return &pinned
+}
+
+// groupOf returns the group in which c works on a vhost whose first group is given.
+func (c *Cluster) groupOf(first uint64) uint64 { return cmp.Or(c.fragment, first) }
+
+// fragments returns a copy of c for each fragment of a vhost. It returns only c if the vhost has
+// none, or c works on one already.
+func (c *Cluster) fragments(vhost string) []*Cluster {
+	v, _ := c.accounts.Vhost(vhost)
+	if v.Fragments == "" || c.fragment != 0 {
+		return []*Cluster{c}
+	}
+	var list []*Cluster
+	for _, group := range v.Groups() {
+		list = append(list, c.in(group))
+	}
+	return list
+}
+
+// ofSession returns c for the fragment that has a named session.
+func (c *Cluster) ofSession(vhost, key string) *Cluster {
+	if v, _ := c.accounts.Vhost(vhost); v.Fragments != "" {
+		return c.in(session.FragmentOfSession(v.Fragments, key))
+	}
+	return c
+}
+
+// joined returns the rows of all fragments of a vhost, one list after another.
+func joined[T any](c *Cluster, vhost string, list func(*Cluster) []T) (rows []T) {
+	for i, f := range c.fragments(vhost) {
+		if i == 0 {
+			rows = list(f)
+		} else {
+			rows = append(rows, list(f)...)
+		}
+	}
+	return rows
+}
+
+// summed returns the rows of a vhost's first fragment, and adds to each the rows with the same name
+// in the others.
+func summed[T any](c *Cluster, vhost string, list func(*Cluster) []T, name func(*T) string, add func(sum, x *T)) []T {
+	all := c.fragments(vhost)
+	rows := list(all[0])
+	if len(all) == 1 {
+		return rows
+	}
+	byName := make(map[string]*T, len(rows))
+	for i := range rows {
+		byName[name(&rows[i])] = &rows[i]
+	}
+	for _, f := range all[1:] {
+		others := list(f)
+		for i := range others {
+			if sum := byName[name(&others[i])]; sum != nil {
+				add(sum, &others[i])
+			}
+		}
+	}
+	return rows
+}
+
+func addExchange(sum, x *core.ExchangeInfo) {
+	sum.Counters.In, sum.Counters.Out = sum.Counters.In+x.Counters.In, sum.Counters.Out+x.Counters.Out
+}
+
+// asFragment returns the row of one fragment, or none if its node runs an earlier version.
+func (q *detailedQueue) asFragment() []api.QueueFragment {
+	if q.Share == nil {
+		return []api.QueueFragment{}
+	}
+	return []api.QueueFragment{{
+		Group: q.Share.Group, Ready: q.Ready, Unacknowledged: q.Unacknowledged, Consumers: q.Consumers,
+		MaxLength: q.Share.MaxLength, MaxLengthBytes: q.Share.MaxBytes,
+	}}
+}
+
+// add adds the same queue of another fragment.
+func (q *detailedQueue) add(x *detailedQueue) {
+	if q.Fragments == nil {
+		q.Fragments = q.asFragment()
+	}
+	q.Fragments = append(q.Fragments, x.asFragment()...)
+	q.QueueInfo.Add(&x.QueueInfo)
+	q.Depths, q.Passed, q.HeadBytes = addTrends(q.Depths, x.Depths), addTrends(q.Passed, x.Passed), q.HeadBytes+x.HeadBytes
+	if x.Head.OK && (!q.Head.OK || x.Head.Value < q.Head.Value) {
+		q.Head = x.Head
+	}
+	if q.IdleSince != "" && (x.IdleSince > q.IdleSince || x.IdleSince == "" && x.Counters != core.QueueCounters{}) {
+		q.IdleSince = x.IdleSince
+	}
+}
+
+// fragmentNumbers is numbers for a fragmented vhost, without the filter api.OnlyUnackedLong.
+func (c *Cluster) fragmentNumbers(p *pace, x numbersRequest) []numberedQueue {
+	read := func(x numbersRequest) []numberedQueue {
+		return summed(c, x.Vhost, func(f *Cluster) (rows []numberedQueue) {
+			each(f, p, x.Vhost, listQueueNumbers, x, rowsAtOnce, func(part []numberedQueue) { rows = append(rows, part...) })
+			return rows
+		}, func(q *numberedQueue) string { return q.Name }, func(sum, q *numberedQueue) {
+			sum.Number, sum.Kept = sum.Number+q.Number, sum.Kept || q.Kept
+		})
+	}
+	rows := read(numbersRequest{Vhost: x.Vhost, By: x.By})
+	for _, only := range x.Only {
+		kept := map[string]bool{}
+		if only == api.OnlyUnconsumed { // the only filter that one fragment cannot decide
+			for _, q := range c.queues(p, x.Vhost) {
+				kept[q.Name] = queueFilters[only](&numbered{QueueInfo: *q})
+			}
+		} else {
+			for _, q := range read(numbersRequest{Vhost: x.Vhost, Only: []string{only}}) {
+				kept[q.Name] = q.Kept
+			}
+		}
+		for i := range rows {
+			rows[i].Kept = rows[i].Kept && kept[rows[i].Name]
+		}
+	}
+	return rows
+}
+
+// controlFragments is controlGroup in all groups of a vhost at once.
+func (c *Cluster) controlFragments(ctx context.Context, v core.RegisteredVhost, cmd entry.Command, shows func(*Cluster) bool) error {
+	if v.Fragments == "" {
+		return c.controlGroup(ctx, v.Group, cmd, shows)
+	}
+	var running sync.WaitGroup
+	failures := make([]error, v.Fragments.Len())
+	for i, group := range v.Groups() {
+		failures[i] = errors.New("internal error")
+		running.Go(func() {
+			defer panics.Recover(c.log, panics.Request, nil)
+			failures[i] = c.in(group).controlGroup(ctx, group, cmd, shows)
+		})
+	}
+	running.Wait()
+	return cmp.Or(failures...)
+}
+
+// inAllFragments runs a change of a vhost's first group. If cmd is a policy or a limit, it returns
+// once the other fragments have it too.
+func (c *Cluster) inAllFragments(ctx context.Context, vhost string, cmd entry.Command, change func() error) error {
+	v, _ := c.accounts.Vhost(vhost)
+	if k := cmd.Kind(); v.Fragments == "" || k != entry.KindPolicySet && k != entry.KindPolicyDelete && k != entry.KindVhostLimit {
+		return change()
+	}
+	if text := core.FragmentRefusal(vhost, cmd); text != "" {
+		return errors.New(text)
+	}
+	if err := c.o.ReadOnly(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
+	defer cancel()
+	var own error
+	if err := c.o.Fragments.Through(ctx, fragments.Of(v), func() error { own = change(); return own }); err != nil && own == nil {
+		return api.Unavailable{Err: err}
+	}
+	return own
+}
+
+// declareInFragments is declareAll for a fragmented vhost.
+func (c *Cluster) declareInFragments(ctx context.Context, by string, v core.RegisteredVhost, commands []entry.Addressed) error {
+	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
+		return err
+	}
+	for chunk := range slices.Chunk(commands, importChunk) {
+		if _, err := c.o.Fragments.Change(ctx, fragments.Of(v), by, chunk...); err != nil {
+			return refusal(err)
+		}
+	}
+	return nil
+}
+
+// fragmentCount returns the number of fragments that a request asks for: 0 for an ordinary vhost.
+// now is the vhost if it exists.
+func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
+	has := now.Fragments.Len()
+	if v.Fragments == nil {
+		return has, nil
+	}
+	n := *v.Fragments
+	switch {
+	case n < 1 || n > core.FragmentsMax:
+		return 0, fmt.Errorf("fragments is %d, but must be from 1 to %d", n, core.FragmentsMax)
+	case now.ID != "" && n != max(has, 1):
+		return 0, api.Conflict{Err: fmt.Errorf(
+			"vhost '%s' exists with fragments=%d, which cannot be changed to %d here: see understudy vhosts move --help", now.Name, max(has, 1), n)}
+	case n == 1:
+		return 0, nil
+	}
+	return n, nil
+}
+
+// placeFragments chooses the groups of a new vhost's fragments: those of its rule that have the
+// fewest vhosts. With grow it adds the groups that the rule lacks.
+func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow bool) (entry.Fragments, error) {
+	if err := cmp.Or(c.o.ReadOnly(), levelAllows(entry.LevelGuards, c.groups.Level(0))); err != nil {
+		return "", fmt.Errorf("fragments: %w", err)
+	}
+	rule, total := c.o.Mover.RuleOf(vhost)
+	if grow && total < n {
+		if err := c.o.Mover.AddGroups(ctx, rule, n); err != nil {
+			return "", api.Unavailable{Err: err}
+		}
+	}
+	ids, err := c.groupsFor(ctx, vhost)
+	if err != nil {
+		return "", err
+	}
+	if ids == nil {
+		ids = c.byVhosts(c.groups.Data())
+	}
+	if _, total = c.o.Mover.RuleOf(vhost); total < n {
+		return "", api.Conflict{Err: fmt.Errorf(
+			"%d fragments need %d groups, and rule %s has %d: run understudy groups add %d --rule %s", n, n, rule, total, n-total, rule)}
+	}
+	if len(ids) < n {
+		return "", api.Unavailable{Err: fmt.Errorf("%d fragments need %d groups, and only %d of rule %s serve: start the nodes that are down", n, n, len(ids), rule)}
+	}
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	for _, id := range ids[:n] { // a group that was just added may not have the level yet
+		if c.groups.Await(ctx, id, func() bool { return c.groups.Level(id) >= entry.LevelGuards }) != nil {
+			return "", fmt.Errorf("fragments: %w", levelAllows(entry.LevelGuards, 0))
+		}
+	}
+	return entry.FragmentsIn(ids[:n]...), nil
+}

@@ -1,0 +1,152 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+)
+
+const (
+	historyStep   = 5 * time.Second
+	historyFine   = 720  // samples of a step each: an hour
+	historyCoarse = 1440 // of a minute each: a day
+)
+
+// moment is a sample with its time in Unix ms. All nodes take their samples at the same times.
+type moment struct {
+	at     int64
+	values []float64 // gauges, then rates per second
+}
+
+// history keeps an hour of samples, and a day of their means per minute.
+type history struct {
+	mu           sync.Mutex
+	fine, coarse timeline
+	counted      []float64 // the counters at last
+	last         time.Time
+}
+
+// timeline is a list of samples, oldest first.
+type timeline []moment
+
+// add inserts a sample unless its time has one, and drops the oldest beyond limit.
+func (t *timeline) add(x moment, limit int) {
+	i, found := slices.BinarySearchFunc(*t, x.at, func(m moment, at int64) int { return cmp.Compare(m.at, at) })
+	if !found {
+		*t = slices.Insert(*t, i, x)
+		*t = slices.Delete(*t, 0, max(0, len(*t)-limit))
+	}
+}
+
+// after returns the samples after a time, as rows of api.History.
+func (t timeline) after(from int64) [][]float64 {
+	rows := [][]float64{}
+	for _, x := range t {
+		if x.at > from {
+			rows = append(rows, append([]float64{float64(x.at)}, x.values...))
+		}
+	}
+	return rows
+}
+
+// take adds a sample of gauges and of the rates of counters. The rates of the first sample are 0.
+func (h *history) take(now time.Time, gauges, counters []float64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x := moment{at: now.Truncate(historyStep).UnixMilli(), values: slices.Concat(gauges, make([]float64, len(counters)))}
+	for i, before := range h.counted {
+		x.values[len(gauges)+i] = rounded(max(0, counters[i]-before) / now.Sub(h.last).Seconds())
+	}
+	h.counted, h.last = counters, now
+	h.fine.add(x, historyFine)
+	if x.at%time.Minute.Milliseconds() == 0 {
+		h.coarse.add(h.minute(x), historyCoarse)
+	}
+}
+
+// minute returns the mean of the minute that ends with a sample.
+func (h *history) minute(last moment) moment {
+	sum, n := moment{at: last.at, values: slices.Clone(last.values)}, 1.0
+	for _, x := range h.fine {
+		if x.at > last.at-time.Minute.Milliseconds() && x.at < last.at {
+			n++
+			for k, value := range x.values {
+				sum.values[k] += value
+			}
+		}
+	}
+	for k := range sum.values {
+		sum.values[k] = rounded(sum.values[k] / n)
+	}
+	return sum
+}
+
+func rounded(x float64) float64 { return math.Round(x*10) / 10 }
+
+// since lists samples of a step after a time.
+func (h *history) since(from int64, step time.Duration) [][]float64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if step > historyStep {
+		return h.coarse.after(from)
+	}
+	return h.fine.after(from)
+}
+
+// keepHistory samples the totals of the node and of the cluster until ctx is done.
+func (c *Cluster) keepHistory(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(time.Until(time.Now().Truncate(historyStep).Add(historyStep))):
+			now := time.Now()
+			c.history.take(now, c.gauges(), c.counters())
+			c.sampleCluster(ctx, now)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// gauges are the first fields of api.HistoryFields, counters the others.
+func (c *Cluster) gauges() []float64 {
+	t, p := c.leading(), telemetry.ReadProcess(c.cfg.Data)
+	var slowest time.Duration
+	for _, s := range c.groups.Statuses() {
+		slowest = max(slowest, s.CommitLatency)
+	}
+	return []float64{
+		float64(t.Ready), float64(t.Unacked), float64(t.Queues), float64(t.Consumers), float64(t.Connections), float64(t.Channels),
+		float64(t.SessionsAttached), float64(t.SessionsDetached), float64(p.ResidentBytes), float64(p.DiskFreeBytes), float64(p.OpenFiles),
+		rounded(slowest.Seconds() * 1000),
+	}
+}
+
+func (c *Cluster) counters() []float64 {
+	m := c.messages()
+	return []float64{
+		float64(m.Published), float64(m.Confirmed), float64(m.Delivered + m.DeliveredNoAck + m.Got + m.GotNoAck), float64(m.Redelivered),
+		float64(m.Acknowledged), float64(m.Returned + m.Dropped), float64(m.Rejected + m.Expired + m.MaxLength + m.DeliveryLimit),
+		float64(c.logStats().Bytes),
+	}
+}
+
+// History returns the samples after a time in Unix ms: one per minute if that is more than an hour
+// ago. 0 means an hour ago.
+func (c *Cluster) History(ctx context.Context, from int64) api.History {
+	step := historyStep
+	if from != 0 && time.Since(time.UnixMilli(from)) > historyFine*historyStep {
+		step = time.Minute
+	}
+	h := api.History{StepSeconds: int(step.Seconds()), Fields: api.HistoryFields, Nodes: map[string][][]float64{}}
+	h.TotalFields, h.Totals = api.HistoryTotalFields, c.clusterHistory.since(from, step)
+	for id, samples := range askAll[[][]float64](ctx, c, question{Want: "history", From: from, Step: step}) {
+		h.Nodes[api.NodeName(id)] = samples
+	}
+	return h
+}

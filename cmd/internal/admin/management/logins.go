@@ -1,0 +1,340 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"log/slog"
+	"maps"
+	"math"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+const (
+	loginLasts      = api.LoginLasts
+	loginIdles      = time.Hour
+	loginsMax       = 1000        // that have not ended, and as many that have; see surplus
+	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
+)
+
+// login is a login of the web page, as nodes tell each other of it. They tell ages: their clocks may differ.
+type login struct {
+	Hash   string `json:"hash"`            // of its secret, which the browser alone has
+	User   string `json:"user,omitempty"`  // "" asks what the other knows of it
+	Owner  string `json:"owner,omitempty"` // of a token or LDAP user; members at feature level 3 omit it
+	Proof  string `json:"proof,omitempty"`
+	AgeMS  int64  `json:"age_ms,omitempty"`
+	IdleMS int64  `json:"idle_ms,omitempty"`
+	Ended  bool   `json:"ended,omitempty"`
+	// Password is the one that a directory has accepted. It is encrypted with the cookie's secret,
+	// which no node stores. Members at feature level 3 omit it.
+	Password []byte `json:"password,omitempty"`
+	// External can be large, so it is sent only when it is new, or requested.
+	External *external `json:"external,omitempty"`
+}
+
+func (l login) with(e *external) login {
+	l.External = e
+	return l
+}
+
+// logins are those that a node knows, by the hashes of their secrets. An ended one is kept for as long as another node could take it for good.
+type logins struct {
+	mu     sync.Mutex
+	known  map[string]knownLogin
+	log    *slog.Logger
+	asking chan struct{} // full while the others are asked about one
+}
+
+type knownLogin struct {
+	user, proof string // the proof is of the password and tags that it was begun with
+	owner       string // "" for a local user
+	password    []byte // see login.Password
+	begun, used time.Time
+	ended       bool
+	external    *external // of a token or LDAP user
+	leaseEnd    time.Time // until then a request is renewing this version of external
+	recheckAt   time.Time // until then the directory is not asked about password, because it has failed
+}
+
+// principal returns the value that tells the login's user from all others.
+func (l *knownLogin) principal() string {
+	if l.proof == externalProof {
+		return cmp.Or(l.owner, externalProof+":"+l.user) // an older member's report has only the name
+	}
+	return auth.Principal(l.user, "")
+}
+
+func (l *knownLogin) over(now time.Time) bool {
+	return l.ended || now.Sub(l.begun) >= loginLasts || now.Sub(l.used) >= loginIdles
+}
+
+// exchange takes what another node tells, and answers what is known of the same logins here.
+func (l *logins) exchange(now time.Time, told []login) (answer []login) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	answer = []login{}
+	for _, x := range told {
+		was, there := l.known[x.Hash]
+		if x.User != "" {
+			l.keep(now, x.Hash, was.merged(now, x))
+		}
+		if there && x.User == "" {
+			answer = append(answer, was.told(now, x.Hash).with(was.external))
+		} else if there {
+			answer = append(answer, was.told(now, x.Hash))
+		}
+	}
+	return answer
+}
+
+// merged returns a login as it is with another node's report of it.
+func (l *knownLogin) merged(now time.Time, x login) knownLogin {
+	is := knownLogin{
+		user: x.User, owner: cmp.Or(l.owner, x.Owner), proof: x.Proof, ended: x.Ended || l.ended, recheckAt: l.recheckAt,
+		begun: now.Add(-time.Duration(x.AgeMS) * time.Millisecond), used: now.Add(-time.Duration(x.IdleMS) * time.Millisecond),
+	}
+	if l.used.After(is.used) {
+		is.used = l.used
+	}
+	if !is.ended {
+		is.external, is.password = newer(l.external, x.External), l.password
+		if is.password == nil {
+			is.password = x.Password
+		}
+	}
+	if x.External != nil {
+		is.owner = x.External.Owner
+	}
+	if is.external == l.external {
+		is.leaseEnd = l.leaseEnd
+	}
+	return is
+}
+
+func (l *knownLogin) told(now time.Time, hash string) login {
+	return login{
+		Hash: hash, User: l.user, Owner: l.owner, Proof: l.proof, Password: l.password,
+		AgeMS: now.Sub(l.begun).Milliseconds(), IdleMS: now.Sub(l.used).Milliseconds(), Ended: l.ended,
+	}
+}
+
+// keep stores a login, and makes room if necessary. Ended logins are counted apart from the others:
+// they must not displace a valid one, and a node that missed the logout must not revive them. The
+// caller holds the lock.
+func (l *logins) keep(now time.Time, hash string, x knownLogin) {
+	if l.known == nil {
+		l.known = map[string]knownLogin{}
+	}
+	was, there := l.known[hash]
+	l.known[hash] = x
+	if len(l.known) <= loginsMax || there && was.ended == x.ended {
+		return
+	}
+	var alike []string
+	for other, y := range l.known {
+		if now.Sub(y.begun) >= loginLasts {
+			delete(l.known, other)
+		} else if y.ended == x.ended {
+			alike = append(alike, other)
+		}
+	}
+	if len(alike) > loginsMax {
+		surplus := l.surplus(now, alike)
+		if x := l.known[surplus]; !x.over(now) {
+			limits.Logins.Report(l.log, "user '"+x.user+"'")
+		}
+		delete(l.known, surplus)
+	}
+}
+
+// surplus returns the one of hashes whose login makes way for another. That is an idle one, or else
+// the least recently used one of the principal that has the most, so that a user who logs in very
+// often displaces nobody else. The caller holds the lock.
+func (l *logins) surplus(now time.Time, hashes []string) string {
+	counts, weights := map[string]int{}, make(map[string]int, len(hashes))
+	for _, hash := range hashes {
+		x := l.known[hash]
+		counts[x.principal()]++
+	}
+	for _, hash := range hashes {
+		x := l.known[hash]
+		if weights[hash] = counts[x.principal()]; now.Sub(x.used) >= loginIdles {
+			weights[hash] = math.MaxInt
+		}
+	}
+	return slices.MinFunc(hashes, func(a, b string) int {
+		return cmp.Or(cmp.Compare(weights[b], weights[a]), l.known[a].used.Compare(l.known[b].used), strings.Compare(a, b))
+	})
+}
+
+// use answers a login that is not over, and takes note that it is used.
+func (l *logins) use(now time.Time, hash string) (x knownLogin, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	x, known = l.known[hash]
+	if known && !x.over(now) {
+		x.used = now
+		l.known[hash] = x
+		known = x.proof != externalProof || x.external != nil // the periodic reports leave that out
+	}
+	return x, known
+}
+
+// all are told to the other nodes.
+func (l *logins) all(now time.Time) (list []login) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.known, func(_ string, x knownLogin) bool { return now.Sub(x.begun) >= loginLasts })
+	for hash, x := range l.known {
+		list = append(list, x.told(now, hash))
+	}
+	return list
+}
+
+// tellLogins has all nodes know what each knows of some logins.
+func (c *Cluster) tellLogins(ctx context.Context, of []login) {
+	for _, known := range askAll[[]login](ctx, c, question{Want: "logins", Logins: of}) {
+		c.logins.exchange(time.Now(), known)
+	}
+}
+
+// shareLogins has the nodes tell each other what logins are used and which have ended, until ctx is done: one that was cut off hears it late.
+func (c *Cluster) shareLogins(ctx context.Context) {
+	tick := time.NewTicker(loginsToldEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if all := c.logins.all(time.Now()); all != nil {
+			c.tellLogins(ctx, all)
+		}
+	}
+}
+
+func hashOf(secret string) string {
+	sum := sha256.Sum256([]byte(secret))
+	return hex.EncodeToString(sum[:])
+}
+
+// proofOf changes with a user's password and tags.
+func proofOf(u auth.User) string {
+	return hashOf(strings.Join(append([]string{u.Algorithm, u.PasswordHash}, u.Tags...), "\x00"))
+}
+
+// BeginLogin returns the secret of a new login of an authenticated caller, or "" if the caller is
+// no user of the cluster. grant is that of a sign-in at a provider, or nil.
+func (c *Cluster) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) string {
+	return c.beginLogin(ctx, caller, grant, "")
+}
+
+// BeginPasswordLogin is BeginLogin for a caller who has given a password. If a directory has
+// checked the password, the login lasts only while the directory accepts it.
+func (c *Cluster) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
+	return c.beginLogin(ctx, caller, nil, password)
+}
+
+func (c *Cluster) beginLogin(ctx context.Context, caller api.Whoami, grant []byte, password string) string {
+	secret := rand.Text()
+	x := login{Hash: hashOf(secret), User: caller.Name}
+	var byDirectory bool
+	if caller.External != nil {
+		x.Proof, x.External = externalProof, c.externalOf(caller.External, secret, grant, 0)
+		byDirectory = x.External.Backend == ldap.Parameter
+	} else if u, there := c.accounts.Registry().User(caller.Name); there {
+		x.Proof, byDirectory = proofOf(u), u.PasswordHash == ""
+	} else {
+		return ""
+	}
+	if byDirectory && password != "" {
+		x.Password = loginCipher(secret, forPassword).Seal(nil, nil, []byte(password), nil)
+	}
+	c.tellLogins(ctx, []login{x})
+	return secret
+}
+
+// LoggedIn answers whose login a secret is; false where it is over, or there is none.
+func (c *Cluster) LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool) {
+	x := c.findLogin(ctx, hashOf(secret))
+	if x.over(time.Now()) {
+		return api.Whoami{}, false
+	}
+	if x.external != nil {
+		who, err := c.externalUser(ctx, secret, x)
+		if err == nil && x.password != nil {
+			err = c.recheckPassword(ctx, secret, x)
+		}
+		if err != nil {
+			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
+			return api.Whoami{}, false
+		}
+		return api.Whoami{Name: who.User, Tags: who.Tags, External: who}, true
+	}
+	u, same := c.sameUser(x)
+	if !same {
+		c.accounts.Refresh() // what is known of users is a moment old
+		u, same = c.sameUser(x)
+	}
+	if !same || !u.MayComeFrom(peer) {
+		return api.Whoami{}, false
+	}
+	if u.PasswordHash == "" { // a directory has checked the password
+		if err := c.recheckPassword(ctx, secret, x); err != nil {
+			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
+			return api.Whoami{}, false
+		}
+	}
+	return api.Whoami{Name: u.Name, Tags: u.Tags}, true
+}
+
+// sameUser says whether a user has the password and tags that a login was begun with.
+func (c *Cluster) sameUser(x knownLogin) (auth.User, bool) {
+	u, there := c.accounts.Registry().User(x.user)
+	return u, there && proofOf(u) == x.proof
+}
+
+// findLogin answers a login, and takes note that it is used. The other nodes are asked about one that began before this one's start, by one call
+// after the other: whoever makes secrets up keeps the nodes busy with one question at most.
+func (c *Cluster) findLogin(ctx context.Context, hash string) knownLogin {
+	if x, known := c.logins.use(time.Now(), hash); known {
+		return x
+	}
+	select {
+	case c.logins.asking <- struct{}{}:
+		defer func() { <-c.logins.asking }()
+	case <-ctx.Done(): // nobody waits for the answer any more
+		return knownLogin{}
+	}
+	x, known := c.logins.use(time.Now(), hash)
+	if !known {
+		c.tellLogins(ctx, []login{{Hash: hash}})
+		x, _ = c.logins.use(time.Now(), hash)
+	}
+	return x
+}
+
+// EndLogin ends a login on all nodes, and returns the grant that it began with or was last renewed
+// to.
+func (c *Cluster) EndLogin(ctx context.Context, secret string) (grant []byte) {
+	hash := hashOf(secret)
+	x := c.findLogin(ctx, hash)
+	if x.user != "" {
+		x.ended = true
+		c.tellLogins(ctx, []login{x.told(time.Now(), hash)})
+	}
+	return x.external.grant(secret)
+}

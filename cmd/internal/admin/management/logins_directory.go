@@ -1,0 +1,50 @@
+package management
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// recheckPause is how long a login is used without the directory after the directory has failed.
+const recheckPause = 15 * time.Second
+
+// recheckPassword returns an error unless the directory still accepts the password of a login. The
+// directory's cache answers most calls. A refusal ends the login on all nodes, so that the old
+// password does not lock the account out. During an outage the login goes on, as a connection does.
+func (c *Cluster) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
+	password, err := loginCipher(secret, forPassword).Open(nil, nil, x.password, nil)
+	if err != nil {
+		return errors.New("the login began on an older version, and its password cannot be checked again")
+	}
+	if time.Now().Before(x.recheckAt) {
+		return nil
+	}
+	who, err := c.o.Restore(ldap.Parameter, ldap.PasswordRecord(x.user, string(password)))
+	var refusal *auth.Refusal
+	switch {
+	case errors.As(err, new(identity.Unavailable)):
+		c.logins.pauseRechecks(time.Now(), hashOf(secret))
+		return nil
+	case errors.As(err, &refusal):
+		c.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
+		x.ended, x.password = true, nil
+		c.tellLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
+	case err == nil && who.Principal() != x.principal():
+		return errOtherUser
+	}
+	return err
+}
+
+func (l *logins) pauseRechecks(now time.Time, hash string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if x, known := l.known[hash]; known {
+		x.recheckAt = now.Add(recheckPause)
+		l.known[hash] = x
+	}
+}

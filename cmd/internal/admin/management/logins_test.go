@@ -1,0 +1,130 @@
+package management_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+// page calls a node as the web page does, with the cookie that it was given last.
+type page struct{ cookie string }
+
+func (p *page) call(t *testing.T, n *running, method, path, body string) (status int, text string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address(n, "http")+path, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Understudy-Page", "1")
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("Cookie", p.cookie)
+	answer, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if cookies := answer.Cookies(); len(cookies) > 0 {
+		p.cookie = cookies[0].Name + "=" + cookies[0].Value
+	}
+	b, err := io.ReadAll(answer.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return answer.StatusCode, string(b)
+}
+
+func (p *page) login(t *testing.T, n *running, user, password string) {
+	t.Helper()
+	if status, text := p.call(t, n, "POST", "/api/login", `{"username":"`+user+`","password":"`+password+`"}`); status != 200 {
+		t.Fatalf("login of %s: %d %s", user, status, text)
+	}
+}
+
+// in says whether a node takes the login.
+func (p *page) in(t *testing.T, n *running) bool {
+	t.Helper()
+	status, text := p.call(t, n, "GET", "/api/whoami", "")
+	if status != 200 && status != 401 {
+		t.Fatalf("whoami: %d %s", status, text)
+	}
+	return status == 200
+}
+
+func TestEveryNodeTakesALoginAndOneThatStartsAgainToo(t *testing.T) {
+	var nodes []*running
+	together := nodetest.Together(t, 3)
+	for _, c := range together {
+		nodes = append(nodes, start(t, c))
+	}
+	ready(t, nodes...)
+	var p, other page
+	p.login(t, nodes[0], "guest", "guest")
+	other.login(t, nodes[1], "guest", "guest")
+	stop(t, nodes[0])
+	for _, n := range nodes[1:] {
+		if !p.in(t, n) {
+			t.Error("a login is gone with the node that gave it")
+		}
+	}
+	again := start(t, together[0])
+	ready(t, again)
+	if !p.in(t, again) {
+		t.Error("a node that was started again does not take a login from before")
+	}
+	if status, _ := p.call(t, again, "DELETE", "/api/login", ""); status != 204 {
+		t.Errorf("logout: %d", status)
+	}
+	for _, n := range []*running{nodes[1], nodes[2], again} {
+		if p.in(t, n) || !other.in(t, n) {
+			t.Error("a logout ends one login, on all nodes")
+		}
+	}
+}
+
+func TestALoginEndsWithThePasswordAndTheTagsThatItBeganWith(t *testing.T) {
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	for name, change := range map[string]exchange{
+		"password": {"PUT", "/api/users/u", `{"password":"other","tags":"monitoring"}`, 204, ""},
+		"tag":      {"PUT", "/api/users/u", `{"tags":"management"}`, 204, ""},
+		"user":     {"DELETE", "/api/users/u", "", 204, ""},
+	} {
+		adminCall(t, n, "PUT", "/api/users/u", `{"password":"secret","tags":"monitoring"}`, http.StatusCreated)
+		var p page
+		p.login(t, n, "u", "secret")
+		adminCall(t, n, "PUT", "/api/user-limits/u/max-channels", `{"value":5}`, 204)
+		if !p.in(t, n) {
+			t.Error("a limit ends a login")
+		}
+		talk(t, n, []exchange{change})
+		if p.in(t, n) {
+			t.Errorf("a login outlives its %s", name)
+		}
+		if name != "user" {
+			adminCall(t, n, "DELETE", "/api/users/u", "", 204)
+		}
+	}
+	if _, in := n.Management().LoggedIn(context.Background(), n.Management().BeginLogin(t.Context(), api.Whoami{Name: "guest"}, nil), nil); in {
+		t.Error("the login of a user of this machine is taken from elsewhere")
+	}
+}
+
+func TestAGuestWhomEverybodyMayBeIsAProblemAlsoWhenAlone(t *testing.T) {
+	for loopback, want := range map[string]bool{"guest": false, config.NoLoopbackUsers: true} {
+		c := settings(t, 1)
+		c.Loopback = loopback
+		n := start(t, c)
+		ready(t, n)
+		told := slices.ContainsFunc(n.Management().Problems(t.Context()), func(p api.Problem) bool { return p.ID == api.ProblemGuest })
+		if told != want {
+			t.Errorf("--loopback-users %s: told is %v", loopback, told)
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package management
+
+import (
+	"context"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// Sources are what /metrics shows.
+func (c *Cluster) Sources() telemetry.Sources {
+	return telemetry.Sources{
+		Messages: c.messages, Totals: c.totals, Sessions: c.sessionCounts, Groups: c.groupMetrics, Log: c.logStats, ClusterID: c.o.ClusterID,
+		Alarms: c.o.Gauges,
+		Ready:  func() bool { return c.o.Ready() == nil },
+	}
+}
+
+// reportsOn returns a function that reports whether this node's metrics cover a node's clients in a
+// group. A replica covers its own node, and the leader also the nodes without a replica and the
+// work of no client (node 0). So sums over all nodes count everything once.
+func (c *Cluster) reportsOn(s *replication.Status) func(node uint64) bool {
+	return func(node uint64) bool {
+		return !s.Remote && (node == c.cfg.NodeID || s.Leader == c.cfg.NodeID && !hasReplica(s, node))
+	}
+}
+
+// messages add up what the vhosts have counted here, as tally does.
+func (c *Cluster) messages() telemetry.Messages {
+	c.tally.Lock()
+	defer c.tally.Unlock()
+	seen := map[source]counted{}
+	for _, s := range c.groups.Statuses()[1:] {
+		if s.Remote {
+			continue
+		}
+		read := c.groups.TryView(s.Group, func(m *core.Machine) {
+			for _, v := range m.Vhosts() {
+				counters, deadLettered := m.Counters(v.Name)
+				c.tally.vhost(seen, source{s.Group, v.ID, 0}, s.Leader == c.cfg.NodeID, c.reportsOn(&s), counters, deadLettered)
+			}
+		})
+		for at, last := range c.tally.seen {
+			if !read && at.group == s.Group {
+				seen[at] = last
+			}
+		}
+	}
+	c.tally.seen = seen
+	out := c.tally.sum
+	out.SessionsAttached = c.broker.Stats.Attached.Load()
+	return out
+}
+
+// sessionCounts add up what the groups' states have counted here.
+func (c *Cluster) sessionCounts() telemetry.Sessions {
+	c.tally.Lock()
+	defer c.tally.Unlock()
+	for _, id := range c.groups.All() {
+		c.groups.TryView(id, func(m *core.Machine) { c.tally.group(id, m.SessionCounts()) })
+	}
+	return c.tally.sessions
+}
+
+// totals are what the groups hold that this node leads, and its own clients.
+func (c *Cluster) totals() telemetry.Totals {
+	t, clients := c.leading(), c.ownClients()
+	t.Publishers, t.OwnConsumers = uint64(clients.Publishers), uint64(clients.Consumers)
+	return t
+}
+
+// leading are totals without what clients would have to be looked at for.
+func (c *Cluster) leading() (t telemetry.Totals) {
+	for _, s := range c.groups.Statuses() {
+		if s.Leader != c.cfg.NodeID {
+			continue
+		}
+		c.groups.TryView(s.Group, func(m *core.Machine) {
+			for _, v := range m.Vhosts() {
+				if v.Fragment == 0 {
+					t.Queues += uint64(v.Queues)
+				}
+				t.Ready += v.Ready
+				t.Unacked += v.Unacknowledged
+				t.Consumers += uint64(v.Consumers)
+				t.SessionsAttached += uint64(v.Named - v.Detached)
+				t.SessionsDetached += uint64(v.Detached)
+			}
+		})
+	}
+	t.Sockets, t.SocketsMax = uint64(c.clients.Sockets()), uint64(c.o.ClientsMax())
+	t.Connections, t.Channels = uint64(c.clients.Open()), uint64(c.clients.Channels())
+	return t
+}
+
+// ownClients counts the publishers and consumers that this node reports: see reportsOn.
+func (c *Cluster) ownClients() (sum core.Clients) {
+	p := newPace()
+	for _, r := range c.groups.Locals()[1:] {
+		var nodes []core.NodeInfo
+		c.groups.TryView(r.ID, func(m *core.Machine) { nodes = m.Nodes() })
+		status := c.groups.Status(r.ID)
+		reports := c.reportsOn(&status)
+		for _, x := range nodes {
+			for at := (core.Place{}); reports(x.Node) && !at.Ended(); {
+				p.breathe()
+				if !c.groups.TryView(r.ID, func(m *core.Machine) { m.CountClients(x.Node, &sum, &at, rowsAtOnce) }) {
+					break
+				}
+			}
+		}
+	}
+	return sum
+}
+
+func (c *Cluster) groupMetrics() []telemetry.Group {
+	all := slices.DeleteFunc(c.groups.Statuses(), func(s replication.Status) bool { return s.Remote })
+	rows := make([]telemetry.Group, len(all))
+	for i, s := range all {
+		rows[i] = telemetry.Group{
+			Group: s.Group, Leader: s.Leader, Term: s.Term, Commit: s.Commit, Applied: s.Applied, First: s.FirstIndex, Last: s.LastIndex,
+			Leads: s.Leader == c.cfg.NodeID, Stopped: s.Error != "", CommitLatency: s.CommitLatency,
+		}
+	}
+	return rows
+}
+
+// logStats are the log's own counters.
+func (c *Cluster) logStats() telemetry.Log {
+	s := c.raft.Stats()
+	return telemetry.Log{Bytes: s.Bytes, Writes: s.Writes, Syncs: s.Syncs, Segments: s.Segments, SegmentBytes: s.SegmentBytes}
+}
+
+// Objects are what /metrics/per-object and /metrics/detailed show.
+func (c *Cluster) Objects() telemetry.Objects { return objects{c} }
+
+// objects are read as listings are: in portions.
+type objects struct{ c *Cluster }
+
+func (o objects) Vhosts() []string { return o.c.VhostNames() }
+
+func (o objects) Queues(vhost string) []*core.QueueInfo { return led(o.c, vhost, (*Cluster).queues) }
+
+func (o objects) Exchanges(vhost string) []core.ExchangeInfo {
+	return led(o.c, vhost, (*Cluster).exchanges)
+}
+
+func (o objects) Bindings(vhost string) []core.BindingInfo {
+	return led(o.c, vhost, (*Cluster).bindings)
+}
+
+func (o objects) Channels(vhost string) []core.ChannelInfo {
+	return joined(o.c, vhost, func(f *Cluster) []core.ChannelInfo { return f.reportedChannels(vhost) })
+}
+
+func (c *Cluster) reportedChannels(vhost string) []core.ChannelInfo {
+	home, ok := c.accounts.Vhost(vhost)
+	status := c.groups.Status(c.groupOf(home.Group))
+	if !ok || status.Remote {
+		return nil
+	}
+	reports := c.reportsOn(&status)
+	return slices.DeleteFunc(c.channels(newPace(), vhost), func(h core.ChannelInfo) bool {
+		return !reports(h.Session.Node) || h.Session.Connection == adminSessionName
+	})
+}
+
+func (o objects) Connections() []telemetry.Connection {
+	infos := o.c.clients.Connections()
+	rows := make([]telemetry.Connection, len(infos))
+	for i, x := range infos {
+		rows[i] = telemetry.Connection{Name: x.Name, Received: x.Received, Sent: x.Sent, Channels: x.Channels}
+	}
+	return rows
+}
+
+// led lists something of a vhost if this node leads its first group. It lists nothing if a fragment
+// does not answer, because a sum without it would pass for a fall.
+func led[T any](c *Cluster, vhost string, list func(*Cluster, *pace, string) []T) []T {
+	stuck := func(f *Cluster) bool { return f.stuck(vhost) }
+	if home, ok := c.o.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || slices.ContainsFunc(c.fragments(vhost), stuck) {
+		return nil
+	}
+	c = c.For(context.Background())
+	if rows := list(c, newPace(), vhost); c.Err() == nil {
+		return rows
+	}
+	return nil
+}
+
+// stuck reports whether the group of a vhost has a replica here that is stuck in an entry.
+func (c *Cluster) stuck(vhost string) bool {
+	home, ok := c.accounts.Vhost(vhost)
+	_, local := c.groups.Local(c.groupOf(home.Group))
+	return ok && local && !c.groups.TryView(c.groupOf(home.Group), func(*core.Machine) {})
+}

@@ -1,0 +1,306 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+const (
+	moveLevel     = 2               // the feature level of entry.Move and entry.QueuePause
+	moveAtOnce    = 1000            // messages, in one entry at most
+	moveTime      = 5 * time.Second // after which a call answers what it has done
+	headsBytesMax = 8 << 20         // of records that are read for one entry
+)
+
+// moves is one call that moves messages.
+type moves struct {
+	*Cluster
+	api.Move
+	access       *auth.Access
+	began        time.Time
+	group        uint64
+	until        uint64 // the last message that moves in the group
+	vhost, queue string
+	only         map[uint64]bool // of Numbers
+	pace         *pace
+	refusals     map[string]string // why nothing goes to a queue, "" where it does
+	adminSession *adminSession     // nil: nothing moves, it is counted
+	out          api.Moved
+}
+
+// MoveMessages moves ready messages to another queue, or dead letters back to where they died. Each is in one of the two whatever happens, and who asks
+// again moves none twice: a message has another number where it has come to.
+func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error) {
+	v := &moves{Cluster: c, Move: x, vhost: vhost, queue: queue, only: map[uint64]bool{}, pace: newPace(), refusals: map[string]string{},
+		out: api.Moved{Queues: []api.MovedTo{}}}
+	for _, n := range x.Numbers {
+		v.only[n] = true
+	}
+	switch {
+	case x.Back == (x.To != ""):
+		return v.out, errors.New("give either back=true or to=QUEUE, and not both")
+	case len(x.Numbers) > api.NumbersMax:
+		return v.out, fmt.Errorf("%d message numbers exceed the limit of %d", len(x.Numbers), api.NumbersMax)
+	}
+	access, err := c.reader(ctx, user, vhost, queue)
+	if err != nil {
+		return v.out, err
+	}
+	v.access, v.began = access, time.Now()
+	ctx, cancel := context.WithTimeout(ctx, moveTime+controlTimeout)
+	defer cancel()
+	for i, f := range c.fragments(vhost) {
+		if v.Cluster = f; err == nil && !v.out.More {
+			err = v.inGroup(ctx, user, i, dry)
+		}
+	}
+	slices.SortStableFunc(v.out.Queues, func(a, b api.MovedTo) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Reason, b.Reason))
+	})
+	if v.out.Messages > 0 && !dry {
+		c.audit.Note(audit.Event{Event: "messages_moved", By: user, Vhost: vhost, Text: fmt.Sprintf("%d of queue %q", v.out.Messages, queue)})
+	}
+	if err != nil && v.out.Messages > 0 {
+		err = fmt.Errorf("%d messages were moved and the others are unchanged; it is safe to retry: %w", v.out.Messages, err)
+	}
+	return v.out, err
+}
+
+// inGroup moves the messages of one fragment, or of an ordinary vhost.
+func (v *moves) inGroup(ctx context.Context, user string, fragment int, dry bool) (err error) {
+	home, _ := v.o.VhostHome(v.vhost)
+	v.group = v.groupOf(home.Group)
+	if err := v.begin(); err != nil {
+		return err
+	}
+	if v.until = v.Until; v.until == 0 || home.Fragments != "" && core.FragmentOf(v.until) != fragment {
+		v.until = ask(v.Cluster, v.vhost, lastMessage, v.vhost)
+	}
+	v.out.Until = cmp.Or(v.Until, v.out.Until, v.until)
+	if !dry {
+		if err := v.publishersBlocked(v.vhost); err != nil {
+			return err
+		}
+		if v.adminSession, err = v.Cluster.adminSession(ctx, user, v.vhost); err != nil {
+			return err
+		}
+		defer v.adminSession.End()
+	}
+	return v.run(ctx)
+}
+
+// begin checks the queues.
+func (v *moves) begin() error {
+	if err := v.readableIn(moveLevel, v.vhost); err != nil {
+		return err
+	}
+	if q, there := v.Cluster.queue(v.vhost, v.queue); !there {
+		return api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", v.queue, v.vhost)}
+	} else if q.Stream != nil {
+		return fmt.Errorf("queue '%s' is a stream, which keeps its messages", v.queue)
+	}
+	if v.To == "" {
+		return nil
+	}
+	if err := v.needQueue(v.vhost, v.To); err != nil {
+		return err
+	}
+	if text := v.access.May(auth.Write, auth.Queue, v.To); text != "" {
+		return api.Forbidden{Err: errors.New(text)}
+	}
+	if text := v.refusal(v.To); text != "" {
+		return fmt.Errorf("cannot move messages to queue '%s': %s", v.To, text)
+	}
+	return nil
+}
+
+// run goes through the queue, again and again as long as something moves: consumers may shift the places of messages meanwhile.
+func (v *moves) run(ctx context.Context) error {
+	earlier := slices.Clone(v.out.Queues) // the counts of the other fragments
+	for again := true; again; {
+		again = false
+		for i := range v.out.Queues {
+			if v.out.Queues[i].Left = 0; i < len(earlier) {
+				v.out.Queues[i].Left = earlier[i].Left
+			}
+		}
+		for place := 0; ; {
+			if time.Since(v.began) > moveTime {
+				v.out.More = true
+				return nil
+			}
+			list := look(v.Cluster, v.pace, v.vhost, readyMessages, messageRange{v.vhost, v.queue, place, moveAtOnce})
+			if err := v.Err(); err != nil {
+				return err
+			}
+			if len(list) == 0 {
+				break
+			}
+			n, err := v.some(ctx, list)
+			if err != nil {
+				return err
+			}
+			place += len(list) - n
+			again = again || n > 0
+		}
+	}
+	return nil
+}
+
+// wants says whether a message is among those that are asked for.
+func (v *moves) wants(x *core.MessageInfo) bool {
+	died := x.Extra != nil && x.Extra.Moved
+	return x.Number <= v.until && (len(v.only) == 0 || v.only[x.Number]) &&
+		(v.Reason == "" || died && x.Extra.FirstReason == v.Reason) && (v.From == "" || died && x.Extra.FirstQueue == v.From)
+}
+
+// batch is messages that go to one queue, and died of one thing.
+type batch struct {
+	to, reason string
+	messages   []byte
+	n, read    int
+}
+
+// some moves what is asked for of a part of the queue, and says how many that were.
+func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, err error) {
+	var batches []*batch
+	for i := range list {
+		x := &list[i]
+		if !v.wants(x) {
+			continue
+		}
+		to, reason := v.To, ""
+		if x.Extra != nil && x.Extra.Moved {
+			to, reason = cmp.Or(v.To, x.Extra.FirstQueue), x.Extra.FirstReason
+		}
+		if text := v.refusal(to); text != "" || v.adminSession == nil {
+			v.count(to, reason, text)
+			continue
+		}
+		at := slices.IndexFunc(batches, func(b *batch) bool { return b.to == to && b.reason == reason })
+		if at < 0 {
+			at = len(batches)
+			batches = append(batches, &batch{to: to, reason: reason})
+		}
+		b := batches[at]
+		if err := v.add(b, x); err != nil {
+			return moved, err
+		}
+		if b.read >= headsBytesMax {
+			n, err := v.send(ctx, b)
+			if moved += n; err != nil {
+				return moved, err
+			}
+		}
+	}
+	for _, b := range batches {
+		n, err := v.send(ctx, b)
+		if moved += n; err != nil {
+			return moved, err
+		}
+	}
+	return moved, nil
+}
+
+// add names a message, with what its new queue has to know of its record.
+func (v *moves) add(b *batch, x *core.MessageInfo) error {
+	var head []byte
+	if x.GoesAsPublished(b.to) {
+		record, err := v.groups.Content(v.group, x.Loc, x.Size)
+		if err != nil {
+			return nil //nolint:nilerr // a consumer has taken it meanwhile
+		}
+		head = core.HeadOf(record)
+		b.read += len(record)
+	}
+	b.messages = entry.AppendMoved(b.messages, x.Number, head)
+	b.n++
+	return nil
+}
+
+// send has a batch moved, and empties it.
+func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
+	if b.n == 0 {
+		return 0, nil
+	}
+	e, err := v.adminSession.do(ctx, &entry.Move{Ref: withAdminSession(), Queue: v.queue, To: b.to, Messages: b.messages})
+	b.messages, b.n, b.read = nil, 0, 0
+	if err != nil {
+		return 0, err
+	}
+	row := v.row(b.to, b.reason)
+	row.Messages += int(e.Messages)
+	if row.Left += int(e.Consumers); e.Consumers > 0 {
+		row.Why = "the queue is full"
+	}
+	v.out.Messages += int(e.Messages)
+	return int(e.Messages), nil
+}
+
+// count notes a message that does not move: refusal says why not, "" where it only would.
+func (v *moves) count(to, reason, refusal string) {
+	row := v.row(to, reason)
+	if refusal != "" {
+		row.Left++
+		row.Why = refusal
+		return
+	}
+	row.Messages++
+	v.out.Messages++
+}
+
+func (v *moves) row(to, reason string) *api.MovedTo {
+	at := slices.IndexFunc(v.out.Queues, func(x api.MovedTo) bool { return x.Name == to && x.Reason == reason })
+	if at < 0 {
+		at = len(v.out.Queues)
+		v.out.Queues = append(v.out.Queues, api.MovedTo{Name: to, Reason: reason})
+	}
+	return &v.out.Queues[at]
+}
+
+// refusal says why nothing goes to a queue, "" where it does.
+func (v *moves) refusal(to string) string {
+	text, known := v.refusals[to]
+	if known {
+		return text
+	}
+	q, there := v.Cluster.queue(v.vhost, to)
+	switch {
+	case to == "":
+		text = "they are not dead letters"
+	case to == v.queue:
+		text = "they are already in that queue"
+	case !there:
+		text = "the queue no longer exists"
+	case q.Stream != nil:
+		text = "it is a stream"
+	case q.Exclusive:
+		text = "it is exclusive to a connection"
+	default:
+		text = v.access.May(auth.Write, auth.Queue, to)
+	}
+	v.refusals[to] = text
+	return text
+}
+
+// PauseQueue has a queue hand out nothing, or go on.
+func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error {
+	err := c.run(ctx, user, vhost, func() (entry.Addressed, error) {
+		return &entry.QueuePause{Ref: withAdminSession(), Name: name, Paused: paused}, c.readableIn(moveLevel, vhost)
+	})
+	if err == nil {
+		what := map[bool]string{true: "queue_paused", false: "queue_resumed"}[paused]
+		c.audit.Note(audit.Event{Event: what, By: user, Vhost: vhost, Text: name})
+	}
+	return err
+}

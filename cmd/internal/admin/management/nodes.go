@@ -1,0 +1,129 @@
+package management
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// Nodes lists the members of the cluster, each with what it says of itself.
+func (c *Cluster) Nodes(ctx context.Context) []api.Node {
+	answers := askAll[api.Node](ctx, c, question{Want: "node"})
+	rows, members := []api.Node{}, c.Cluster().Members
+	reads := c.reads(members)
+	for _, m := range members {
+		row, ok := answers[m.ID]
+		if !ok {
+			row = api.Node{Name: api.NodeName(m.ID), Type: "disc", OSPid: "0", RatesMode: ratesMode, Partitions: []string{}}
+			row.MemAlarm, row.DiskFreeAlarm = slices.Contains(m.Alarms, "memory"), slices.Contains(m.Alarms, "disk")
+		}
+		if row.EnabledPlugins == nil { // a node of an older version does not say
+			row.EnabledPlugins = []string{}
+		}
+		row.Outdated = reads[m.ID] < slices.Max(slices.Collect(maps.Values(reads)))
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// reads are the feature levels that members have told, 0 for who has told none.
+func (c *Cluster) reads(members []api.Member) map[uint64]uint64 {
+	told := map[uint64]uint64{}
+	for _, m := range members {
+		told[m.ID] = 0
+	}
+	c.groups.View(groups.System, func(m *core.Machine) {
+		for _, a := range m.Addresses() {
+			if _, member := told[a.Node]; member {
+				told[a.Node] = a.Level
+			}
+		}
+	})
+	return told
+}
+
+const ratesMode = "basic"
+
+// plugins are those of RabbitMQ's whose work is done here. Tools look for them before they call.
+var plugins = []string{
+	"rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_prometheus",
+	"rabbitmq_random_exchange",
+}
+
+// ownRow is what this node says of itself.
+func (c *Cluster) ownRow() api.Node {
+	p := telemetry.ReadProcess(c.cfg.Data)
+	alarms := c.o.Gauges()
+	mechanisms := []api.Named{
+		{Name: "PLAIN", Description: "SASL PLAIN", Enabled: true}, {Name: "AMQPLAIN", Description: "PLAIN in an AMQP table", Enabled: true},
+		{Name: "EXTERNAL", Description: "the user of a client's certificate", Enabled: c.cfg.AMQPS != "" && c.cfg.TLSCA != ""},
+	}
+	listening, notReady := len(c.Listeners()), ""
+	if err := c.o.Ready(); err != nil {
+		notReady = err.Error()
+	}
+	return api.Node{
+		Name: c.Name(), Type: "disc", Running: true, BeingDrained: c.o.Draining(), OSPid: strconv.Itoa(os.Getpid()), Uptime: time.Since(c.started).Milliseconds(),
+		FDUsed: p.OpenFiles, FDTotal: p.MaxFiles, SocketsUsed: c.clients.Sockets() + listening, SocketsTotal: c.o.ClientsMax() + listening,
+		MemUsed: p.ResidentBytes, MemLimit: int64(alarms.MemoryLimitBytes), MemAlarm: alarms.Memory,
+		DiskFree: p.DiskFreeBytes, DiskFreeLimit: int64(alarms.DiskLimitBytes), DiskFreeAlarm: alarms.Disk,
+		ProcUsed: runtime.NumGoroutine(), ProcTotal: api.ProcessesMax, RunQueue: p.Runnable, Processors: runtime.NumCPU(), RatesMode: ratesMode,
+		Partitions: []string{}, ExchangeTypes: slices.Clone(api.ExchangeTypes), AuthMechanisms: mechanisms,
+		Applications: []api.Application{
+			{Name: "rabbit", Description: "RabbitMQ, as far as clients see it", Version: api.CompatibleVersion},
+			{Name: api.Product, Description: "Understudy", Version: c.o.Version},
+		},
+		EnabledPlugins: plugins, RabbitMQVersion: api.CompatibleVersion, DBDir: c.cfg.Data, NotReady: notReady,
+	}
+}
+
+// Certificates returns the certificates that the node presents to clients, other nodes, the other
+// site, the witness and LDAP servers. One that cannot be read counts as expired.
+func (c *Cluster) Certificates() []api.Expiring {
+	rows := []api.Expiring{}
+	for _, x := range []struct{ listener, file string }{
+		{ProtocolAMQPS, c.cfg.TLSCert}, {"https", c.cfg.AdminTLSCert}, {ProtocolClustering, c.cfg.PeerTLSCert}, {"link", c.cfg.LinkTLSCert},
+		{"witness", c.cfg.WitnessTLSCert}, {"ldap", c.cfg.LDAPTLSCert},
+	} {
+		if x.file == "" {
+			continue
+		}
+		row := api.Expiring{Node: c.Name(), Listener: x.listener, File: x.file}
+		if leaf, err := certs.Leaf(x.file); err != nil {
+			row.Error = err.Error()
+		} else {
+			row.Subject, row.NotAfter = leaf.Subject.String(), leaf.NotAfter
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// LoginAttempts are those at a node, by its name. Errors: api.NotFound, api.Unavailable.
+func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAttempts, error) {
+	for _, m := range c.Cluster().Members {
+		if api.NodeName(m.ID) != name {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		rows, err := askNode[[]api.LoginAttempts](ctx, c, m.ID, question{Want: "attempts"})
+		if err != nil {
+			return nil, api.Unavailable{Err: fmt.Errorf("node %s does not answer: %w", name, err)}
+		}
+		return rows, nil
+	}
+	return nil, api.NotFound{Err: errors.New("no such node")}
+}

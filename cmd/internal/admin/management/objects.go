@@ -1,0 +1,161 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// DeclareQueue declares a queue; created says that it was not there before.
+func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error) {
+	name = session.CleanName(name) // for the lookup
+	cmd := &entry.QueueDeclare{Ref: withAdminSession(), Name: name, Durable: q.Durable == nil || bool(*q.Durable), AutoDelete: bool(q.AutoDelete)}
+	if cmd.Arguments, err = jsontable.Encode(q.Arguments); err != nil {
+		return false, fmt.Errorf("arguments: %w", err)
+	}
+	err = c.run(ctx, user, vhost, func() (entry.Addressed, error) {
+		created = !c.hasQueue(vhost, name)
+		return cmd, nil
+	})
+	return created, err
+}
+
+// DeleteQueue deletes a queue.
+func (c *Cluster) DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error {
+	name = session.CleanName(name) // for the lookup
+	cmd := &entry.QueueDelete{Ref: withAdminSession(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
+	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
+}
+
+// PurgeQueue drops a queue's ready messages.
+func (c *Cluster) PurgeQueue(ctx context.Context, user, vhost, name string) error {
+	cmd := &entry.QueuePurge{Ref: withAdminSession(), Name: name}
+	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
+}
+
+// needQueue: to the machine the deletion of a queue that is not there is done; to RabbitMQ's API it is 404.
+func (c *Cluster) needQueue(vhost, name string) error {
+	if c.hasQueue(vhost, name) {
+		return nil
+	}
+	return api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", name, vhost)}
+}
+
+func (c *Cluster) queue(vhost, name string) (core.QueueInfo, bool) {
+	x := ask(c, vhost, groups.Queue, groups.Object{Vhost: vhost, Name: name})
+	return x.Value, x.OK
+}
+
+func (c *Cluster) hasQueue(vhost, name string) bool {
+	_, ok := c.queue(vhost, name)
+	return ok
+}
+
+func (c *Cluster) exchangeType(vhost, name string) (string, bool) {
+	x := ask(c, vhost, groups.ExchangeType, groups.Object{Vhost: vhost, Name: name})
+	return x.Value, x.OK
+}
+
+func (c *Cluster) hasExchange(vhost, name string) bool {
+	_, ok := c.exchangeType(vhost, name)
+	return ok || name == "" && c.HasVhost(vhost)
+}
+
+// DeclareExchange declares an exchange; created says that it was not there before.
+func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
+	name = session.CleanName(name) // for the lookup
+	cmd := &entry.ExchangeDeclare{
+		Ref: withAdminSession(), Name: name, Type: cmp.Or(x.Type, "direct"), Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
+		Internal: bool(x.Internal),
+	}
+	if cmd.Arguments, err = jsontable.Encode(x.Arguments); err != nil {
+		return false, fmt.Errorf("arguments: %w", err)
+	}
+	err = c.run(ctx, user, vhost, func() (entry.Addressed, error) {
+		created = !c.hasExchange(vhost, name)
+		return cmd, nil
+	})
+	return created, err
+}
+
+// DeleteExchange deletes an exchange.
+func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error {
+	name = session.CleanName(name) // for the lookup
+	cmd := &entry.ExchangeDelete{Ref: withAdminSession(), Name: name, IfUnused: ifUnused}
+	return c.run(ctx, user, vhost, func() (entry.Addressed, error) {
+		if c.hasExchange(vhost, name) {
+			return cmd, nil
+		}
+		return nil, api.NotFound{Err: fmt.Errorf("no exchange '%s' in vhost '%s'", name, vhost)}
+	})
+}
+
+// Bind binds a queue or exchange to an exchange; a binding that is there already stays. It answers the properties key that
+// listings show it under.
+func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b api.NewBinding) (propertiesKey string, err error) {
+	arguments, err := jsontable.Encode(b.Arguments)
+	if err != nil {
+		return "", fmt.Errorf("arguments: %w", err)
+	}
+	body := bindingAt(at, b.RoutingKey, arguments)
+	return propertiesKeyOf(b.RoutingKey, arguments), c.run(ctx, user, at.Vhost, func() (entry.Addressed, error) {
+		if at.ToQueue {
+			return &entry.QueueBind{Binding: body}, nil
+		}
+		return &entry.ExchangeBind{Binding: body}, nil
+	})
+}
+
+// Unbind undoes the binding that listings show under a properties key.
+func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, propertiesKey string) error {
+	at.Source, at.Destination = session.CleanName(at.Source), session.CleanName(at.Destination) // for the lookup
+	return c.run(ctx, user, at.Vhost, func() (entry.Addressed, error) {
+		b, ok := c.binding(at, propertiesKey)
+		if !ok {
+			return nil, api.NotFound{Err: fmt.Errorf("no binding '%s' from '%s' to '%s'", propertiesKey, at.Source, at.Destination)}
+		}
+		body := bindingAt(at, b.Key, b.Arguments)
+		if at.ToQueue {
+			return &entry.QueueUnbind{Binding: body}, nil
+		}
+		return &entry.ExchangeUnbind{Binding: body}, nil
+	})
+}
+
+func bindingAt(at api.BindingRef, key string, arguments []byte) entry.Binding {
+	return entry.Binding{Ref: withAdminSession(), Source: at.Source, Destination: at.Destination, Key: key, Arguments: arguments}
+}
+
+func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, bool) {
+	var list []core.BindingInfo
+	each(c, newPace(), at.Vhost, listBindingsTo, destination{at.Vhost, at.Destination, at.ToQueue}, rowsAtOnce, func(part []core.BindingInfo) {
+		list = append(list, part...)
+	})
+	i := slices.IndexFunc(list, func(b core.BindingInfo) bool {
+		return b.Source == at.Source && propertiesKeyOf(b.Key, b.Arguments) == propertiesKey
+	})
+	if i < 0 {
+		return core.BindingInfo{}, false
+	}
+	return list[i], true
+}
+
+// propertiesKeyOf returns a binding's properties key. RabbitMQ uses another hash; tools take the
+// key from a listing.
+func propertiesKeyOf(key string, arguments []byte) string {
+	if len(arguments) == 0 {
+		return api.PropertiesKey(key, "")
+	}
+	sum := sha256.Sum256(arguments)
+	return api.PropertiesKey(key, base64.RawURLEncoding.EncodeToString(sum[:16]))
+}

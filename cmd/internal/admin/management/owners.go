@@ -1,0 +1,71 @@
+package management
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// A bridge, or the author's record of a policy, stores its owner as one string. Releases fixed that
+// form, so it is not a principal. It is one of:
+//
+//   - a local user's name, after escapePrefix if the name looks like one of the other forms;
+//   - externalPrefix and an external user's principal (e1e4aebd stored the name);
+//   - LoadedBy, for the node and its socket.
+const (
+	// externalPrefix marks an owner without rights: the bridge would outlive the token or the
+	// directory entry that granted them.
+	externalPrefix = "--external "
+	// escapePrefix has a control character, which no user name has. Earlier releases find no such
+	// user, and so do not run the bridge.
+	escapePrefix = "--local\t"
+	// unknownAuthor is never stored. It has a control character too, and so no rights.
+	unknownAuthor = "(unknown\tauthor)"
+)
+
+// IsExternalOwner reports whether an external user owns a bridge.
+func IsExternalOwner(owner string) bool { return strings.HasPrefix(owner, externalPrefix) }
+
+func isReservedOwner(owner string) bool { return owner == LoadedBy || IsExternalOwner(owner) }
+
+// actingUser returns the owner that a change is stored under, for the name of the request's caller.
+// The owner of the data directory is not a user: like the definitions of a start, its bridges run
+// as an administrator.
+func actingUser(ctx context.Context, by string) string {
+	switch who := auth.FromContext(ctx); {
+	case who != nil && who.User == by:
+		return externalPrefix + who.Principal()
+	case api.IsLocal(ctx) && by == api.LocalCaller:
+		return LoadedBy
+	case audit.PrincipalOf(ctx) == auth.Principal(by, "") && isReservedOwner(by):
+		return escapePrefix + by
+	}
+	return by
+}
+
+// localCaller returns by if the request's caller is the local user of that name, and otherwise "".
+func localCaller(ctx context.Context, by string) string {
+	loads := by == LoadedBy && audit.PrincipalOf(ctx) == audit.Node
+	if loads || api.IsLocal(ctx) || auth.FromContext(ctx) != nil {
+		return ""
+	}
+	return by
+}
+
+// LocalOwner returns the local user that a stored owner stands for.
+func (a *Accounts) LocalOwner(owner string) (auth.User, bool) {
+	if isReservedOwner(owner) {
+		return auth.User{}, false
+	}
+	return a.registry.User(strings.TrimPrefix(owner, escapePrefix))
+}
+
+// OwnerAdministers reports whether a stored owner has the rights of an administrator.
+func (a *Accounts) OwnerAdministers(owner string) bool {
+	u, _ := a.LocalOwner(owner)
+	return owner == LoadedBy || slices.Contains(u.Tags, api.TagAdministrator)
+}

@@ -1,0 +1,109 @@
+package management
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// parameterBytesMax bounds a global parameter's value.
+const parameterBytesMax = 64 << 10
+
+// parameterLevel is the feature level that parameters need.
+const parameterLevel = 2
+
+// GlobalParameters lists the parameters that users have set, with their secrets.
+func (c *Cluster) GlobalParameters() []api.GlobalParameter {
+	rows := []api.GlobalParameter{}
+	c.groups.View(groups.System, func(m *core.Machine) {
+		for _, p := range m.Parameters() {
+			if !strings.HasPrefix(p.Name, "\x00") { // the cluster's own, such as identity.KeysParameter
+				rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})
+			}
+		}
+	})
+	return rows
+}
+
+// SetGlobalParameter sets a parameter to a JSON value, or with none removes it.
+func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error {
+	text, err := parameterText(name, value)
+	if err == nil {
+		err = c.checkGlobal(name, value)
+	}
+	if err != nil {
+		return err
+	}
+	event := "parameter_set"
+	if text == "" {
+		event = "parameter_cleared"
+	}
+	return c.accounts.setParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
+}
+
+// parameterText is a parameter's value as it is kept. Errors say what is wrong with it.
+func parameterText(name string, value json.RawMessage) (string, error) {
+	if err := checkName("parameter name", name); err != nil {
+		return "", err
+	}
+	var text bytes.Buffer
+	if value != nil {
+		if err := json.Compact(&text, value); err != nil {
+			return "", err
+		}
+		// An export has the value three levels down.
+		if _, err := jsontext.Read(slices.Concat([]byte("[[["), validJSON(text.Bytes()), []byte("]]]"))); err != nil {
+			return "", fmt.Errorf("parameter '%s' could not be imported from an export: %w", name, err)
+		}
+	}
+	if text.Len() > parameterBytesMax {
+		return "", fmt.Errorf("parameter '%s' has %d bytes, at most %d are allowed", name, text.Len(), parameterBytesMax)
+	}
+	return text.String(), nil
+}
+
+// ProtectVhost says whether a vhost may be deleted.
+func (c *Cluster) ProtectVhost(ctx context.Context, by, name string, protected bool) error {
+	v, ok := c.accounts.Vhost(name)
+	if !ok {
+		return noVhost(name)
+	}
+	if v.Protected == protected {
+		return nil
+	}
+	cmd := entry.Parameter{Vhost: v.ID, Name: core.ParameterProtected}
+	if protected {
+		cmd.Value = "true"
+	}
+	return c.accounts.setParameter(ctx, audit.Event{Event: "vhost_protected", By: by, Vhost: name, Text: fmt.Sprint(protected)}, cmd)
+}
+
+func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry.Parameter) (err error) {
+	a.o.View(func(m *core.Machine) { err = readable(parameterLevel, m) })
+	if err != nil {
+		return err
+	}
+	e, err := a.propose(ctx, func(request uint64) entry.Command { cmd.Request = request; return &cmd })
+	if err == nil && e.Kind == core.EffectRefused {
+		return api.NotFound{Err: errors.New(e.Text)}
+	}
+	if err == nil {
+		a.record(ctx, what)
+		shown := cmd
+		shown.Value = string(identity.Masked(cmd.Name, json.RawMessage(cmd.Value)))
+		a.o.Events.Changed(what.By, &shown)
+	}
+	return err
+}

@@ -1,0 +1,238 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// peekBytesMax bounds what one call reads of messages.
+const peekBytesMax = 1 << 20
+
+// enter returns a user's permissions for a call that opens no session. Such a call counts toward no
+// limit, but a limit of zero connections keeps the user out. Errors: NotFound, Forbidden.
+func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, error) {
+	limits, ok := c.limitsOf(vhost)
+	if !ok {
+		return nil, noVhost(vhost)
+	}
+	access, enters := c.accounts.enter(ctx, user, vhost, func(exchange string) bool {
+		kind, known := c.exchangeType(vhost, exchange)
+		return !known || kind == "topic"
+	})
+	switch {
+	case !enters:
+		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s'", vhost, user)}
+	case limits.Connections == 0 || access.Limits().Connections == 0 || access.Limits().Channels == 0:
+		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user)}
+	}
+	return access, nil
+}
+
+// reader is enter for a user who may read a queue, which must not be exclusive to a connection.
+func (c *Cluster) reader(ctx context.Context, user, vhost, queue string) (*auth.Access, error) {
+	access, err := c.enter(ctx, user, vhost)
+	if err != nil {
+		return nil, err
+	}
+	if refusal := access.May(auth.Read, auth.Queue, queue); refusal != "" {
+		return nil, api.Forbidden{Err: errors.New(refusal)}
+	}
+	if q, _ := c.queue(vhost, queue); q.Exclusive {
+		return nil, fmt.Errorf("cannot obtain exclusive access to locked queue '%s' in vhost '%s'", queue, vhost)
+	}
+	return access, c.Err()
+}
+
+// PeekMessages shows ready messages of a queue and leaves them as they are. One that a consumer takes meanwhile is left out.
+func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error) {
+	access, err := c.reader(ctx, user, vhost, queue)
+	if err != nil {
+		return api.Peeked{}, err
+	}
+	all, barred := c.fragments(vhost), session.Barred(c.o.Reports, access, vhost)
+	if len(all) == 1 {
+		return c.peekMessages(vhost, queue, p, barred)
+	}
+	out, full := api.Peeked{Messages: []api.PeekedMessage{}}, false
+	for _, f := range all { // one fragment after another
+		rest := api.Peek{From: max(p.From-out.Total, 0), Count: p.Count - len(out.Messages), Truncate: p.Truncate}
+		if full {
+			rest.Count = 0
+		}
+		part, err := f.peekMessages(vhost, queue, rest, barred)
+		if err != nil {
+			return api.Peeked{}, err
+		}
+		for _, x := range part.Messages {
+			x.Place += out.Total
+			out.Messages = append(out.Messages, x)
+		}
+		out.Total, full = out.Total+part.Total, full || rest.From+len(part.Messages) < part.Total
+	}
+	for i, x := range out.Messages {
+		out.Messages[i].MessageCount = uint32(out.Total - x.Place - 1)
+	}
+	return out, nil
+}
+
+// peekMessages is PeekMessages in one group.
+func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.ReportSet) (api.Peeked, error) {
+	home, _ := c.o.VhostHome(vhost)
+	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p, barred})
+	out := found.Messages.value
+	switch {
+	case found.Refusal != "":
+		return out, api.Forbidden{Err: errors.New(found.Refusal)}
+	case !found.OK:
+		return out, api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
+	case found.Error != "":
+		return out, errors.New(found.Error)
+	case len(out.Messages) == 0 || c.o.AwaitStandby == nil:
+		return out, nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
+	defer cancel()
+	if c.o.AwaitStandby(ctx, c.groupOf(home.Group), vhost) != nil {
+		return api.Peeked{}, api.Unavailable{Err: fmt.Errorf(
+			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy link status", vhost, controlTimeout)}
+	}
+	return out, nil
+}
+
+var peekAt = groups.NewServedQuery[peekRequest, peeked]("peek")
+
+type peekRequest struct {
+	Vhost, Queue string
+	api.Peek
+	Barred core.ReportSet // that the user may not read
+}
+
+type peeked struct {
+	Messages asJSON[api.Peeked]
+	OK       bool   // the queue exists
+	Error    string // why a stream cannot be read
+	Refusal  string // why the user may not read the queue
+}
+
+// peekQueue reads the messages for PeekMessages.
+func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err error) {
+	var list []core.MessageInfo
+	var about core.QueueInfo
+	var stream, offset uint64
+	var total int
+	err = c.view(r, func(m *core.Machine) {
+		if found.Refusal = m.ReportsRefusal(x.Vhost, x.Queue, x.Barred); found.Refusal != "" {
+			return
+		}
+		about, _ = m.Queue(x.Vhost, x.Queue)
+		stream, offset = m.StreamPlace(x.Vhost, x.Queue, x.From)
+		list, total, found.OK = m.Messages(x.Vhost, x.Queue, x.From, x.Count)
+	})
+	if err != nil || about.Stream == nil {
+		found.Messages.value = c.peekReady(r.ID, list, x.Peek, total)
+		return found, err
+	}
+	if found.Messages.value, err = peekStream(r.State.Read(stream, offset, 0), x.Peek, about.Ready); err != nil {
+		found.Error = err.Error()
+	}
+	return found, nil
+}
+
+// peekReady is PeekMessages for a queue with so many ready messages.
+func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p api.Peek, total int) api.Peeked {
+	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
+	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
+		x := &list[i]
+		row, read, err := c.peek(group, x, min(p.Truncate, peekBytesMax-bytes))
+		if err != nil {
+			continue // it is gone
+		}
+		bytes += read
+		row.Redelivered, row.MessageCount = x.Redelivered, uint32(out.Total-x.Place-1)
+		out.Messages = append(out.Messages, api.PeekedMessage{Place: x.Place, Number: x.Number, Message: row})
+	}
+	return out
+}
+
+// peekStream is PeekMessages for a stream with so many messages, whose numbers are their offsets.
+func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
+	defer r.Close()
+	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
+	for place, bytes := p.From, 0; place < total && len(out.Messages) < p.Count && bytes < peekBytesMax; place++ {
+		list, err := r.Next(1)
+		if len(list) == 0 {
+			return out, err
+		}
+		row, err := messageRow(slices.Clone(list[0].Record), nil, nil, api.EncodingAuto, new(min(p.Truncate, peekBytesMax-bytes)))
+		if err != nil {
+			return out, err
+		}
+		bytes += len(list[0].Record)
+		row.MessageCount = uint32(total - place - 1)
+		out.Messages = append(out.Messages, api.PeekedMessage{Place: place, Number: list[0].Offset, Message: row})
+	}
+	return out, nil
+}
+
+// peek reads as much of a message as is wanted, and says how much that was.
+func (c *Cluster) peek(group uint64, x *core.MessageInfo, truncate int) (row api.Message, read int, err error) {
+	record, err := c.groups.Content(group, x.Loc, x.Size)
+	if err != nil {
+		return row, 0, err
+	}
+	var parts [][]byte
+	for i := 0; i < len(x.Parts) && read < truncate; i++ {
+		part, err := c.groups.Content(group, x.Parts[i].Loc, x.Parts[i].Size)
+		if err != nil {
+			return row, 0, err
+		}
+		parts = append(parts, part)
+		read += len(part)
+	}
+	row, err = messageRow(record, parts, x.Extra, api.EncodingAuto, &truncate)
+	return row, len(record) + read, err
+}
+
+// Unacked lists a queue's deliveries that await their settlement, up to so many, the oldest first.
+func (c *Cluster) Unacked(vhost, queue string, limit int) []api.Delivery {
+	return c.held(vhost, core.Held{Queue: queue}, limit)
+}
+
+// SessionDeliveries lists what a session's client has not settled, as Unacked does.
+func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
+	x, there := c.session(s)
+	if !there {
+		return []api.Delivery{}
+	}
+	return c.ofSession(s.Vhost, s.ID).held(s.Vhost, core.Held{Session: x.ID}, limit)
+}
+
+func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {
+	oldest := best[core.DeliveryInfo]{limit: limit, compare: func(a, b core.DeliveryInfo) int {
+		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Number, b.Number))
+	}}
+	c.deliveries(newPace(), vhost, of, oldest.add)
+	rows := []api.Delivery{}
+	for _, x := range oldest.sorted() {
+		peer := connectionRef(x.Connection)
+		rows = append(rows, api.Delivery{
+			Number: x.Number, Queue: api.QueueRef{Name: x.Queue, Vhost: vhost}, Since: x.Since, Size: x.Size, Redelivered: x.Redelivered,
+			DeliveryTag: x.Tag, ConsumerTag: x.Consumer, User: x.User, Owner: x.Owner, Session: orNull(x.Session),
+			ChannelDetails: api.ChannelRef{
+				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
+				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,
+			},
+		})
+	}
+	return rows
+}

@@ -1,0 +1,180 @@
+package management
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// Policies lists policies, or with operator operator policies.
+func (c *Cluster) Policies(vhost string, operator bool) []api.Policy {
+	return gather(c, vhost, func(p *pace, vhost string) []core.PolicyInfo {
+		return slices.DeleteFunc(c.policies(p, vhost), func(x core.PolicyInfo) bool { return x.Operator != operator })
+	}, func(p core.PolicyInfo) api.Policy {
+		return api.Policy{
+			Vhost: p.Vhost, Name: p.Name, Pattern: p.Pattern, ApplyTo: p.ApplyTo, Priority: p.Priority, Definition: jsontable.Decode(p.Definition),
+		}
+	})
+}
+
+// effectivePolicies answers what tells a queue's policies as one definition. A vhost's policies are
+// read for its first queue that has one.
+func (c *Cluster) effectivePolicies() func(*core.QueueInfo) map[string]any {
+	type key struct {
+		vhost, name string
+		operator    bool
+	}
+	tables, read := map[key]message.Table{}, map[string]bool{}
+	return func(q *core.QueueInfo) map[string]any {
+		if q.Policy == "" && q.OperatorPolicy == "" {
+			return map[string]any{}
+		}
+		if !read[q.Vhost] {
+			read[q.Vhost] = true
+			for _, p := range ask(c, q.Vhost, policiesOf, q.Vhost) {
+				tables[key{p.Vhost, p.Name, p.Operator}], _ = message.ParseTable(p.Definition) // it parsed when the policy was set
+			}
+		}
+		own, operator := tables[key{q.Vhost, q.Policy, false}], tables[key{q.Vhost, q.OperatorPolicy, true}]
+		return jsontable.Decode(message.AppendTable(nil, core.MergeDefinitions(own, operator)))
+	}
+}
+
+// SetPolicy makes or replaces a policy.
+func (c *Cluster) SetPolicy(ctx context.Context, by string, operator bool, vhost, name string, p api.NewPolicy) error {
+	cmd, err := definitions.PolicyCommand(vhost, name, p, operator)
+	if err != nil {
+		return err
+	}
+	if unknown := core.UnknownPolicyKeys(cmd.Definition); len(unknown) > 0 {
+		return fmt.Errorf("validation failed: policy '%s': %q are not recognised policy settings", name, unknown)
+	}
+	return c.setPolicy(ctx, by, cmd)
+}
+
+func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet) error {
+	if _, ok := c.o.VhostHome(cmd.Vhost); !ok {
+		return noVhost(cmd.Vhost)
+	}
+	author := c.policyAuthor(actingUser(ctx, by), cmd)
+	if err := cmp.Or(c.readableIn(core.PolicyLevel(cmd), cmd.Vhost), checkPolicyAuthor(author)); err != nil {
+		return err
+	}
+	what := audit.Event{Event: policyEvent("policy_set", cmd.Operator), By: by, Vhost: cmd.Vhost, Text: cmd.Name}
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		p, ok := c.policy(cmd.Operator, cmd.Vhost, cmd.Name)
+		return ok && p.Pattern == cmd.Pattern && p.ApplyTo == cmd.ApplyTo && p.Priority == cmd.Priority &&
+			bytes.Equal(p.Definition, cmd.Definition) && c.authorRecorded(author)
+	}, author...)
+}
+
+// DeletePolicy removes one; one that is not there is no error.
+func (c *Cluster) DeletePolicy(ctx context.Context, by string, operator bool, vhost, name string) error {
+	cmd := &entry.PolicyDelete{Vhost: vhost, Name: name, Operator: operator}
+	what := audit.Event{Event: policyEvent("policy_deleted", operator), By: by, Vhost: vhost, Text: name}
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		_, there := c.policy(operator, vhost, name)
+		return !there
+	}, c.policyAuthor("", &entry.PolicySet{Vhost: vhost, Name: name, Operator: operator})...)
+}
+
+func policyEvent(event string, operator bool) string {
+	if operator {
+		return "operator_" + event
+	}
+	return event
+}
+
+// recorded is control with a line in the audit record once the change has come.
+func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
+	if err := c.control(ctx, what.Vhost, cmd, shows, with...); err != nil {
+		return err
+	}
+	c.audit.Keep(what)
+	c.accounts.o.Events.Changed(what.By, cmd)
+	return nil
+}
+
+func (c *Cluster) policy(operator bool, vhost, name string) (core.PolicyInfo, bool) {
+	list := ask(c, vhost, policiesOf, vhost)
+	i := slices.IndexFunc(list, func(p core.PolicyInfo) bool { return p.Name == name && p.Operator == operator })
+	if i < 0 {
+		return core.PolicyInfo{}, false
+	}
+	return list[i], true
+}
+
+// The limits of a vhost, by RabbitMQ's names.
+const (
+	limitQueues      = "max-queues"
+	limitConnections = "max-connections"
+)
+
+// VhostLimits lists the limits of vhosts that have any.
+func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
+	limited := func(p *pace, vhost string) (list []core.VhostInfo) {
+		if v := look(c, p, vhost, vhostByName, vhost); v.OK && (v.Value.MaxQueues >= 0 || v.Value.MaxConnections >= 0) {
+			list = append(list, v.Value)
+		}
+		return list
+	}
+	return gather(c, vhost, limited, func(v core.VhostInfo) api.VhostLimits {
+		row := api.VhostLimits{Vhost: v.Name, Value: map[string]int64{}}
+		if v.MaxQueues >= 0 {
+			row.Value[limitQueues] = v.MaxQueues
+		}
+		if v.MaxConnections >= 0 {
+			row.Value[limitConnections] = v.MaxConnections
+		}
+		for name, value := range row.Value {
+			if value == api.Unlimited {
+				row.Value[name] = -1
+			}
+		}
+		return row
+	})
+}
+
+// SetVhostLimit sets one limit of a vhost and leaves the other. Two changes at the same moment, through different nodes, may
+// lose one of them: the caller of that one is told that it did not come.
+func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, value int64) error {
+	cmd, there := c.limitsOf(vhost)
+	value = max(value, -1)
+	switch {
+	case !there:
+		return noVhost(vhost)
+	case limit == limitQueues:
+		cmd.MaxQueues = value
+	case limit == limitConnections:
+		cmd.Connections = value
+	default:
+		return fmt.Errorf("unknown limit '%s': use %s or %s", limit, limitQueues, limitConnections)
+	}
+	if value == api.Unlimited {
+		value = -1
+	}
+	what := audit.Event{Event: "vhost_limit", By: by, Vhost: vhost, Text: fmt.Sprintf("%s: %d", limit, value)}
+	return c.recorded(ctx, what, cmd, func(c *Cluster) bool {
+		now, ok := c.limitsOf(vhost)
+		return ok && *now == *cmd
+	})
+}
+
+// limitsOf are a vhost's limits as the command that would set them.
+func (c *Cluster) limitsOf(vhost string) (cmd *entry.VhostLimit, ok bool) {
+	if _, ok := c.o.VhostHome(vhost); !ok {
+		return nil, false
+	}
+	v := ask(c, vhost, vhostByName, vhost)
+	return &entry.VhostLimit{Vhost: vhost, MaxQueues: v.Value.MaxQueues, Connections: v.Value.MaxConnections}, v.OK
+}

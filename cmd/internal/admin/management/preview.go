@@ -1,0 +1,228 @@
+package management
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// PreviewDefinitions says what an import would do. It judges the files as the import does, and changes nothing.
+func (c *Cluster) PreviewDefinitions(vhost string, skip bool, sources ...definitions.Source) (api.ImportPreview, error) {
+	p := preview{Cluster: c, out: api.ImportPreview{Made: []api.Defined{}, Changed: []api.Defined{}, LeftOut: []string{}}}
+	d, err := definitions.Read(vhost, sources...)
+	if err != nil {
+		return p.out, err
+	}
+	plan, err := definitions.Check(d, c.definitionState(), skip)
+	if err != nil {
+		return p.out, err
+	}
+	p.ofCluster(&plan)
+	for i := range plan.Within {
+		p.within(&plan.Within[i])
+	}
+	p.out.LeftOut = append(p.out.LeftOut, plan.LeftOut...)
+	return p.out, nil
+}
+
+type preview struct {
+	*Cluster
+	out api.ImportPreview
+}
+
+// note puts down what would become of a thing.
+func (p *preview) note(kind, vhost, name string, there, same bool) {
+	x := api.Defined{Kind: kind, Vhost: vhost, Name: name}
+	switch {
+	case !there:
+		p.out.Made = append(p.out.Made, x)
+	case !same:
+		p.out.Changed = append(p.out.Changed, x)
+	default:
+		p.out.Left++
+	}
+}
+
+func (p *preview) ofCluster(plan *definitions.Plan) {
+	users := map[string]api.User{}
+	for _, u := range p.accounts.Users() {
+		users[u.Name] = u
+	}
+	for _, u := range plan.Users {
+		old, there := users[u.Name]
+		p.note("user", "", u.Name, there, sameUser(&old, &u))
+	}
+	vhosts := map[string]api.Vhost{}
+	for _, v := range p.Vhosts() {
+		vhosts[v.Name] = v
+	}
+	for _, v := range plan.Vhosts {
+		old, there := vhosts[v.Name]
+		p.note("vhost", "", v.Name, there, sameVhost(&old, v.New()))
+	}
+	permissions := byKey(p.accounts.Permissions(), func(x api.Permission) [2]string { return [2]string{x.User, x.Vhost} })
+	for _, x := range plan.Permissions {
+		old, there := permissions[[2]string{x.User, x.Vhost}]
+		p.note("permission", x.Vhost, x.User, there, old == x)
+	}
+	topics := byKey(p.accounts.TopicPermissions(), func(x api.TopicPermission) [3]string { return [3]string{x.User, x.Vhost, x.Exchange} })
+	for _, x := range plan.TopicPermissions {
+		old, there := topics[[3]string{x.User, x.Vhost, x.Exchange}]
+		p.note("topic permission", x.Vhost, x.User+" at "+x.Exchange, there, old == x)
+	}
+	globals := map[string]json.RawMessage{}
+	for _, x := range p.GlobalParameters() {
+		globals[x.Name] = x.Value
+	}
+	for _, x := range plan.Globals {
+		old, there := globals[x.Name]
+		p.note("global parameter", "", x.Name, there, definitions.SameJSON(old, x.Value))
+	}
+}
+
+// sameUser says whether a user stays as it is. Of a password in clear nobody can tell: it counts as another.
+func sameUser(old *api.User, u *api.DefinedUser) bool {
+	var tags api.Tags
+	if u.Tags != nil {
+		tags = *u.Tags
+	}
+	for limit, value := range u.Limits {
+		if had, ok := old.Limits[limit]; !ok || had != value {
+			return false
+		}
+	}
+	return u.Password == nil && (u.PasswordHash == nil || *u.PasswordHash == old.PasswordHash) && slices.Equal(slices.Sorted(slices.Values(tags)), slices.Sorted(slices.Values(old.Tags)))
+}
+
+// sameVhost says whether a vhost stays as it is: what is not said stays.
+func sameVhost(old *api.Vhost, v api.NewVhost) bool {
+	return (v.Description == nil || *v.Description == old.Description) && (v.DefaultQueueType == nil || *v.DefaultQueueType == old.DefaultQueueType) &&
+		(v.Tags == nil || slices.Equal(*v.Tags, api.Tags(old.Tags))) && (v.Protected == nil || *v.Protected == old.Protected) &&
+		!v.ChangesTracing(old.Tracing)
+}
+
+// byKey indexes a list. Of items with the same key the last counts.
+func byKey[T any, K comparable](list []T, key func(T) K) map[K]T {
+	index := make(map[K]T, len(list))
+	for _, x := range list {
+		index[key(x)] = x
+	}
+	return index
+}
+
+// lastOfEach removes the items that a later one with the same key replaces.
+func lastOfEach[T any, K comparable](list []T, key func(T) K) (out []T) {
+	last := make(map[K]int, len(list))
+	for i, x := range list {
+		last[key(x)] = i
+	}
+	for i, x := range list {
+		if last[key(x)] == i {
+			out = append(out, x)
+		}
+	}
+	return out
+}
+
+// dropUnchanged notes the policies and bridges of a plan, and removes those that stay as they are.
+// The import and its dry run both use it. Setting a bridge again would make the importer its owner.
+func (p *preview) dropUnchanged(w *definitions.Within) {
+	kinds := map[bool]string{false: "policy", true: "operator policy"}
+	policies := byKey(p.policies(newPace(), w.Vhost), func(x core.PolicyInfo) [2]string { return [2]string{kinds[x.Operator], x.Name} })
+	policyKey := func(x *entry.PolicySet) [2]string { return [2]string{kinds[x.Operator], x.Name} }
+	w.Policies = slices.DeleteFunc(lastOfEach(w.Policies, policyKey), func(x *entry.PolicySet) bool {
+		old, there := policies[policyKey(x)]
+		unchanged := there && samePolicy(&old, x)
+		p.note(kinds[x.Operator], w.Vhost, x.Name, there, unchanged)
+		return unchanged
+	})
+	bridgeKey := func(x api.Parameter) [2]string { return [2]string{x.Component, x.Name} }
+	bridges := byKey(gather(p.Cluster, w.Vhost, p.vhostParameters, bridgeParameter), bridgeKey)
+	w.Parameters = slices.DeleteFunc(lastOfEach(w.Parameters, bridgeKey), func(x api.Parameter) bool {
+		old, there := bridges[bridgeKey(x)]
+		unchanged := there && definitions.SameJSON(old.Value, x.Value)
+		p.note(x.Component, w.Vhost, x.Name, there, unchanged)
+		return unchanged
+	})
+}
+
+func (p *preview) within(w *definitions.Within) {
+	p.dropUnchanged(w)
+	there := map[[4]string]bool{}
+	for _, b := range p.bindings(newPace(), w.Vhost) {
+		there[bindingID(&b)] = true
+	}
+	p.out.Left += w.Present
+	for _, cmd := range w.Objects {
+		if b := bindingOfCommand(cmd); b != nil {
+			p.note("binding", w.Vhost, bindingText(b), there[bindingID(b)], true)
+		} else {
+			kind, name := objectOf(cmd)
+			p.note(kind, w.Vhost, name, false, true)
+		}
+	}
+	if limits, ok := p.limitsOf(w.Vhost); ok || len(w.Limits) > 0 {
+		had := map[string]int64{"max-queues": -1, "max-connections": -1}
+		if ok {
+			had["max-queues"], had["max-connections"] = limits.MaxQueues, limits.Connections
+		}
+		for limit, value := range w.Limits {
+			p.note("limit", w.Vhost, limit, had[limit] >= 0 || value < 0, had[limit] == max(value, -1))
+		}
+	}
+}
+
+func samePolicy(old *core.PolicyInfo, x *entry.PolicySet) bool {
+	return old.Pattern == x.Pattern && old.ApplyTo == x.ApplyTo && old.Priority == x.Priority &&
+		reflect.DeepEqual(jsontable.Decode(old.Definition), jsontable.Decode(x.Definition))
+}
+
+// objectOf names what a command of a plan declares.
+func objectOf(cmd entry.Addressed) (kind, name string) {
+	switch x := cmd.(type) {
+	case *entry.ExchangeDeclare:
+		return "exchange", x.Name
+	case *entry.QueueDeclare:
+		return "queue", x.Name
+	}
+	return "object", fmt.Sprint(cmd.Kind())
+}
+
+// bindingOfCommand returns the binding that a command creates, or nil.
+func bindingOfCommand(cmd entry.Addressed) *core.BindingInfo {
+	switch x := cmd.(type) {
+	case *entry.QueueBind:
+		return &core.BindingInfo{Source: x.Source, Destination: x.Destination, ToQueue: true, Key: x.Key, Arguments: x.Arguments}
+	case *entry.ExchangeBind:
+		return &core.BindingInfo{Source: x.Source, Destination: x.Destination, Key: x.Key, Arguments: x.Arguments}
+	}
+	return nil
+}
+
+// bindingID identifies a binding within its vhost.
+func bindingID(b *core.BindingInfo) [4]string {
+	return [4]string{b.Source, fmt.Sprint(b.ToQueue), b.Destination, propertiesKeyOf(b.Key, jsontable.Sorted(b.Arguments))}
+}
+
+// bindingText describes a binding for people, with its routing key and arguments as they were written.
+func bindingText(b *core.BindingInfo) string {
+	text := b.Source + " to exchange " + b.Destination
+	if b.ToQueue {
+		text = b.Source + " to queue " + b.Destination
+	}
+	if b.Key != "" {
+		text += " by " + b.Key
+	}
+	if len(b.Arguments) > 0 {
+		arguments, _ := json.Marshal(jsontable.Decode(b.Arguments)) // they were read from JSON
+		text += " with " + string(arguments)
+	}
+	return text
+}

@@ -1,0 +1,113 @@
+package management
+
+import (
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// consumerCapacity returns 1 if a queue's consumers take its messages at once, and 0 if it has a
+// backlog or no consumer. RabbitMQ reports the average of this over time.
+func consumerCapacity(q *core.QueueInfo) float64 {
+	if q.Consumers > 0 && !q.Paused && (q.Ready == 0 || q.Stream != nil) {
+		return 1
+	}
+	return 0
+}
+
+// idleSince returns the time of the sample since which a subject has had the given counts. It
+// returns "" if they have just changed, or if the subject has counted nothing since the node's
+// start.
+func (m *meter) idleSince(now time.Time, whose subject, counts []count) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.series[whose]
+	if s == nil {
+		return ""
+	}
+	last := s.at[len(s.at)-1]
+	same := slices.EqualFunc(s.by(last), counts, func(was uint64, c count) bool { return was == c.value })
+	if !same || now.UnixMilli()-last < sampleEvery.Milliseconds() {
+		return ""
+	}
+	return time.UnixMilli(last).UTC().Format("2006-01-02T15:04:05.000-07:00")
+}
+
+// One listing reads at most headBytesMax of the log for its queues' first messages. A read counts
+// as headBytesMin at least.
+const (
+	headBytesMax = 16 << 20
+	headBytesMin = 4 << 10
+)
+
+// sampledAtOnce is rowsAtOnce for queues with their samples.
+const sampledAtOnce = 16
+
+var queueDetails = groups.NewServedQuery[detailsRequest, []detailedQueue]("queue-details")
+
+type detailsRequest struct {
+	Vhost     string
+	Names     []string
+	Spans     api.Ranges
+	HeadBytes int // that the listing may still read
+}
+
+// detailedQueue is a queue with its samples and its first message's timestamp property. A queue
+// that is gone has no name.
+type detailedQueue struct {
+	Fragments []api.QueueFragment // set by add
+	core.QueueInfo
+	Depths, Passed []trend // of totalCounts and queueCounts
+	IdleSince      string
+	Head           groups.Found[int64]
+	HeadBytes      int // that were read for Head
+}
+
+func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detailedQueue, error) {
+	rows := make([]detailedQueue, len(x.Names))
+	if err := c.view(r, func(m *core.Machine) {
+		for i, name := range x.Names {
+			rows[i].QueueInfo, _ = m.Queue(x.Vhost, name)
+		}
+	}); err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	for i := range rows {
+		q := &rows[i]
+		whose, depths, passed := []subject{{"queue", x.Vhost, q.Name, r.ID}}, totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), queueCounts(&q.Counters)
+		q.Depths, q.Passed = c.rates.trends(now, x.Spans.Lengths, whose, 0, depths), c.rates.trends(now, x.Spans.Rates, whose, afterTotals, passed[:])
+		q.IdleSince = c.rates.idleSince(now, whose[0], append(depths, passed[:]...))
+		if q.Ready > 0 && q.Stream == nil && x.HeadBytes > 0 {
+			c.readHead(r.ID, q)
+			x.HeadBytes -= q.HeadBytes
+		}
+	}
+	return rows, nil
+}
+
+// readHead finds no timestamp if the group is busy, or the message is consumed meanwhile.
+func (c *Cluster) readHead(group uint64, q *detailedQueue) {
+	var head []core.MessageInfo
+	c.groups.TryView(group, func(m *core.Machine) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })
+	if len(head) == 0 {
+		return
+	}
+	q.HeadBytes = max(int(head[0].Size), headBytesMin)
+	if record, err := c.groups.Content(group, head[0].Loc, head[0].Size); err == nil {
+		q.Head = groups.Find(timestampOf(record))
+	}
+}
+
+func timestampOf(record []byte) (seconds int64, ok bool) {
+	var r message.Record
+	if message.ParseRecord(record, &r) != nil {
+		return 0, false
+	}
+	p, err := message.ParseProperties(r.Properties)
+	return int64(p.Timestamp), err == nil && p.Has(message.PropTimestamp)
+}

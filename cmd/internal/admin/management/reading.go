@@ -1,0 +1,130 @@
+package management
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// reading collects the failures of one request's reads. A read that fails returns the zero value,
+// as for a missing object, so a request checks Err before it changes anything or answers.
+type reading struct {
+	ctx context.Context
+
+	mu     sync.Mutex
+	err    error
+	down   map[uint64]error // remote groups that have not answered; they are not asked again
+	vhosts map[string]bool  // that are missing from the results
+}
+
+// For returns the cluster as one request reads it: reads end with ctx, and Err reports their
+// failure. Its changes are audited under the principal of ctx.
+func (c *Cluster) For(ctx context.Context) *Cluster {
+	scoped := *c
+	scoped.audit.principal = audit.PrincipalOf(ctx)
+	scoped.reading = &reading{ctx: ctx, down: map[uint64]error{}, vhosts: map[string]bool{}}
+	return &scoped
+}
+
+// scoped is For, unless c belongs to a request already.
+func (c *Cluster) scoped(ctx context.Context) *Cluster {
+	if c.reading != nil {
+		return c
+	}
+	return c.For(ctx)
+}
+
+// Err returns an api.Unavailable if a group could not be read since For. All results since then
+// are incomplete.
+func (c *Cluster) Err() error {
+	if c.reading == nil {
+		return nil
+	}
+	c.reading.mu.Lock()
+	defer c.reading.mu.Unlock()
+	return c.reading.err
+}
+
+// Unread returns the vhosts that are missing from the results since For, in order. Totals leave
+// them out without setting Err.
+func (c *Cluster) Unread() []string {
+	r := c.scoped(context.Background()).reading
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Sorted(maps.Keys(r.vhosts))
+}
+
+// miss records a vhost that is missing from the results.
+func (c *Cluster) miss(vhost string, group uint64, err error) {
+	if r := c.reading; r != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.vhosts[vhost] = true
+		if _, local := c.groups.Local(group); !local {
+			r.down[group] = err
+		}
+	}
+}
+
+// read runs one read of a vhost's group, and reports whether it has succeeded.
+func (c *Cluster) read(vhost string, group uint64, do func(context.Context) error) bool {
+	r := c.reading
+	if r == nil {
+		return do(context.Background()) == nil
+	}
+	r.mu.Lock()
+	err := r.down[group]
+	r.mu.Unlock()
+	if err == nil {
+		err = do(r.ctx)
+	}
+	if err == nil {
+		return true
+	}
+	c.miss(vhost, group, err)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.err == nil {
+		r.err = api.Unavailable{Err: vhostError{vhost, err}}
+	}
+	return false
+}
+
+type vhostError struct {
+	vhost string
+	err   error
+}
+
+func (e vhostError) Error() string { return "vhost '" + e.vhost + "' is " + e.err.Error() }
+func (e vhostError) Unwrap() error { return e.err }
+
+// ask puts a query to the group of a vhost. It returns the zero value if there is no such vhost.
+func ask[A, R any](c *Cluster, vhost string, q *groups.Query[A, R], args A) (result R) {
+	if home, ok := c.accounts.Vhost(vhost); ok {
+		result = askGroup(c, home, q, args)
+	}
+	return result
+}
+
+// askGroup is ask for a vhost that may have been deleted.
+func askGroup[A, R any](c *Cluster, v core.RegisteredVhost, q *groups.Query[A, R], args A) (result R) {
+	c.read(v.Name, c.groupOf(v.Group), func(ctx context.Context) (err error) {
+		result, err = q.Ask(ctx, c.groups, c.groupOf(v.Group), args)
+		return err
+	})
+	return result
+}
+
+// view reads a replica for a query that this node answers.
+func (c *Cluster) view(r *groups.Replica, read func(*core.Machine)) error {
+	if !c.groups.View(r.ID, read) {
+		return groups.ErrNoReplica
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/limits"
+)
+
+var vhostTotals = groups.NewServedQuery[totalsRequest, []totals]("vhost-totals")
+
+type totalsRequest struct {
+	IDs   map[string]bool // of the vhosts
+	Spans api.Ranges
+	Each  bool // a row for each vhost, instead of their sum
+}
+
+// totals are the numbers of one vhost, or the sum of several.
+type totals struct {
+	ID                           string // of the one vhost
+	Queues, Exchanges, Consumers int
+	Depths, Passed, Churn        []trend // of totalCounts, vhostCounts and churnCounts
+	Waiting                      string  // see api.Vhost; of the one vhost
+}
+
+var errStalled = errors.New("the replica is stalled")
+
+func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []totals, err error) {
+	type counted struct {
+		core.VhostInfo
+		counters core.Counters
+	}
+	var list []counted
+	if !c.groups.TryView(r.ID, func(m *core.Machine) {
+		for _, v := range m.Vhosts() {
+			if x.IDs[v.ID] {
+				list = append(list, counted{v, countersOf(m, v.Name)})
+			}
+		}
+	}) {
+		return nil, errStalled
+	}
+	now, size := time.Now(), max(len(list), 1)
+	if x.Each {
+		size = 1
+	}
+	for part := range slices.Chunk(list, size) {
+		row := totals{ID: part[0].ID, Waiting: vhostWaiting(&part[0].VhostInfo)}
+		var whose []subject
+		var ready, unacknowledged uint64
+		var sum core.Counters
+		for _, v := range part {
+			if v.Fragment > 0 { // the first fragment counts them
+				v.Queues, v.Exchanges = 0, 0
+			}
+			row.Queues, row.Exchanges, row.Consumers = row.Queues+v.Queues, row.Exchanges+v.Exchanges, row.Consumers+v.Consumers
+			whose, ready, unacknowledged = append(whose, subject{"vhost", v.Name, "", r.ID}), ready+v.Ready, unacknowledged+v.Unacknowledged
+			sum.Add(&v.counters)
+		}
+		row.Depths = c.rates.trends(now, x.Spans.Lengths, whose, 0, totalCounts(ready, unacknowledged))
+		row.Passed = c.rates.trends(now, x.Spans.Rates, whose, afterTotals, vhostCounts(&sum))
+		row.Churn = c.rates.trends(now, x.Spans.Rates, whose, afterVhost, churnCounts(&sum))
+		rows = append(rows, row)
+	}
+	return rows, nil
+}
+
+// countersOf adds up a vhost's counters of all nodes.
+func countersOf(m *core.Machine, vhost string) (sum core.Counters) {
+	list, _ := m.Counters(vhost)
+	for i := range list {
+		sum.Add(&list[i])
+	}
+	return sum
+}
+
+// totalsOf asks each node once. A vhost whose group does not answer is left out: see Unread.
+func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
+	c = c.scoped(context.Background())
+	x.IDs = make(map[string]bool, len(vhosts))
+	byGroup := map[uint64][]string{}
+	for _, name := range vhosts {
+		if v, ok := c.accounts.Vhost(name); ok {
+			for _, group := range v.Groups() {
+				x.IDs[v.ID], byGroup[group] = true, append(byGroup[group], name)
+			}
+		}
+	}
+	c.reading.mu.Lock()
+	failed := maps.Clone(c.reading.down)
+	c.reading.mu.Unlock()
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(byGroup)), func(id uint64) bool { return failed[id] != nil })
+	answers, unanswered := vhostTotals.AskEach(c.reading.ctx, c.groups, ids, x)
+	maps.Copy(failed, unanswered)
+	for id, err := range failed {
+		for _, name := range byGroup[id] {
+			c.miss(name, id, err)
+		}
+	}
+	var rows []totals
+	for _, id := range ids {
+		rows = append(rows, answers[id]...)
+	}
+	return rows
+}
+
+func (c *Cluster) sumOf(vhosts []string, spans api.Ranges) (sum totals) {
+	for _, x := range c.totalsOf(vhosts, totalsRequest{Spans: spans}) {
+		sum.add(&x)
+	}
+	return sum
+}
+
+// vhostWaiting describes the limit because of which a vhost's commands wait, or returns "".
+func vhostWaiting(v *core.VhostInfo) string {
+	return cmp.Or(limits.Teardown.ReasonIf(v.TearingDown), limits.VhostShare.ReasonIf(v.Backlogged))
+}
+
+func (t *totals) add(x *totals) {
+	t.Waiting = cmp.Or(t.Waiting, x.Waiting)
+	t.Queues, t.Exchanges, t.Consumers = t.Queues+x.Queues, t.Exchanges+x.Exchanges, t.Consumers+x.Consumers
+	t.Depths, t.Passed, t.Churn = addTrends(t.Depths, x.Depths), addTrends(t.Passed, x.Passed), addTrends(t.Churn, x.Churn)
+}
+
+// ObjectTotals counts the objects of some vhosts, without connections and channels.
+func (c *Cluster) ObjectTotals(vhosts []string) api.ObjectTotals {
+	sum := c.sumOf(vhosts, api.Ranges{})
+	return api.ObjectTotals{Queues: sum.Queues, Exchanges: sum.Exchanges, Consumers: sum.Consumers}
+}
+
+// Totals returns the numbers of messages in some vhosts.
+func (c *Cluster) Totals(vhosts []string, spans api.Ranges) map[string]any {
+	sum := c.sumOf(vhosts, api.Ranges{Lengths: spans.Lengths})
+	counts := totalCounts(sum.messages())
+	out := statsOf(time.Now(), spans.Lengths, counts, sum.Depths)
+	for _, c := range counts {
+		out[c.name] = c.value
+	}
+	return out
+}
+
+// Traffic returns the counters of some vhosts. Each replica counts from its own start.
+func (c *Cluster) Traffic(vhosts []string, spans api.Ranges) api.Traffic {
+	sum := c.sumOf(vhosts, api.Ranges{Rates: spans.Rates})
+	return sum.traffic(spans.Rates)
+}
+
+func (t *totals) messages() (ready, unacknowledged uint64) {
+	if len(t.Depths) < afterTotals {
+		return 0, 0
+	}
+	return t.Depths[1].Value, t.Depths[2].Value
+}
+
+func (t *totals) traffic(span api.Range) api.Traffic {
+	var none core.Counters
+	now := time.Now()
+	return api.Traffic{MessageStats: statsOf(now, span, vhostCounts(&none), t.Passed), ChurnRates: statsOf(now, span, churnCounts(&none), t.Churn)}
+}

@@ -1,0 +1,135 @@
+package management_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
+)
+
+// tableOperations returns the operations of the table, deletions last.
+func tableOperations() (list []operation) {
+	long := strings.Repeat("k", 256)
+	for _, name := range []string{"mine2", "secret2", "\nsecret3", "mine\r3", "mine\x1b", "mine\x00", "mine\xff", "mine" + long, "amq.mine"} {
+		list = append(list, operation{verb: "queue", name: name}, operation{verb: "exchange", name: name})
+	}
+	for i, to := range [][2]any{{"amq.topic", "mine.a"}, {"amq.topic", "other"}, {"secretx", "k"}, {"amq.fanout", long}, {long, "k"}, {"amq.session", "hosts"}, {true, "k"}} {
+		name := fmt.Sprint("mine.forwards", i)
+		list = append(list, operation{verb: "queue", name: name, arguments: map[string]any{"x-dead-letter-exchange": to[0], "x-dead-letter-routing-key": to[1]}},
+			operation{verb: "exchange", name: name, arguments: map[string]any{"alternate-exchange": to[0]}})
+	}
+	for _, source := range []string{"amq.topic", "amq.topic\n", "secretx", "\nsecretx"} {
+		for _, key := range []string{"#", "mine.a", "mine.\t", "mine." + long} {
+			list = append(list, operation{verb: "bind", name: "mine", source: source, key: key})
+		}
+	}
+	for _, o := range []operation{
+		{key: "mine.a"}, {key: "other"}, {name: "secretx"}, {name: "amq.session"}, {key: "mine.a", userID: "somebody"},
+		{key: "mine.a", arguments: map[string]any{"CC": []any{"other"}}}, {key: "mine.a", arguments: map[string]any{"BCC": []any{"mine.b"}}},
+		{key: "mine.a", arguments: map[string]any{"big": strings.Repeat("x", 200_000)}},
+		{key: "mine.a", arguments: map[string]any{"big": strings.Repeat("x", 600_000)}},
+	} {
+		if o.verb = "publish"; o.name == "" {
+			o.name = "amq.topic"
+		}
+		list = append(list, o)
+	}
+	for _, verb := range []string{"get", "purge", "delete"} {
+		for _, name := range []string{"locked", "mine", "secretq"} {
+			list = append(list, operation{verb: verb, name: name})
+		}
+	}
+	return append(list, operation{verb: "delete", name: "\nsecretr"})
+}
+
+// expressible reports whether an entrance has a way to ask for the operation.
+func expressible(entrance string, o operation) bool {
+	switch entrance {
+	case "091": // short strings, and one frame of properties
+		return len(o.name) <= 255 && len(o.key) <= 255 && o.arguments["big"] == nil
+	case "definitions": // an import may restore queues that the broker has named
+		return slices.Contains([]string{"queue", "exchange", "bind"}, o.verb) && utf8.ValidString(o.name) && o.name != "amq.mine"
+	case "api10": // a request has at most 64 KiB
+		return o.arguments["big"] == nil
+	case "shovel":
+		return expressibleByShovel(o)
+	case "inspect":
+		return o.verb == "get" || o.verb == "publish"
+	}
+	return true
+}
+
+// furnishVhost makes a vhost with the objects that the table's operations name.
+func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
+	t.Helper()
+	adminCall(t, n, "POST", "/api/definitions", fmt.Sprintf(`{"vhosts":[{"name":%[1]q}],
+		"permissions":[{"vhost":%[1]q,"user":"guest","configure":".*","write":".*","read":".*"},{"vhost":%[1]q,"user":%[2]q,"configure":%[3]q,"write":%[3]q,"read":%[3]q}],
+		"topic_permissions":[{"vhost":%[1]q,"user":"tenant","exchange":"amq.topic","write":"^mine\\.","read":"^mine\\."}],
+		"exchanges":[{"vhost":%[1]q,"name":"secretx","type":"fanout"}],
+		"queues":[{"vhost":%[1]q,"name":"mine"},{"vhost":%[1]q,"name":"secretq"},{"vhost":%[1]q,"name":"secretr"}],
+		"bindings":[{"vhost":%[1]q,"source":"amq.topic","destination":"mine","destination_type":"queue","routing_key":"#"},
+			{"vhost":%[1]q,"source":"secretx","destination":"secretq","destination_type":"queue"}]}`, vhost, user, pattern), 204)
+	ch := must(inVhost(t, n, vhost).Channel())(t)
+	must(ch.QueueDeclare("locked", false, false, true, false, nil))(t)
+}
+
+// allEntrances returns each entrance for a local user, in a vhost of its own that furnish makes.
+func allEntrances(t *testing.T, n *running, user string, furnish func(vhost string)) map[string]entrance {
+	for _, name := range []string{"091", "10", "http", "shovel", "api10", "definitions"} {
+		furnish(user + name)
+	}
+	all := map[string]entrance{
+		"091":         over091(t, n, user, "secret", user+"091"),
+		"10":          over10(t, n, user, "secret", user+"10"),
+		"http":        overHTTP(t, n, user+":secret", user+"http", false),
+		"inspect":     overHTTP(t, n, user+":secret", user+"http", true),
+		"api10":       overAPI10(t, n, user, "secret", user+"api10"),
+		"shovel":      overShovel(t, n, user, user+"shovel"),
+		"definitions": overDefinitions(t, n, user+"definitions"),
+	}
+	entrances.Require(t, entrances.Entrances, all)
+	return all
+}
+
+func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
+	t.Parallel()
+	n := start(t, settings(t, 1))
+	ready(t, n)
+	users := [][3]string{{"tenant", "^(?!secret)", "policymaker"}, {"nobody", "^$", "policymaker"}, {"proxy", ".*", "policymaker,impersonator"}}
+	for _, u := range users {
+		adminCall(t, n, "PUT", "/api/users/"+u[0], fmt.Sprintf(`{"password":"secret","tags":%q}`, u[2]), 201)
+	}
+	seen := map[string]int{}
+	for _, u := range users {
+		user, entrances := u[0], allEntrances(t, n, u[0], func(vhost string) { furnishVhost(t, n, vhost, u[0], u[1]) })
+		reference := entrances["http"]
+		delete(entrances, "http")
+		if u[1] != ".*" { // an import is an administrator's
+			delete(entrances, "definitions")
+		}
+		for _, o := range tableOperations() {
+			want := reference(o)
+			seen[want]++
+			// An import answers every fault with 400, a shovel only gives a reason, and AMQP 1.0 calls a false user-id unauthorized.
+			for name, do := range entrances {
+				if !expressible(name, o) {
+					continue
+				}
+				got := do(o)
+				sameClass := name == "definitions" || name == "shovel" || name == "10" && o.verb == "publish"
+				if got != want && (!sameClass || got == accepted || want == accepted) {
+					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)
+				}
+			}
+			if secret := strings.Contains(o.name+o.source, "secret") || o.arguments["x-dead-letter-routing-key"] == "other"; user == "tenant" && secret && want == accepted {
+				t.Errorf("the tenant may do %.200q", fmt.Sprint(o))
+			}
+		}
+	}
+	if len(seen) != 3 {
+		t.Errorf("the table has only the verdicts %v", seen)
+	}
+}

@@ -1,0 +1,262 @@
+package management
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// homes is where each vhost is, as this node knows it: an immutable map that is replaced as a whole.
+type homes struct{ current atomic.Pointer[homesAt] }
+
+type homesAt struct {
+	version    uint64
+	byName     map[string]core.RegisteredVhost
+	fragmented []core.RegisteredVhost
+}
+
+// refresh takes what the system group says; true if that was news. One at a time.
+func (h *homes) refresh(m *core.Machine) bool {
+	version := m.VhostsVersion()
+	if now := h.current.Load(); now != nil && now.version == version {
+		return false
+	}
+	next := &homesAt{version: version, byName: map[string]core.RegisteredVhost{}}
+	for _, v := range m.RegisteredVhosts() {
+		if !v.Buried {
+			next.byName[v.Name] = v
+		}
+		if !v.Buried && v.Fragments != "" {
+			next.fragmented = append(next.fragmented, v)
+		}
+	}
+	h.current.Store(next)
+	return true
+}
+
+func (h *homes) of(name string) (core.RegisteredVhost, bool) {
+	now := h.current.Load()
+	if now == nil {
+		return core.RegisteredVhost{}, false
+	}
+	v, ok := now.byName[name]
+	return v, ok
+}
+
+// FragmentedVhosts returns the vhosts that have fragments. Do not change the slice.
+func (a *Accounts) FragmentedVhosts() []core.RegisteredVhost {
+	if now := a.homes.current.Load(); now != nil {
+		return now.fragmented
+	}
+	return nil
+}
+
+// VhostNames are the names of all vhosts, in order.
+func (c *Cluster) VhostNames() []string {
+	now := c.accounts.homes.current.Load()
+	if now == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(now.byName))
+}
+
+// HasVhost says whether there is a vhost of that name.
+func (c *Cluster) HasVhost(name string) bool {
+	_, ok := c.accounts.Vhost(name)
+	return ok
+}
+
+// Vhosts lists the vhosts. One is stopped if any of its groups does not answer.
+func (c *Cluster) Vhosts() []api.Vhost {
+	names := c.VhostNames()
+	inside, answers := map[string]totals{}, map[string]int{}
+	for _, x := range c.totalsOf(names, totalsRequest{Each: true}) {
+		sum := inside[x.ID]
+		sum.add(&x)
+		inside[x.ID], answers[x.ID] = sum, answers[x.ID]+1
+	}
+	rows := []api.Vhost{}
+	for _, name := range names {
+		if v, ok := c.accounts.Vhost(name); ok {
+			rows = append(rows, c.vhostRow(v, inside[v.ID], answers[v.ID] == len(v.Groups())))
+		}
+	}
+	return rows
+}
+
+func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api.Vhost {
+	about := api.VhostMetadata{Protected: v.Protected, Description: v.Description, Tags: v.Tags, DefaultQueueType: cmp.Or(v.QueueType, "classic")}
+	state := "running"
+	if !serves || slices.ContainsFunc(v.Groups(), func(group uint64) bool { return c.leaderName(group) == "" }) {
+		state = "stopped"
+	}
+	ready, unacknowledged := held.messages()
+	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
+	return api.Vhost{
+		Name: v.Name, ID: v.ID, Group: v.Group, Class: string(c.o.Mover.Class(v.Group)), Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
+		Fragments: v.Fragments.Len(), Groups: v.Fragments.Groups(), Waiting: held.Waiting, Move: relocate.Describe(v),
+		Messages: ready + unacknowledged, MessagesReady: ready, MessagesUnacknowledged: unacknowledged,
+		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
+		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: held.traffic(api.Range{}).MessageStats,
+	}
+}
+
+// descriptionBytesMax bounds what is said of a vhost.
+const descriptionBytesMax = 1024
+
+// PutVhost makes a vhost, or changes what is said of one. It answers once both groups have it; created says that it was not
+// there before.
+func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error) {
+	return c.putVhost(ctx, by, localCaller(ctx, by), name, v, false)
+}
+
+// putVhost is PutVhost with the user who may do everything in a new vhost; "" for nobody. With
+// grow it adds the groups that the vhost's fragments need.
+func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.NewVhost, grow bool) (created bool, err error) {
+	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups.Data())), Owner: owner}
+	now, exists := c.accounts.Vhost(name)
+	if err := errors.Join(checkName("vhost name", name), describe(&cmd, now, v)); err != nil {
+		return false, err
+	}
+	if err := c.checkTracing(v.Tracing); err != nil {
+		return false, err
+	}
+	var put entry.Command = &cmd
+	if !exists {
+		if put, err = c.placeVhost(ctx, &cmd, v, grow); err != nil {
+			return false, err
+		}
+	}
+	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command {
+		if x, ok := put.(*entry.FragmentedPut); ok {
+			x.Request = request
+		}
+		cmd.Request = request
+		return put
+	})
+	if err != nil {
+		return false, err
+	}
+	there, ok := c.accounts.Vhost(name)
+	if !ok {
+		return false, api.Conflict{Err: fmt.Errorf("vhost '%s' was deleted meanwhile", name)}
+	}
+	if _, err := fragmentCount(there, v); err != nil { // another request has created it meanwhile
+		return false, err
+	}
+	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_put", By: by, Vhost: name, Text: "id: " + there.ID})
+	if v.Protected != nil {
+		if err := c.ProtectVhost(ctx, by, name, *v.Protected); err != nil {
+			return false, err
+		}
+	}
+	if err := c.setTracing(ctx, by, there, v); err != nil {
+		return false, err
+	}
+	c.reportVhost(by, owner, name, e.Count > 0)
+	return e.Count > 0, c.controlFragments(ctx, there, vhosts.Create(there), func(c *Cluster) bool {
+		return askGroup(c, there, vhostByID, there.ID).Value == vhosts.Held(there) || !c.stillRegistered(there)
+	})
+}
+
+// placeVhost returns the command that registers a new vhost in its groups.
+func (c *Cluster) placeVhost(ctx context.Context, cmd *entry.VhostPut, v api.NewVhost, grow bool) (entry.Command, error) {
+	if n, _ := fragmentCount(core.RegisteredVhost{}, v); n > 0 { // describe has checked it
+		list, err := c.placeFragments(ctx, cmd.Name, n, grow)
+		if err != nil {
+			return nil, err
+		}
+		cmd.Group = list.Groups()[0]
+		return &entry.FragmentedPut{VhostPut: *cmd, Fragments: list}, nil
+	}
+	ids, err := c.groupsFor(ctx, cmd.Name)
+	if len(ids) > 0 {
+		cmd.Group = ids[0]
+	}
+	return cmd, err
+}
+
+// reportVhost reports a vhost as it is now, and the permissions that the owner of a new one has
+// got.
+func (c *Cluster) reportVhost(by, owner, name string, created bool) {
+	events := c.accounts.o.Events
+	if v, ok := c.accounts.Vhost(name); ok {
+		events.Vhost(by, v, created)
+	}
+	if created && c.accounts.MayEnter(owner, name) {
+		events.Changed(by, &entry.PermissionSet{User: owner, Vhost: name, Configure: ".*", Write: ".*", Read: ".*"})
+	}
+}
+
+// stillRegistered says whether a vhost is what it was when it was read.
+func (c *Cluster) stillRegistered(v core.RegisteredVhost) bool {
+	now, ok := c.accounts.Vhost(v.Name)
+	return ok && vhosts.Held(now) == vhosts.Held(v)
+}
+
+// describe fills in what is said of a vhost; what v leaves out stays as it is now.
+func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) error {
+	cmd.Description, cmd.Tags, cmd.QueueType = now.Description, strings.Join(now.Tags, ","), now.QueueType
+	if v.Description != nil {
+		cmd.Description = *v.Description
+	}
+	if v.DefaultQueueType != nil {
+		cmd.QueueType = *v.DefaultQueueType
+	}
+	switch cmd.QueueType {
+	case "", "classic", "quorum", "stream":
+	case "undefined": // as RabbitMQ's own exports may have it
+		cmd.QueueType = ""
+	default:
+		return fmt.Errorf("default queue type '%s' is not supported: use classic, quorum or stream", cmd.QueueType)
+	}
+	if n, err := fragmentCount(now, v); err != nil {
+		return err
+	} else if n > 0 && cmd.QueueType == "stream" {
+		return errors.New("a fragmented vhost does not support streams: use the default queue type classic or quorum")
+	}
+	if len(cmd.Description) > descriptionBytesMax {
+		return fmt.Errorf("a description may have at most %d bytes", descriptionBytesMax)
+	}
+	if v.Tags == nil {
+		return nil
+	}
+	text, err := tagsText(*v.Tags)
+	cmd.Tags = text
+	return err
+}
+
+// DeleteVhost deletes a vhost with all that is in it. It answers once nobody can use it; what it held goes in pieces after that.
+func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
+	v, ok := c.accounts.Vhost(name)
+	if !ok {
+		return noVhost(name)
+	}
+	e, err := c.accounts.propose(ctx, func(request uint64) entry.Command { return &entry.VhostBury{Request: request, ID: v.ID} })
+	switch {
+	case err != nil:
+		return err
+	case e.Code == core.CodePreconditionFailed:
+		return api.Precondition{Err: errors.New(e.Text)}
+	case e.Kind == core.EffectRefused:
+		return noVhost(name)
+	}
+	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_deleted", By: by, Vhost: name, Text: "id: " + v.ID})
+	c.accounts.o.Events.VhostDeleted(by, name)
+	return c.controlFragments(ctx, v, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
+}

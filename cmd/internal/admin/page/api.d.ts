@@ -1,0 +1,1250 @@
+// Written from cmd/internal/api by this package's test: go test ./cmd/internal/admin/page -args -rewrite
+
+declare namespace api {
+  interface Error {
+    error: string;
+    reason: string;
+    faults?: string[];
+  }
+  interface Page {
+    filtered_count: number;
+    item_count: number;
+    items: any;
+    page: number;
+    page_count: number;
+    page_size: number;
+    total_count: number;
+  }
+  interface Health {
+    status: string;
+    reason?: string;
+    alarms?: Alarm[];
+    port?: number;
+    protocol?: string;
+    missing?: any;
+    ports?: number[];
+    protocols?: string[];
+    expired?: Expiring[];
+  }
+  interface Overview extends Traffic {
+    management_version: string;
+    rates_mode: string;
+    exchange_types: Named[];
+    product_name: string;
+    product_version: string;
+    rabbitmq_version: string;
+    cluster_name: string;
+    cluster_tags: Record<string, any>;
+    disable_stats: boolean;
+    enable_queue_totals: boolean;
+    unavailable_vhosts?: string[];
+    default_queue_type: string;
+    is_op_policy_updating_enabled: boolean;
+    node: string;
+    object_totals: ObjectTotals;
+    queue_totals: Record<string, any>;
+    listeners: Listener[];
+    contexts: Context[];
+  }
+  interface Traffic {
+    message_stats: Record<string, any>;
+    churn_rates: Record<string, any>;
+  }
+  interface Rate {
+    rate: number;
+    samples?: Sample[];
+    avg?: number;
+    avg_rate?: number;
+  }
+  interface Sample {
+    sample: number;
+    timestamp: number;
+  }
+  interface Context {
+    node: string;
+    description: string;
+    path: string;
+    ip: string;
+    port: string;
+  }
+  interface ObjectTotals {
+    channels: number;
+    connections: number;
+    consumers: number;
+    exchanges: number;
+    queues: number;
+  }
+  interface QueueTotals {
+    messages: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+  }
+  interface Listener {
+    node: string;
+    protocol: string;
+    ip_address: string;
+    port: number;
+  }
+  interface Node {
+    name: string;
+    type: string;
+    running: boolean;
+    being_drained: boolean;
+    os_pid: string;
+    uptime: number;
+    fd_used?: number;
+    fd_total: number;
+    sockets_used?: number;
+    sockets_total?: number;
+    mem_used?: number;
+    mem_limit: number;
+    mem_alarm: boolean;
+    disk_free?: number;
+    disk_free_limit: number;
+    disk_free_alarm: boolean;
+    proc_used?: number;
+    proc_total: number;
+    run_queue: number;
+    processors: number;
+    rates_mode: string;
+    partitions: string[];
+    exchange_types?: Named[];
+    auth_mechanisms?: Named[];
+    applications?: Application[];
+    enabled_plugins: string[];
+    rabbitmq_version?: string;
+    db_dir?: string;
+    not_ready?: string;
+    outdated?: boolean;
+  }
+  interface Named {
+    name: string;
+    description: string;
+    enabled: boolean;
+  }
+  interface Application {
+    name: string;
+    description: string;
+    version: string;
+  }
+  interface QueueBasics {
+    name: string;
+    vhost: string;
+    type: string;
+    durable: boolean;
+    auto_delete: boolean;
+    exclusive: boolean;
+    arguments: Record<string, any>;
+    state: string;
+    node: string;
+    internal: boolean;
+    policy: string | null;
+    operator_policy: string | null;
+    effective_policy_definition: Record<string, any>;
+    leader?: string;
+    members?: string[];
+    online?: string[];
+    delivery_limit?: any;
+  }
+  interface QueueWithTotals extends QueueBasics, QueueTotals {
+  }
+  interface Queue extends QueueBasics, QueueTotals, QueueBytes, QueueResidence, Partial<Stream> {
+    messages_details: Rate;
+    messages_ready_details: Rate;
+    messages_unacknowledged_details: Rate;
+    consumers: number;
+    paused?: boolean;
+    dead_letters?: boolean;
+    messages_persistent: number;
+    memory: number;
+    consumer_capacity: number;
+    consumer_utilisation: number;
+    head_message_timestamp: number | null;
+    idle_since?: string;
+    single_active_consumer_tag: string | null;
+    message_stats: Record<string, any>;
+    waiting?: string;
+    fragments?: QueueFragment[];
+  }
+  interface QueueFragment {
+    group: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+    consumers: number;
+    max_length: number;
+    max_length_bytes: number;
+  }
+  interface Stream {
+    segments: number;
+    first_timestamp: number;
+    readers: Record<string, number>;
+    first_offset: number;
+    next_offset: number;
+  }
+  interface QueueBytes {
+    message_bytes: number;
+    message_bytes_ready: number;
+    message_bytes_unacknowledged: number;
+    message_bytes_persistent: number;
+  }
+  interface QueueResidence {
+    messages_ram: number;
+    messages_ready_ram: number;
+    messages_unacknowledged_ram: number;
+    messages_paged_out: number;
+    message_bytes_ram: number;
+    message_bytes_paged_out: number;
+  }
+  interface QueueDetails extends Queue {
+    consumer_details: Consumer[];
+    may: string[];
+    exclusive_consumer_tag: string | null;
+  }
+  interface Exchange {
+    name: string;
+    vhost: string;
+    type: string;
+    durable: boolean;
+    auto_delete: boolean;
+    internal: boolean;
+    arguments: Record<string, any>;
+    policy: string | null;
+    operator_policy: string | null;
+    message_stats: Record<string, any>;
+  }
+  interface ExchangeDetails extends Exchange {
+    may: string[];
+  }
+  interface Binding {
+    source: string;
+    vhost: string;
+    destination: string;
+    destination_type: string;
+    routing_key: string;
+    arguments: Record<string, any>;
+    properties_key: string;
+  }
+  interface QueueRef {
+    name: string;
+    vhost: string;
+  }
+  interface Consumer extends Partial<Reading> {
+    consumer_tag: string;
+    queue: QueueRef;
+    ack_required: boolean;
+    exclusive: boolean;
+    prefetch_count: number;
+    active: boolean;
+    activity_status: string;
+    arguments: Record<string, any>;
+    consumer_timeout: number;
+    channel_details: ChannelRef;
+  }
+  interface Reading {
+    offset: number;
+    lag: number;
+  }
+  interface ChannelRef {
+    name: string;
+    connection_name: string;
+    node: string;
+    number: number;
+    user: string;
+    peer_host: string;
+    peer_port: number;
+  }
+  interface Connection {
+    type: string;
+    name: string;
+    user_provided_name?: string;
+    container_id?: string;
+    node: string;
+    user: string;
+    owner?: string;
+    vhost: string;
+    protocol: string;
+    state: string;
+    ssl: boolean;
+    peer_host: string;
+    peer_port: number;
+    host: string;
+    port: number;
+    channels: number;
+    channel_max: number;
+    frame_max: number;
+    timeout: number;
+    recv_oct: number;
+    send_oct: number;
+    connected_at: number;
+    client_properties: Record<string, any>;
+    auth_mechanism?: string;
+    group?: number;
+    user_who_performed_action: string;
+  }
+  interface Whoami {
+    name: string;
+    tags: string[];
+  }
+  interface Account extends Whoami {
+    is_internal_user: boolean;
+    principal: string;
+  }
+  interface Cluster {
+    id: string;
+    node: number;
+    groups: number;
+    ready: boolean;
+    reason?: string;
+    read_only?: string;
+    version: string;
+    members: Member[];
+    removed?: number[];
+    backup_age_seconds?: number;
+  }
+  interface Member {
+    id: number;
+    address: string;
+    role: string;
+    leads: number[];
+    running: boolean;
+    state: string;
+    alarms: string[];
+    zone: string;
+    weight: number;
+    draining: boolean;
+    replicas: number[];
+  }
+  interface NewMember {
+    id: number;
+    address: string;
+    role?: string;
+  }
+  interface Transfer {
+    group: number;
+    id: number;
+  }
+  interface Group {
+    group: number;
+    leader: number;
+    term: number;
+    applied: number;
+    fingerprint: string;
+    role: string;
+    commit: number;
+    voters: number[];
+    learners: number[];
+    first_index: number;
+    last_index: number;
+    error?: string;
+    rule: string;
+    class: string;
+    replicas: number;
+    move?: ReplicaMove;
+  }
+  interface Fingerprint {
+    group: number;
+    applied: number;
+    term: number;
+    fingerprint: string;
+  }
+  interface AuditLine {
+    time: string;
+    node: string;
+    event: string;
+    user?: string;
+    by?: string;
+    peer?: string;
+    vhost?: string;
+    text?: string;
+    principal?: string;
+    user_principal?: string;
+  }
+  interface AuditAsk {
+    count: number;
+    before: string;
+    changes: boolean;
+  }
+  interface Shovel {
+    name: string;
+    vhost: string;
+    type: string;
+    node: string;
+    state: string;
+    reason?: string;
+    timestamp: string;
+    src_protocol?: string;
+    src_uri?: string;
+    src_queue?: string;
+    src_exchange?: string;
+    src_exchange_key?: string;
+    src_address?: string;
+    dest_protocol?: string;
+    dest_uri?: string;
+    dest_queue?: string;
+    dest_exchange?: string;
+    dest_exchange_key?: string;
+    dest_address?: string;
+    forwarded: number;
+    pending: number;
+    remaining: any;
+  }
+  interface FederationLink {
+    id: string;
+    node: string;
+    vhost: string;
+    type: string;
+    upstream: string;
+    uri: string;
+    status: string;
+    error?: string;
+    timestamp: string;
+    exchange?: string;
+    upstream_exchange?: string;
+    queue?: string;
+    upstream_queue?: string;
+    forwarded: number;
+  }
+  interface ConnectionRef {
+    name: string;
+    peer_host: string;
+    peer_port: number;
+  }
+  interface Channel {
+    name: string;
+    number: number;
+    node: string;
+    user: string;
+    owner?: string;
+    user_who_performed_action: string;
+    vhost: string;
+    state: string;
+    confirm: boolean;
+    transactional: boolean;
+    prefetch_count: number;
+    global_prefetch_count: number;
+    consumer_count: number;
+    messages_unacknowledged: number;
+    messages_unconfirmed: number;
+    messages_uncommitted: number;
+    acks_uncommitted: number;
+    connection_details: ConnectionRef;
+  }
+  interface ChannelDetails extends Channel {
+    consumer_details: Consumer[];
+  }
+  interface Alarm {
+    node: string;
+    resource: string;
+  }
+  interface Expiring {
+    node: string;
+    listener: string;
+    cert_file: string;
+    subject: string;
+    not_after: string;
+    error?: string;
+  }
+  interface LoginAttempts {
+    protocol: string;
+    auth_attempts: number;
+    auth_attempts_failed: number;
+    auth_attempts_succeeded: number;
+  }
+  interface FeatureFlag {
+    name: string;
+    state: string;
+    stability: string;
+    provided_by: string;
+    desc: string;
+    doc_url: string;
+  }
+  interface DeprecatedFeature {
+    name: string;
+    state: string;
+    deprecation_phase: string;
+    provided_by: string;
+    desc: string;
+    doc_url: string;
+  }
+  interface Name {
+    name: string;
+  }
+  interface GlobalParameter {
+    name: string;
+    value: any;
+  }
+  interface Definitions {
+    rabbit_version?: string;
+    rabbitmq_version?: string;
+    product_name?: string;
+    product_version?: string;
+    rabbitmq_definition_format?: string;
+    understudy_feature_level?: number;
+    users: DefinedUser[];
+    vhosts: DefinedVhost[];
+    permissions: Permission[];
+    topic_permissions: TopicPermission[];
+    parameters: Parameter[];
+    global_parameters: GlobalParameter[];
+    policies: DefinedPolicy[];
+    queues: DefinedQueue[];
+    exchanges: DefinedExchange[];
+    bindings: DefinedBinding[];
+  }
+  interface Imported {
+    left_out: string[];
+  }
+  interface ImportPreview {
+    made: Defined[];
+    changed: Defined[];
+    left: number;
+    left_out: string[];
+  }
+  interface Defined {
+    kind: string;
+    vhost?: string;
+    name: string;
+  }
+  interface DefinedUser extends NewUser {
+    limits: Record<string, number>;
+  }
+  interface DefinedVhost {
+    name: string;
+    description?: string;
+    tags?: Tags;
+    default_queue_type?: string;
+    protected_from_deletion?: boolean;
+    tracing?: boolean;
+    fragments?: number;
+    metadata?: NewVhost;
+  }
+  interface Parameter {
+    component: string;
+    vhost: string;
+    name: string;
+    value: any;
+    exact?: Exact;
+  }
+  interface NewParameter {
+    value: any;
+  }
+  interface DefinedPolicy extends NewPolicy {
+    vhost: string;
+    name: string;
+    exact?: Exact;
+  }
+  interface DefinedQueue {
+    name: string;
+    vhost: string;
+    durable: Bool;
+    auto_delete: Bool;
+    arguments: Record<string, any>;
+    type?: string;
+    exact?: Exact;
+  }
+  interface DefinedExchange {
+    name: string;
+    vhost: string;
+    type: string;
+    durable: Bool;
+    auto_delete: Bool;
+    internal: Bool;
+    arguments: Record<string, any>;
+    exact?: Exact;
+  }
+  interface DefinedBinding {
+    source: string;
+    vhost: string;
+    destination: string;
+    destination_type: string;
+    routing_key: string;
+    arguments: Record<string, any>;
+    exact?: Exact;
+  }
+  interface Exact {
+    legacy?: boolean;
+    name?: number[];
+    source?: number[];
+    destination?: number[];
+    routing_key?: number[];
+    arguments?: number[];
+    owner?: string;
+    digest?: string;
+  }
+  interface NewDrill {
+    keep_seconds: number;
+  }
+  interface Drill {
+    id: string;
+    running: boolean;
+    step: string;
+    copied_bytes: number;
+  }
+  interface DrillReport {
+    id: string;
+    result: string;
+    by: string;
+    started: number;
+    seconds: number;
+    node: number;
+    cluster: string;
+    primary: string;
+    version: string;
+    copy_version: string;
+    feature_level: number;
+    groups: DrillGroup[];
+    vhosts: DrillVhost[];
+    checks: DrillCheck[];
+    not_tested: string[];
+    kept_at?: string;
+    kept_until?: number;
+  }
+  interface DrillGroup {
+    group: number;
+    index: number;
+    stamp: number;
+    fingerprint: string;
+    bytes: number;
+  }
+  interface DrillVhost {
+    name: string;
+    queues: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+    named_sessions: number;
+  }
+  interface DrillCheck {
+    name: string;
+    result: string;
+    seconds: number;
+    detail: string;
+  }
+  interface Encryption {
+    nodes: NodeEncryption[];
+  }
+  interface NodeEncryption {
+    node: string;
+    state: string;
+    key: string;
+    encrypted_bytes: number;
+    plain_bytes: number;
+    pending_bytes: number;
+    keys: EncryptionKey[];
+    rewriting: boolean;
+    rewritten_bytes: number;
+    rewrite_error?: string;
+    key_error?: string;
+    error?: string;
+  }
+  interface EncryptionKey {
+    id: string;
+    bytes: number;
+    needed: boolean;
+  }
+  interface Explain {
+    username?: string;
+    password: string;
+  }
+  interface Explanation {
+    accepted: boolean;
+    backend: string;
+    checks: LoginCheck[];
+    user?: string;
+    owner?: string;
+    expires_at?: number;
+    tags: string[];
+    scopes: string[];
+    ignored_scopes: IgnoredScope[];
+    rights: Right[];
+    rights_omitted?: boolean;
+  }
+  interface LoginCheck {
+    name: string;
+    passed: boolean;
+    detail: string;
+  }
+  interface IgnoredScope {
+    scope: string;
+    reason: string;
+  }
+  interface Right {
+    vhost: string;
+    permission: string;
+    name: string;
+    routing_key?: string;
+    scope?: string;
+  }
+  interface Failover {
+    enabled: boolean;
+    protected: boolean;
+    summary: string;
+    reason?: string;
+    needs_standby?: boolean;
+    since: number;
+    after_seconds: number;
+    paused: boolean;
+    paused_until?: number;
+    active?: string;
+    standby?: string;
+    lossy_vhosts: string[];
+    witness: FailoverWitness;
+  }
+  interface FailoverWitness {
+    url: string;
+    state: string;
+    error?: string;
+    contact_age_seconds: number | null;
+    node_error?: string;
+  }
+  interface FailoverChange {
+    after_seconds?: number;
+    for_seconds?: number;
+    force?: boolean;
+  }
+  interface Link {
+    failover?: Failover;
+    source_generation?: number;
+    role: string;
+    cluster: string;
+    generation: number;
+    generation_cluster?: string;
+    source?: string;
+    fenced: boolean;
+    fenced_reason?: string;
+    split_brain_suspected: boolean;
+    split_brain_reason?: string;
+    groups: LinkGroup[];
+    sources: LinkSource[];
+    readers: LinkReader[];
+    holds: LinkHold[];
+    level: LinkLevel;
+    switch: LinkSwitch | null;
+  }
+  interface LinkSwitch {
+    id: string;
+    step: string;
+  }
+  interface LinkLevel {
+    now: number;
+    reads: number;
+    members: number;
+    held_by?: string;
+  }
+  interface LinkPosition {
+    index: number;
+    term: number;
+    stamp: number;
+    hash: string;
+  }
+  interface LinkGroup {
+    group: number;
+    role: string;
+    state: string;
+    position: LinkPosition;
+    lag_entries: number;
+    lag_seconds: number;
+    contact_age_seconds: number | null;
+    complete_age_seconds: number | null;
+    source_node?: string;
+    mismatches: number;
+    error: string | null;
+  }
+  interface LinkSource {
+    address: string;
+    contact_age_seconds: number | null;
+    role?: string;
+    fenced: boolean;
+    error?: string;
+    hold?: LinkHold;
+  }
+  interface LinkReader {
+    name: string;
+    standby?: string;
+    idle_seconds: number;
+    positions: ReaderPosition[];
+  }
+  interface ReaderPosition {
+    group: number;
+    index: number;
+    behind_entries: number;
+  }
+  interface LinkHold {
+    name: string;
+    state: string;
+    holding: boolean;
+    reason?: string;
+    silent_seconds: number;
+    held_bytes: number;
+    left_bytes: number;
+    level: number;
+  }
+  interface Promotion {
+    kind: string;
+    cluster: string;
+    source: string;
+    generation: number;
+    at: number;
+    groups: PromotionGroup[];
+    sessions_live: number;
+    fence_delivered?: Record<string, boolean>;
+    nothing_can_be_missing: boolean;
+    fragmented_vhosts?: string[];
+  }
+  interface PromotionGroup {
+    group: number;
+    position: LinkPosition;
+    fingerprint: string;
+    lag_entries: number;
+    last_contact: number | null;
+    contact_age_seconds: number | null;
+    missing_since: number | null;
+    sessions_live: number;
+  }
+  interface Switchover {
+    drain_seconds: number;
+  }
+  interface LinkPlan {
+    failover?: Failover;
+    role: string;
+    source: string;
+    planned: boolean;
+    missing: string[];
+    silent_seconds: number | null;
+    refused?: boolean;
+    loss_seconds: number | null;
+    groups: LinkLoss[];
+    running: boolean;
+    error?: string;
+    switch: LinkSwitch | null;
+  }
+  interface LinkLoss {
+    group: number;
+    state: string;
+    lag_entries: number;
+    loss_seconds: number | null;
+  }
+  interface LostPublish {
+    vhost: string;
+    user: string;
+    owner?: string;
+    session_id: string;
+    session: number;
+    dedup_id?: number[];
+    publisher?: number[];
+    sequence?: number;
+  }
+  type Bool = boolean;
+  type Int = number;
+  interface GetMessages {
+    count: Int;
+    ackmode: string;
+    requeue?: Bool;
+    encoding: string;
+    truncate?: Int;
+  }
+  interface Message {
+    payload_bytes: number;
+    redelivered: boolean;
+    exchange: string;
+    routing_key: string;
+    message_count: number;
+    properties: Record<string, any>;
+    payload: string;
+    payload_encoding: string;
+  }
+  interface PublishMessage {
+    routing_key: string;
+    payload: string;
+    payload_encoding: string;
+    properties: MessageProperties;
+  }
+  interface MessageProperties {
+    content_type: string | null;
+    content_encoding: string | null;
+    headers: Record<string, any>;
+    delivery_mode: Int | null;
+    priority: Int | null;
+    correlation_id: string | null;
+    reply_to: string | null;
+    expiration: string | null;
+    message_id: string | null;
+    timestamp: Int | null;
+    type: string | null;
+    user_id: string | null;
+    app_id: string | null;
+    cluster_id: string | null;
+  }
+  interface Published {
+    routed: boolean;
+  }
+  interface Peeked {
+    total: number;
+    messages: PeekedMessage[];
+  }
+  interface PeekedMessage extends Message {
+    place: number;
+    number: number;
+  }
+  interface Delivery {
+    number: number;
+    queue: QueueRef;
+    since: number;
+    size: number;
+    redelivered: boolean;
+    delivery_tag: number;
+    consumer_tag: string;
+    user: string;
+    owner?: string;
+    session: string | null;
+    channel_details: ChannelRef;
+  }
+  interface Move {
+    to: string;
+    back: boolean;
+    numbers: number[];
+    reason: string;
+    from: string;
+    until: number;
+  }
+  interface Moved {
+    messages: number;
+    queues: MovedTo[];
+    more: boolean;
+    until: number;
+  }
+  interface MovedTo {
+    name: string;
+    reason: string;
+    messages: number;
+    left: number;
+    why?: string;
+  }
+  interface AlarmLimits {
+    memory_high?: Amount;
+    disk_free_min?: Amount;
+  }
+  interface Amount {
+    bytes?: number;
+    share_of_memory?: number;
+  }
+  interface NewQueue {
+    durable: Bool | null;
+    auto_delete: Bool;
+    arguments: Record<string, any>;
+  }
+  interface NewExchange {
+    type: string;
+    durable: Bool | null;
+    auto_delete: Bool;
+    internal: Bool;
+    arguments: Record<string, any>;
+  }
+  interface NewBinding {
+    routing_key: string;
+    arguments: Record<string, any>;
+  }
+  interface NewInvitation {
+    valid_seconds: number;
+  }
+  interface Invitation {
+    invitation: string;
+    expires: number;
+    addresses: string[];
+    warnings: string[];
+  }
+  interface Pair {
+    nodes: PairNode[];
+    other: PairSite;
+    follows: boolean;
+  }
+  interface PairSite {
+    epoch: number;
+    invitation: string;
+    nodes: PairNode[];
+  }
+  interface PairNode {
+    id: number;
+    key: string;
+    address: string;
+    version: number;
+  }
+  interface Placement {
+    balance: boolean;
+    held?: string;
+    moves: ReplicaMove[];
+    plan: ReplicaMove[];
+    unmet: UnmetRule[];
+  }
+  interface ReplicaMove {
+    group: number;
+    kind: string;
+    from: number;
+    to: number;
+    reason: string;
+    since?: number;
+    step?: string;
+    waiting?: string;
+  }
+  interface UnmetRule {
+    rule: string;
+    groups: number[];
+    cause: string;
+    remedy: string;
+  }
+  interface NewMove {
+    group: number;
+    from: number;
+    to: number;
+  }
+  interface Balance {
+    on: boolean | null;
+  }
+  interface NewGroups {
+    rule: string;
+    total: number;
+  }
+  interface Drain {
+    node: number;
+    draining: boolean;
+    done: boolean;
+    voter: boolean;
+    leads: number[];
+    replicas: number[];
+    clients: number;
+    moves: ReplicaMove[];
+  }
+  interface Policy {
+    vhost: string;
+    name: string;
+    pattern: string;
+    "apply-to": string;
+    definition: Record<string, any>;
+    priority: number;
+  }
+  interface NewPolicy {
+    pattern: string | null;
+    definition: Record<string, any>;
+    "apply-to"?: string;
+    priority: number;
+  }
+  interface VhostLimits {
+    vhost: string;
+    value: Record<string, number>;
+  }
+  interface NewLimits {
+    value: Record<string, number>;
+  }
+  interface NewLimit {
+    value: number | null;
+  }
+  interface Rejoin {
+    state: string;
+    reason?: string;
+    former?: string;
+    standby?: string;
+  }
+  interface Route {
+    queues: string[];
+    exchanges: string[];
+    bindings: Binding[];
+    alternates: Record<string, string>;
+    delayed: string[];
+    by_chance: boolean;
+  }
+  interface Session {
+    id: string;
+    user: string;
+    owner?: string;
+    vhost: string;
+    state: string;
+    node: string;
+    connection: string;
+    epoch: number;
+    in_flight: number;
+    channels: number;
+    expiry: number;
+    expires_at: number | null;
+    waiting?: string;
+  }
+  interface SignInOption {
+    id: string;
+    label: string;
+  }
+  interface SignIn {
+    id: string;
+    page: string;
+  }
+  interface Redirect {
+    url: string;
+  }
+  interface Status {
+    verdict: string;
+    summary: string;
+    node: string;
+    role: string;
+    ready: boolean;
+    active: boolean;
+    reason?: string;
+    quorum: Quorum;
+    nodes: NodeStatus[];
+    failover?: Failover;
+    replication: Replication[];
+    problems: Problem[];
+    accepted: Problem[];
+    unknown: string[];
+  }
+  interface Quorum {
+    voters: number;
+    reachable: number;
+    tolerates: number;
+    weakest_group?: number;
+  }
+  interface NodeStatus {
+    id: number;
+    name: string;
+    state: string;
+    contact_age_seconds: number | null;
+    reason?: string;
+    cut_off_from?: number[];
+    zone?: string;
+    proxy?: boolean;
+    draining?: boolean;
+  }
+  interface Replication {
+    name: string;
+    role: string;
+    state: string;
+    lag_seconds: number | null;
+    lag_entries: number;
+    contact_age_seconds: number | null;
+  }
+  interface Upgrade {
+    level: number;
+    next: number;
+    at: number | null;
+    held_by: string[];
+    readers: Reads[];
+  }
+  interface Reads {
+    name: string;
+    version?: string;
+    level: number;
+  }
+  interface Login {
+    username: string;
+    password: string;
+  }
+  interface User {
+    name: string;
+    password_hash: string;
+    hashing_algorithm: string;
+    tags: Tags;
+    limits: Record<string, number>;
+  }
+  type Tags = string[];
+  interface NewUser {
+    name?: string;
+    password?: string;
+    password_hash?: string;
+    hashing_algorithm?: string;
+    tags?: Tags;
+  }
+  interface BulkDelete {
+    users: string[];
+  }
+  interface Permission {
+    user: string;
+    vhost: string;
+    configure: string;
+    write: string;
+    read: string;
+  }
+  interface TopicPermission {
+    user: string;
+    vhost: string;
+    exchange: string;
+    write: string;
+    read: string;
+  }
+  interface NewTopicPermission {
+    user: string;
+    vhost: string;
+    exchange: string | null;
+    write: string;
+    read: string;
+  }
+  interface UserLimits {
+    user: string;
+    value: Record<string, number>;
+  }
+  interface Limit {
+    value: number;
+  }
+  interface NewVhostMove {
+    to_group?: number;
+    fragments?: number;
+  }
+  interface VhostMove {
+    step: string;
+    from: number;
+    to: number[];
+    since: number;
+    reason?: string;
+    messages?: number;
+    copied?: number;
+    copied_bytes?: number;
+  }
+  interface Vhost extends VhostMetadata {
+    name: string;
+    id: string;
+    group: number;
+    class: string;
+    fragments?: number;
+    groups?: number[];
+    metadata: VhostMetadata;
+    cluster_state: Record<string, string>;
+    tracing: boolean;
+    messages: number;
+    messages_ready: number;
+    messages_unacknowledged: number;
+    messages_details: Rate;
+    messages_ready_details: Rate;
+    messages_unacknowledged_details: Rate;
+    message_stats: Record<string, any>;
+    waiting?: string;
+    move?: VhostMove;
+  }
+  interface VhostMetadata {
+    description: string;
+    tags: string[];
+    default_queue_type: string;
+    protected_from_deletion: boolean;
+  }
+  interface NewVhost {
+    name?: string;
+    description?: string;
+    tags?: Tags;
+    default_queue_type?: string;
+    protected_from_deletion?: boolean;
+    fragments?: number;
+    tracing?: boolean;
+  }
+  interface Problem {
+    id: string;
+    severity: string;
+    since: number;
+    node?: string;
+    about?: string;
+    nodes?: string[];
+    what: string;
+    why: string;
+    remedy: string;
+  }
+  interface History {
+    step_seconds: number;
+    fields: string[];
+    nodes: Record<string, number[][]>;
+    totals: number[][];
+    total_fields: string[];
+  }
+}

@@ -1,0 +1,262 @@
+package fragments
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// One proposal ends once it has so many commands or bytes.
+const (
+	batchCommands = 128
+	batchBytes    = 256 << 10
+)
+
+const (
+	reconcileInterval = time.Second
+	// reconcileTimeout covers the comparison of two large topologies.
+	reconcileTimeout = 2 * time.Minute
+	// orphanedAfter is the time after which a repair whose source is gone counts as finished.
+	orphanedAfter = 5 * time.Second
+)
+
+type since struct {
+	ID      string
+	Version uint64
+}
+
+var (
+	stateOf   = groups.NewQuery("fragment-state", (*core.Machine).FragmentState)
+	changesOf = groups.NewQuery("fragment-changes", func(m *core.Machine, x since) []byte {
+		return m.TopologyChanges(x.ID, x.Version, batchCommands, batchBytes)
+	})
+)
+
+var (
+	errNoLeader = errors.New("it has no leader, so start the nodes that are down")
+	errMissing  = errors.New("it is being created or deleted")
+	errBehind   = errors.New("it has not caught up with the topology")
+)
+
+// states are those of a vhost's fragments, by group.
+type states map[uint64]core.FragmentState
+
+// newest returns the highest version.
+func (all states) newest() (version uint64) {
+	for _, x := range all {
+		version = max(version, x.Version)
+	}
+	return version
+}
+
+// source returns the group with the newest complete topology, or 0.
+func (all states) source() (best uint64) {
+	for _, group := range slices.Sorted(maps.Keys(all)) {
+		if x := all[group]; x.Held && x.Step == 0 && (best == 0 || x.Version > all[best].Version) {
+			best = group
+		}
+	}
+	return best
+}
+
+// behind returns the groups that do not have a version yet.
+func (all states) behind(version uint64) (ids []uint64) {
+	for group, x := range all {
+		if x.Held && (x.Version < version || x.Step != 0 || x.Changing) {
+			ids = append(ids, group)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// read returns the states of the fragments that a caller must wait for: every one, or those that
+// are available. The error names one that cannot take a change now.
+func (s *Service) read(ctx context.Context, v session.Fragmented, every bool) (states, error) {
+	ids := v.Fragments.Groups()
+	if !every {
+		ids = s.available(v, electionGrace)
+	}
+	if at := slices.IndexFunc(ids, func(group uint64) bool { return s.downFor(group) > 0 }); every && at >= 0 {
+		return nil, s.unavailable(v, ids[at], errNoLeader)
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	all, failed := stateOf.AskEach(ctx, s.set, ids, v.ID)
+	for _, group := range ids {
+		if err := failed[group]; err != nil {
+			return nil, s.unavailable(v, group, err)
+		} else if every && !all[group].Held {
+			return nil, s.unavailable(v, group, errMissing)
+		}
+	}
+	return all, nil
+}
+
+// converge copies changes until the fragments have the given version, and the newest one that any
+// had at first. It returns that version.
+func (s *Service) converge(ctx context.Context, v session.Fragmented, version uint64, every bool) (uint64, error) {
+	var before states
+	var reason error
+	for {
+		all, err := s.read(ctx, v, every)
+		if err == nil {
+			if before == nil {
+				version = max(version, all.newest())
+			}
+			behind := all.behind(version)
+			if len(behind) == 0 {
+				return version, nil
+			}
+			err = s.unavailable(v, behind[0], errBehind)
+			s.advanceAll(ctx, v, all, behind)
+		}
+		if reason == nil || ctx.Err() == nil {
+			reason = err
+		}
+		if all == nil || maps.Equal(all, before) {
+			select {
+			case <-time.After(retryPause):
+			case <-ctx.Done():
+			}
+		}
+		if ctx.Err() != nil {
+			return 0, reason
+		}
+		if all != nil {
+			before = all
+		}
+	}
+}
+
+// advanceAll takes each of some fragments a step towards the newest one.
+func (s *Service) advanceAll(ctx context.Context, v session.Fragmented, all states, behind []uint64) {
+	source := all.source()
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, group := range behind {
+		have, want := all[group].Topology, all[source].Topology
+		if source == 0 || have == want || have.Version > want.Version {
+			continue
+		}
+		running.Go(func() {
+			defer panics.Recover(s.o.Logger, panics.Task, nil)
+			if err := s.advance(ctx, v, source, group, have); err != nil {
+				s.o.Logger.Debug("cannot copy the topology yet", "vhost", v.Name, "group", group, "error", err)
+			}
+		})
+	}
+}
+
+// advance copies the next changes to a fragment, or repairs it if the source has forgotten them.
+func (s *Service) advance(ctx context.Context, v session.Fragmented, source, group uint64, have entry.Topology) error {
+	if have.Step == 0 {
+		commands, err := changesOf.Ask(ctx, s.set, source, since{v.ID, have.Version})
+		if err != nil {
+			return err
+		}
+		if len(commands) > 0 {
+			_, err = s.commit(ctx, v, group, commands, func(x core.FragmentState) bool { return x.Topology != have })
+			return err
+		}
+	}
+	return s.repair(ctx, v, source, group, have)
+}
+
+// commit proposes copies until the fragment's state is done, and returns that state.
+func (s *Service) commit(ctx context.Context, v session.Fragmented, group uint64, commands []byte, done func(core.FragmentState) bool) (x core.FragmentState, err error) {
+	var failure error
+	err = s.set.Commit(ctx, group, commands, func() bool {
+		if s.downFor(group) > 0 {
+			failure = errNoLeader
+			return true
+		}
+		x, failure = stateOf.Ask(ctx, s.set, group, v.ID)
+		return failure != nil || !x.Held || done(x)
+	})
+	return x, errors.Join(err, failure)
+}
+
+// Run completes interrupted changes, until ctx is done. The leader of a vhost's first available
+// fragment does that.
+func (s *Service) Run(ctx context.Context) {
+	tick := time.NewTicker(reconcileInterval)
+	defer tick.Stop()
+	for watched := (map[string]stalled{}); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		list, next := s.o.Vhosts(), map[string]stalled{}
+		s.forgetLoads(list)
+		for _, registered := range list {
+			v := Of(registered)
+			if ids := s.available(v, 0); len(ids) > 0 && s.set.Leads(ids[0]) && !s.set.IsStandby() && !s.set.Link(ids[0]).Fence.Fenced {
+				next[v.ID] = s.reconcile(ctx, v, watched[v.ID])
+			}
+		}
+		watched = next
+	}
+}
+
+func (s *Service) forgetLoads(except []core.RegisteredVhost) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.loads, func(id string, _ *load) bool {
+		return !slices.ContainsFunc(except, func(v core.RegisteredVhost) bool { return v.ID == id })
+	})
+}
+
+// stalled records since when the fragments of a vhost have had the same states.
+type stalled struct {
+	all   states
+	since time.Time
+}
+
+func (s *Service) reconcile(ctx context.Context, v session.Fragmented, last stalled) stalled {
+	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
+	defer cancel()
+	for {
+		all, err := s.read(ctx, v, false)
+		behind := all.behind(all.newest())
+		if err != nil || len(behind) == 0 {
+			return stalled{}
+		}
+		if !maps.Equal(all, last.all) {
+			last = stalled{all, time.Now()}
+		} else if time.Since(last.since) > orphanedAfter {
+			s.finishOrphan(ctx, v, all)
+		}
+		s.advanceAll(ctx, v, all, behind)
+		if now, err := s.read(ctx, v, false); err != nil || maps.Equal(now, all) {
+			return last
+		}
+	}
+}
+
+// finishOrphan accepts a half-repaired topology if no fragment has the version that it was to get.
+// That happens when a standby is promoted, or a backup ends, during a repair.
+func (s *Service) finishOrphan(ctx context.Context, v session.Fragmented, all states) {
+	newest, source := all.newest(), all.source()
+	if len(all) < v.Fragments.Len() || source != 0 && all[source].Version == newest {
+		return
+	}
+	for _, group := range v.Fragments.Groups() {
+		if have := all[group].Topology; have.Version == newest {
+			s.o.Logger.Warn("no fragment has the newest topology completely: check the vhost's definitions", "vhost", v.Name, "group", group)
+			cmd := &entry.TopologyCopy{VhostID: v.ID, From: have, To: entry.Topology{Version: newest + 1}}
+			_, _ = s.commit(ctx, v, group, entry.Append(nil, cmd), func(x core.FragmentState) bool { return x.Topology != have }) // or next time
+			return
+		}
+	}
+}

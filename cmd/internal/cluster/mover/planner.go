@@ -1,0 +1,109 @@
+package mover
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+)
+
+const (
+	// movesMax bounds the moves in progress in a cluster.
+	movesMax = 64
+	// cancelAfter is how long the target of a move may be down before it has a vote.
+	cancelAfter  = 30 * time.Second
+	pollInterval = 5 * time.Second
+)
+
+// lead does the work of the system group's leader: it plans, cancels moves, and adds groups.
+func (s *Service) lead(ctx context.Context) {
+	var planned, polled time.Time
+	var revision uint64
+	s.repeat(ctx, func(ctx context.Context, v *view) error {
+		if time.Since(planned) < planInterval && v.revision == revision && len(v.Founding) == 0 {
+			return nil
+		}
+		planned, revision = time.Now(), v.revision
+		c := s.cluster(v)
+		s.placed.Store(!c.Manual || slices.ContainsFunc(c.Nodes, func(n placement.Node) bool { return n.Draining }))
+		if !s.set.Leads(groups.System) {
+			return nil
+		}
+		if s.Placed() && time.Since(polled) > pollInterval {
+			s.poll(ctx)
+			polled = time.Now()
+		}
+		err := s.tendGroups(ctx, v)
+		draft := *v
+		if draft.state = decode(v.stored); !s.plan(&draft) {
+			return err
+		}
+		return errors.Join(err, s.change(ctx, func(v *view) error { s.plan(v); return nil }))
+	})
+}
+
+// plan forgets former members, reviews the moves in progress and starts new ones. It reports
+// whether it has changed v.
+func (s *Service) plan(v *view) (changed bool) {
+	removed, nodes, before := s.set.Status(groups.System).Removed, len(v.Nodes), slices.Clone(v.Moves)
+	maps.DeleteFunc(v.Nodes, func(id uint64, _ member) bool { return slices.Contains(removed, id) })
+	c := s.cluster(v)
+	v.Moves = v.Moves[:0]
+	for _, m := range before {
+		if next, keep := review(c, m, time.Since(time.UnixMilli(m.Since))); keep {
+			v.Moves = append(v.Moves, next)
+		}
+	}
+	if s.announced(v) && v.rulesErr == nil { // otherwise zones or rules are missing from c
+		for _, m := range placement.Plan(c) {
+			if len(v.Moves) < movesMax {
+				v.start(m)
+			}
+		}
+	}
+	return len(v.Nodes) != nodes || !slices.Equal(before, v.Moves)
+}
+
+// announced reports whether every reachable voter of the system group has recorded its settings.
+func (s *Service) announced(v *view) bool {
+	return !slices.ContainsFunc(s.set.Status(groups.System).Voters, func(id uint64) bool {
+		return v.Nodes[id].Weight == 0 && s.o.Down(id) == 0
+	})
+}
+
+func (st *state) start(m placement.Move) {
+	st.Moves = append(st.Moves, intent{Group: m.Group, Kind: m.Kind, From: m.From, To: m.To, Reason: m.Reason, Since: time.Now().UnixMilli()})
+}
+
+// review cancels a move that cannot end, or drops it if there is nothing to undo.
+func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep bool) {
+	if m.Group >= uint64(len(c.Groups)) {
+		return m, true
+	}
+	g := c.Groups[m.Group]
+	node := func(id uint64) placement.Node {
+		if i := slices.IndexFunc(c.Nodes, func(n placement.Node) bool { return n.ID == id }); i >= 0 {
+			return c.Nodes[i]
+		}
+		return placement.Node{Down: c.ReplaceAfter}
+	}
+	lost := func(id uint64) bool { return node(id).Down >= c.ReplaceAfter }
+	to, timeout := node(m.To), min(cancelAfter, c.ReplaceAfter)
+	votes := slices.Contains(g.Voters, m.To)
+	switch {
+	case m.Cancelled: // the system group's leader ends it
+	case m.Kind == placement.Leader:
+		return m, to.Down == 0 && age < cancelAfter
+	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= timeout || to.Draining)):
+		m.Cancelled = true
+	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > timeout:
+		// Only the retirement is left, which can wait long for a standby. Repairs go first, and the
+		// planner removes the learner afterwards.
+		return m, !slices.ContainsFunc(c.Groups, func(g placement.Group) bool { return slices.ContainsFunc(g.Voters, lost) })
+	}
+	return m, true
+}

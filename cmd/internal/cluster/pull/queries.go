@@ -1,0 +1,100 @@
+package pull
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// stocksPerPage bounds the time for which a supply query keeps a group from applying entries.
+const stocksPerPage = 1024
+
+// standbyWait is how long a replica waits for the standby within one query.
+const standbyWait = 1500 * time.Millisecond
+
+type supplyRequest struct {
+	Vhost core.VhostKey
+	Queue string // "" for all
+	From  int
+}
+
+// peerRequest asks a fragment about another one.
+type peerRequest struct {
+	Vhost core.VhostKey
+	Peer  uint64
+}
+
+type batchRequest struct {
+	Vhost  core.VhostKey
+	To     uint64
+	Offers uint64 // of the offer that the batch results from
+}
+
+// batch is the messages in transit to one fragment.
+type batch struct {
+	Offered  bool // the offer has been applied, or superseded
+	Messages []core.InTransit
+}
+
+// demandRequest describes a basic.get or a new consumer of Queue, or else a drain.
+type demandRequest struct {
+	Vhost   core.VhostKey
+	Queue   string
+	Drain   entry.Credit
+	Consume bool
+}
+
+var (
+	supplyQuery = groups.NewQuery("pull-supply", func(m *core.Machine, x supplyRequest) core.Supply {
+		return m.Supply(x.Vhost, x.Queue, x.From, stocksPerPage)
+	})
+	receiptQuery = groups.NewQuery("pull-receipt", func(m *core.Machine, x peerRequest) core.Receipt { return m.Receipt(x.Vhost, x.Peer) })
+	demandQuery  = groups.NewQuery("pull-demand", func(m *core.Machine, x demandRequest) core.Demand {
+		if x.Drain.Drain {
+			return m.DrainDemand(x.Vhost, x.Drain)
+		}
+		if x.Consume {
+			return m.ConsumeDemand(x.Vhost, x.Queue)
+		}
+		return m.GetDemand(x.Vhost, x.Queue)
+	})
+
+	// These two answer only once a synchronous standby has the state that they show.
+	safeReceiptQuery = groups.NewServedQuery[peerRequest, core.Receipt]("pull-safe-receipt")
+	batchQuery       = groups.NewServedQuery[batchRequest, batch]("pull-batch")
+)
+
+func (s *Service) serveReceipt(r *groups.Replica, x peerRequest) (receipt core.Receipt, err error) {
+	r.View(func(m *core.Machine) { receipt = m.Receipt(x.Vhost, x.Peer) })
+	return receipt, s.awaitStandby(r, x.Vhost.Name)
+}
+
+func (s *Service) serveBatch(r *groups.Replica, x batchRequest) (b batch, err error) {
+	r.View(func(m *core.Machine) { b.Messages, b.Offered = m.InTransit(x.Vhost, x.To, x.Offers) })
+	if len(b.Messages) > 0 {
+		err = s.awaitStandby(r, x.Vhost.Name)
+	}
+	return b, err
+}
+
+var (
+	errFed     = errors.New("the replica is catching up")
+	errStandby = errors.New("waiting for the synchronous standby")
+)
+
+// awaitStandby waits until a synchronous standby has everything that a replica has applied.
+func (s *Service) awaitStandby(r *groups.Replica, vhost string) error {
+	if !r.Current() { // the gate follows another replica
+		return errFed
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), standbyWait)
+	defer cancel()
+	if s.o.AwaitStandby(ctx, r.ID, vhost) != nil {
+		return errStandby
+	}
+	return nil
+}

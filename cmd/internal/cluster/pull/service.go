@@ -1,0 +1,156 @@
+package pull
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// Options configure a Service.
+type Options struct {
+	Groups *groups.Set
+	Logger *slog.Logger
+	// AwaitStandby is gate.Gate.Await.
+	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
+	// Pulled counts messages that have arrived, and Failed a pull that was interrupted.
+	Pulled func(messages, bytes int)
+	Failed func()
+}
+
+// Service makes a node's pulls.
+type Service struct {
+	o      Options
+	groups *groups.Set
+}
+
+// New returns a Service, and makes the node's replicas answer its queries.
+func New(o Options) *Service {
+	s := &Service{o: o, groups: o.Groups}
+	safeReceiptQuery.Serve(o.Groups, s.serveReceipt)
+	batchQuery.Serve(o.Groups, s.serveBatch)
+	return s
+}
+
+// The intervals at which a node looks for fragments to lead: while it has a replica of one, and
+// otherwise.
+const (
+	leadInterval = 200 * time.Millisecond
+	scanInterval = time.Second
+)
+
+// Run pulls for the fragments whose groups this node leads, until ctx is done.
+func (s *Service) Run(ctx context.Context) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	running := map[core.Fragment]*vhost{}
+	for {
+		led, held := s.ledFragments()
+		for f, v := range running {
+			if !slices.Equal(v.led, led[f]) {
+				v.stop()
+				delete(running, f)
+			}
+		}
+		for f, ids := range led {
+			if running[f] == nil {
+				running[f] = s.start(ctx, &work, f, ids)
+			}
+		}
+		interval := scanInterval
+		if held {
+			interval = leadInterval
+		}
+		if !sleep(ctx, interval, nil) {
+			return
+		}
+	}
+}
+
+// ledFragments returns, for each fragmented vhost, the groups that this node leads. It also reports
+// whether the node has a replica of any fragment.
+func (s *Service) ledFragments() (led map[core.Fragment][]uint64, held bool) {
+	led = map[core.Fragment][]uint64{}
+	for _, id := range s.groups.Data() {
+		var list []core.Fragment
+		s.groups.TryView(id, func(m *core.Machine) { list = m.Fragments() })
+		if held = held || len(list) > 0; len(list) == 0 || !s.groups.Leads(id) || !s.available(id) {
+			continue
+		}
+		for _, f := range list {
+			led[f] = append(led[f], id)
+		}
+	}
+	return led, held
+}
+
+// available reports whether a group can be expected to apply a command now.
+func (s *Service) available(group uint64) bool {
+	leader := s.groups.Status(group).Leader
+	if leader == 0 || !s.groups.Node().Reachable(leader) {
+		return false
+	}
+	link := s.groups.Link(group)
+	return link.Role != core.RoleStandby && !link.Fence.Holds()
+}
+
+// vhost is the pulls of one vhost on this node.
+type vhost struct {
+	*Service
+	core.Fragment
+	led          []uint64
+	origins      []*origin
+	destinations []*destination
+	work         *sync.WaitGroup
+	stop         context.CancelFunc
+}
+
+// start begins to pull for the fragments in the groups led. The goroutines are added to work.
+func (s *Service) start(ctx context.Context, work *sync.WaitGroup, f core.Fragment, led []uint64) *vhost {
+	v := &vhost{Service: s, Fragment: f, led: led, work: work}
+	ctx, v.stop = context.WithCancel(ctx)
+	var tasks []func(context.Context)
+	for _, id := range f.Fragments.Groups() {
+		if len(led) > 1 || led[0] != id {
+			o := &origin{vhost: v, group: id, woken: make(signal, 1)}
+			v.origins, tasks = append(v.origins, o), append(tasks, o.watch)
+		}
+	}
+	for _, id := range led {
+		d := &destination{vhost: v, group: id, woken: make(signal, 1)}
+		v.destinations, tasks = append(v.destinations, d), append(tasks, d.serve)
+	}
+	for _, task := range tasks {
+		work.Go(func() { panics.Restart(ctx, s.o.Logger, panics.Task, task) })
+	}
+	return v
+}
+
+// signal wakes a goroutine. Its capacity is 1.
+type signal chan struct{}
+
+func (s signal) send() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// sleep waits for d or for wake, which may be nil. It returns false if ctx is done.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,280 @@
+package relocate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+const (
+	// drainTime is how long consumers may settle their deliveries before they are disconnected.
+	drainTime = time.Second
+	// releaseTime lets every node hear from the standby, and release the confirms that it holds.
+	releaseTime = 200 * time.Millisecond
+	// stallTime is how long clients wait for a move that makes no progress. The vhost then serves
+	// in its old group again, and after stallsMax such pauses the move fails.
+	stallTime = 10 * time.Second
+	stallsMax = 3
+	// keepTime is how long the origin stays at least, which covers the memory class's unsynced
+	// time.
+	keepTime   = 2 * time.Second
+	retryPause = 250 * time.Millisecond
+	pollPause  = 5 * time.Millisecond
+)
+
+var (
+	errLost     = errors.New("a group has lost a part of the move, as after a failover")
+	errDeposed  = errors.New("another node drives the move")
+	errLeftover = errors.New("waiting until an earlier attempt is undone")
+)
+
+// move is one node's work on a vhost's move. All progress is in the groups.
+type move struct {
+	*Service
+	vhost
+	advanced atomic.Int64 // when the move last made progress, in Unix nanoseconds
+}
+
+func (m *move) noteProgress() { m.advanced.Store(time.Now().UnixNano()) }
+
+func (m *move) stalled() bool { return time.Since(time.Unix(0, m.advanced.Load())) > stallTime }
+
+// drive takes the steps of a move until it has ended, or this node no longer leads.
+func (s *Service) drive(ctx context.Context, id string) {
+	m := &move{Service: s}
+	for m.noteProgress(); s.drives() && ctx.Err() == nil; {
+		var err error
+		if m.vhost, err = s.load(ctx, id); err != nil || !m.Relocation.Moving {
+			return
+		}
+		if err := m.takeStep(ctx); err != nil {
+			m.handle(ctx, err)
+		}
+	}
+}
+
+func (m *move) takeStep(ctx context.Context) (err error) {
+	var next string
+	switch m.Step {
+	case api.VhostMoveCopying:
+		next, err = api.VhostMovePausing, m.prepare(ctx)
+	case api.VhostMovePausing:
+		next, err = api.VhostMoveSwitching, m.transfer(ctx)
+	case api.VhostMoveSwitching:
+		next, err = api.VhostMoveCleaning, m.switchCopies(ctx)
+	case api.VhostMoveCleaning:
+		next, err = api.VhostMoveDone, m.releaseOrigin(ctx)
+	default:
+		if next, err = api.VhostMoveCancelled, m.tidy(ctx, m.ID, []uint64{m.From}); m.Failure != "" {
+			next = api.VhostMoveFailed
+		}
+	}
+	if err == nil {
+		m.noteProgress()
+		err = m.save(ctx, &m.vhost, func(r *record) { r.Step = next })
+	}
+	if err == nil {
+		m.log.Info("the move of a vhost has reached its next step", "vhost", m.Name, "step", next, "from", m.From, "to", m.To)
+	}
+	return err
+}
+
+// handle records the consequence of a step's error.
+func (m *move) handle(ctx context.Context, err error) {
+	if m.proceed(ctx) != nil {
+		return
+	}
+	stalled := m.Step == api.VhostMovePausing && m.stalled()
+	if err.Error() != m.Waiting || stalled {
+		m.log.Warn("the move of a vhost is interrupted", "vhost", m.Name, "step", m.Step, "reason", err)
+	}
+	_ = m.save(ctx, &m.vhost, func(r *record) { // otherwise the step fails again
+		if stalled {
+			r.Stalls++
+		}
+		switch {
+		case errors.As(err, new(obstacle)) || stalled && r.Stalls >= stallsMax:
+			r.Step, r.Failure = api.VhostMoveCancelling, err.Error()
+		case errors.Is(err, errLost) || stalled:
+			r.renew(m.set.Now(groups.System))
+		default:
+			r.Waiting = err.Error()
+		}
+	})
+	if m.Waiting != "" {
+		_ = pause(ctx, retryPause)
+	}
+}
+
+// proceed returns an error if this node should stop working on the step.
+func (m *move) proceed(ctx context.Context) error {
+	if !m.drives() {
+		return errDeposed
+	}
+	return errors.Join(ctx.Err(), m.unchanged(&m.vhost))
+}
+
+// checkLineage returns errLost if a location may no longer name the content that was staged for it.
+// Another cluster has another log, and a group that loses entries has a new term.
+func (m *move) checkLineage(ctx context.Context) error {
+	if err := m.catchUp(ctx, m.From); err != nil {
+		return err
+	}
+	lineage := m.o.ClusterID()
+	if m.o.MayLoseEntries(m.From) {
+		lineage += fmt.Sprint("/", m.set.Status(m.From).Term)
+	}
+	if m.Lineage != "" && m.Lineage != lineage {
+		return errLost
+	}
+	if m.Lineage != "" {
+		return nil
+	}
+	return m.save(ctx, &m.vhost, func(r *record) { r.Lineage = lineage })
+}
+
+// prepare creates the new copies, and stages the contents while the origin serves.
+func (m *move) prepare(ctx context.Context) error {
+	if err := m.checkLineage(ctx); err != nil {
+		return err
+	}
+	if err := m.tidy(ctx, m.ID, append([]uint64{m.From}, m.To...)); err != nil {
+		return err
+	}
+	create := &entry.CopyStep{CopyKey: m.target(), Move: m.Number, Phase: entry.CopyArriving, Name: m.Name, Fragments: m.fragments()}
+	err := m.inEach(m.To, func(group uint64) error {
+		return m.change(ctx, group, m.target(), create, func(x core.CopyInfo) bool { return x.Phase != entry.CopyDiscarded })
+	})
+	if err != nil {
+		return err
+	}
+	if err := m.stageBacklog(ctx); err != nil {
+		return err
+	}
+	if err := m.findObstacle(ctx, &m.vhost); err != nil {
+		return err
+	}
+	return m.awaitStandby(ctx, m.From, m.origin(), m.To) // or it would catch up during the pause
+}
+
+// transfer pauses the origin, and completes the new copies.
+func (m *move) transfer(ctx context.Context) error {
+	if err := m.checkLineage(ctx); err != nil {
+		return err
+	}
+	if err := m.pauseOrigin(ctx); err != nil {
+		return err
+	}
+	if err := m.inEach(m.To, func(group uint64) error { return m.sendState(ctx, group) }); err != nil {
+		return err
+	}
+	if err := m.awaitGates(ctx); err != nil {
+		return err
+	}
+	return m.checkLineage(ctx)
+}
+
+// pauseOrigin disconnects the clients, once they have settled their deliveries and received their
+// confirms. Otherwise they would repeat messages.
+func (m *move) pauseOrigin(ctx context.Context) error {
+	if err := m.stepOrigin(ctx, entry.CopyDraining); err != nil {
+		return err
+	}
+	m.awaitOrigin(ctx, drainTime, func(x core.CopyInfo) bool { return x.Unacknowledged == 0 || x.Phase != entry.CopyDraining })
+	if err := m.stepOrigin(ctx, entry.CopyClosing); err != nil {
+		return err
+	}
+	if err := errors.Join(m.awaitStandby(ctx, m.From, m.origin(), []uint64{m.From}), pause(ctx, releaseTime)); err != nil {
+		return err
+	}
+	if err := m.stepOrigin(ctx, entry.CopyPaused); err != nil {
+		return err
+	}
+	m.awaitOrigin(ctx, requestTimeout, func(x core.CopyInfo) bool { return x.Still })
+	return nil
+}
+
+// stepOrigin returns once the origin has reached or passed a phase.
+func (m *move) stepOrigin(ctx context.Context, phase entry.CopyPhase) error {
+	step := &entry.CopyStep{CopyKey: m.origin(), Move: m.Number, Phase: phase}
+	return m.change(ctx, m.From, m.origin(), step, func(x core.CopyInfo) bool {
+		return x.Phase == entry.CopyDiscarded || x.Move == m.Number && x.Phase >= phase
+	})
+}
+
+// awaitOrigin waits for a limited time until the origin meets a condition.
+func (m *move) awaitOrigin(ctx context.Context, limit time.Duration, meets func(core.CopyInfo) bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_ = m.set.Await(ctx, m.From, func() bool {
+		x, err := m.find(ctx, m.From, m.origin())
+		return err == nil && meets(x)
+	})
+}
+
+// switchCopies lets the new copies serve.
+func (m *move) switchCopies(ctx context.Context) error {
+	if err := m.inEach(m.To, func(group uint64) error { return m.checkArrival(ctx, group) }); err != nil {
+		return err
+	}
+	if err := m.awaitStandby(ctx, m.To[0], m.target(), m.To); err != nil {
+		return err
+	}
+	// Clients need not wait for the origin's group, unless it has a fragment.
+	retire := &entry.CopyStep{CopyKey: m.origin(), Move: m.Number, Phase: entry.CopyRetired}
+	if !slices.Contains(m.To, m.From) {
+		_ = m.set.Propose(m.From, entry.Append(nil, retire)) // releaseOrigin repeats it
+	} else if err := m.stepOrigin(ctx, entry.CopyRetired); err != nil {
+		return err
+	}
+	serve := &entry.CopyStep{CopyKey: m.target(), Move: m.Number, Phase: entry.CopyServing}
+	return m.inEach(m.To, func(group uint64) error {
+		return m.change(ctx, group, m.target(), serve, func(x core.CopyInfo) bool { return x.Phase == entry.CopyServing })
+	})
+}
+
+// checkArrival returns errLost unless a group has its complete copy. A standby or a backup may have
+// been cut after the move's commit, and before that copy's last excerpt.
+func (m *move) checkArrival(ctx context.Context, group uint64) error {
+	if err := m.catchUp(ctx, group); err != nil {
+		return err
+	}
+	x, err := m.find(ctx, group, m.target())
+	if err != nil || complete(x) {
+		return err
+	}
+	if origin, err := m.find(ctx, m.From, m.origin()); err != nil || !complete(origin) {
+		return errors.Join(err, fmt.Errorf("neither group %d nor group %d shows a complete copy", group, m.From))
+	}
+	return errLost
+}
+
+func complete(x core.CopyInfo) bool {
+	return x.Phase != entry.CopyArriving && x.Phase != entry.CopyDiscarded
+}
+
+// releaseOrigin waits until no standby or backup needs the origin.
+func (m *move) releaseOrigin(ctx context.Context) error {
+	if err := m.switchCopies(ctx); err != nil { // after a promotion, the groups may lack that step
+		return err
+	}
+	if err := m.stepOrigin(ctx, entry.CopyRetired); err != nil {
+		return err
+	}
+	if err := m.awaitReaders(ctx); err != nil {
+		return err
+	}
+	if err := pause(ctx, keepTime); err != nil {
+		return err
+	}
+	// Once the record says that the move is done, the sweep discards the origin.
+	return m.inEach(m.To, func(group uint64) error { return m.checkArrival(ctx, group) })
+}

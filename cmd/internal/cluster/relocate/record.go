@@ -1,0 +1,129 @@
+package relocate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// record is a vhost's last move, as the system group stores it.
+type record struct {
+	Step   string   `json:"step"` // an api.VhostMove step; "" if the vhost was never asked to move
+	From   uint64   `json:"from"`
+	To     []uint64 `json:"to"`
+	Origin uint64   `json:"origin"` // the copy in From
+	Number uint64   `json:"number"` // of the attempt, and of its copy in To
+	// Lineage identifies the origin's log, by whose locations the attempt stages contents.
+	Lineage string `json:"lineage,omitempty"`
+	Stalls  int    `json:"stalls,omitempty"` // attempts that were given up during their pause
+	Failure string `json:"failure,omitempty"`
+	Waiting string `json:"waiting,omitempty"`
+	Since   int64  `json:"since"` // Unix ms
+}
+
+func (r *record) in(steps ...string) bool { return slices.Contains(steps, r.Step) }
+
+// committed reports whether the vhost belongs to the new groups.
+func (r *record) committed() bool {
+	return r.in(api.VhostMoveSwitching, api.VhostMoveCleaning, api.VhostMoveDone)
+}
+
+// advancing reports whether the attempt owns both copies.
+func (r *record) advancing() bool {
+	return r.in(api.VhostMoveCopying, api.VhostMovePausing, api.VhostMoveSwitching, api.VhostMoveCleaning)
+}
+
+// serving returns the number of the copy to which clients belong.
+func (r *record) serving() uint64 {
+	if r.committed() {
+		return r.Number
+	}
+	return r.Origin
+}
+
+func (r *record) fragments() entry.Fragments {
+	if len(r.To) < 2 {
+		return ""
+	}
+	return entry.FragmentsIn(r.To...)
+}
+
+// renew begins another attempt. Numbers follow the clock, so that a promoted standby does not reuse
+// one that it has lost.
+func (r *record) renew(now time.Time) {
+	r.Step, r.Lineage, r.Number = api.VhostMoveCopying, "", max(r.Number+1, uint64(now.UnixMicro()))
+}
+
+// vhost is a registered vhost with its record.
+type vhost struct {
+	core.RegisteredVhost
+	record
+}
+
+func decode(registered core.RegisteredVhost) vhost {
+	v := vhost{RegisteredVhost: registered}
+	_ = json.Unmarshal([]byte(registered.Relocation.Record), &v.record) // it is empty, or written by save
+	return v
+}
+
+func (v *vhost) origin() entry.CopyKey { return entry.CopyKey{ID: v.ID, Copy: v.Origin} }
+func (v *vhost) target() entry.CopyKey { return entry.CopyKey{ID: v.ID, Copy: v.Number} }
+
+// read returns a vhost as this node has applied it. Its ID is "" if the registry does not know it.
+func (s *Service) read(id string) (v core.RegisteredVhost) {
+	s.set.View(groups.System, func(m *core.Machine) { v = m.RegisteredVhostByID(id) })
+	return v
+}
+
+// load returns a vhost with every change that was committed before the call.
+func (s *Service) load(ctx context.Context, id string) (vhost, error) {
+	err := s.catchUp(ctx, groups.System)
+	return decode(s.read(id)), err
+}
+
+var errChanged = errors.New("another request has changed the move meanwhile")
+
+// unchanged returns errChanged once this node knows a newer record than that of v.
+func (s *Service) unchanged(v *vhost) error {
+	if s.read(v.ID).Relocation != v.Relocation {
+		return errChanged
+	}
+	return nil
+}
+
+// save edits the record by compare-and-swap, and gives the vhost the groups that the record
+// implies.
+func (s *Service) save(ctx context.Context, v *vhost, edit func(*record)) error {
+	r := v.record
+	r.Waiting = ""
+	edit(&r)
+	text, _ := json.Marshal(r) // it holds only strings and numbers
+	place := &entry.VhostPlace{ID: v.ID, Was: v.Relocation.Record, Group: r.From, Relocation: entry.Relocation{
+		Record: string(text),
+		Moving: r.advancing() || r.in(api.VhostMoveCancelling),
+		Halted: r.in(api.VhostMovePausing, api.VhostMoveSwitching),
+	}}
+	if r.committed() {
+		place.Group, place.Fragments = r.To[0], r.fragments()
+	}
+	if place.Record == place.Was {
+		return nil
+	}
+	err := s.commit(ctx, groups.System, entry.Append(nil, place), func(context.Context) bool { return s.unchanged(v) != nil })
+	if err != nil {
+		return err
+	}
+	now := s.read(v.ID)
+	if now.Relocation != place.Relocation {
+		return errChanged
+	}
+	*v = decode(now)
+	return nil
+}

@@ -1,0 +1,88 @@
+package relocate
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// A standby or a backup cuts each group at its own point. This file has the waits that leave a
+// usable copy of the vhost in every such cut.
+
+var errStandby = errors.New("waiting for the synchronous standby")
+
+// await polls a condition on the standby for a limited time.
+func await(ctx context.Context, holds func() bool) error {
+	for began := time.Now(); !holds(); {
+		if pause(ctx, pollPause) != nil || time.Since(began) > requestTimeout {
+			return errStandby
+		}
+	}
+	return nil
+}
+
+// awaitStandby waits until the standby has the system group and some others as they are now, if
+// the confirms of the copy k in the group gated wait for a standby. It fails without their quorums.
+func (m *move) awaitStandby(ctx context.Context, gated uint64, k entry.CopyKey, ids []uint64) error {
+	x, err := m.find(ctx, gated, k)
+	if err != nil {
+		return err
+	}
+	return m.inEach(append([]uint64{groups.System}, ids...), func(group uint64) error {
+		index, err := m.committed(ctx, group)
+		if err != nil {
+			return err
+		}
+		return await(ctx, func() bool {
+			l := m.set.Link(gated)
+			waits := l.Guard.Holds() || x.Sync && l.Confirms == entry.GateUp
+			return !waits || m.o.StandbyPosition(l.ConfirmsFor, group) >= index
+		})
+	})
+}
+
+// awaitGates waits until the new groups hold back the vhost's confirms, if its present group does.
+func (m *move) awaitGates(ctx context.Context) error {
+	x, err := m.find(ctx, m.From, m.origin())
+	if err != nil || !x.Sync {
+		return err
+	}
+	open := func(group uint64) bool { return m.set.Link(group).Confirms != entry.GateUp }
+	return await(ctx, func() bool { return open(m.From) || !slices.ContainsFunc(m.To, open) })
+}
+
+// awaitReaders waits until every standby and backup has the move's groups as they are now.
+func (m *move) awaitReaders(ctx context.Context) error {
+	for _, group := range append([]uint64{groups.System, m.From}, m.To...) {
+		index, err := m.committed(ctx, group)
+		if err != nil {
+			return err
+		}
+		if err := m.awaitReadersOf(ctx, group, index); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *move) awaitReadersOf(ctx context.Context, group, index uint64) error {
+	for began := time.Now(); ; {
+		behind, err := m.o.Readers(ctx, group)
+		maps.DeleteFunc(behind, func(_ string, position uint64) bool { return position >= index })
+		if err != nil || len(behind) == 0 {
+			return err
+		}
+		if time.Since(began) > requestTimeout {
+			reader := slices.Min(slices.Collect(maps.Keys(behind)))
+			err = m.save(ctx, &m.vhost, func(r *record) { r.Waiting = "the old copy stays until " + reader + " has caught up" })
+		}
+		if err := errors.Join(err, pause(ctx, retryPause), m.proceed(ctx)); err != nil {
+			return err
+		}
+	}
+}

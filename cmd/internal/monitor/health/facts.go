@@ -1,0 +1,198 @@
+package health
+
+import (
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// Facts is everything that a node knows about itself, its cluster and replication.
+type Facts struct {
+	Now time.Time
+	// Earlier is Verdict.Findings of the previous assessment; it dates the findings that persist.
+	Earlier []api.Problem
+	// Accepted are the ids of the warnings that the operator has accepted.
+	Accepted []string
+
+	Cluster
+	Placement Placement
+	Link      Link
+	// Rejoin is the state of the former primary's rejoin, and LostTails are the paths of the files
+	// that this node exported when it rejoined.
+	Rejoin    api.Rejoin
+	LostTails []string
+
+	Memory, Disk Resource
+	ReadOnly     string // why the node cannot write; empty if it can
+	Clocks       Clocks
+	Port         PeerPort
+	Certificates []api.Expiring
+	Guest        bool              // the user guest has its default password, on more than a trial node
+	PlainBytes   int64             // of files that are not encrypted
+	KeyError     string            // why the configured encryption keys cannot be used
+	LoginProbes  map[string]string // identity.Status.Probes
+	Bridges      []bridge.Status
+	LostMessages map[string]uint64 // by stream: messages that no node has
+	BackupAge    *float64          // in seconds; nil if no backup is known
+	BackupAgeMax time.Duration     // 0 for no limit
+	Work         map[uint64]core.Work
+	Limits       map[*limits.Limit]limits.Summary
+	Panics       map[panics.Scope]panics.Summary
+}
+
+// Cluster is the part of the facts that decides which nodes run and whether this one serves.
+type Cluster struct {
+	Self     uint64
+	Version  string
+	NotReady string // why this node is not ready; empty if it is
+	Standby  bool
+	Fence    core.Fence // of the system group
+	Members  []Member   // with this node, unless it has been removed or has not joined yet
+	Groups   []Group
+	// Encrypted is true if this node encrypts new files.
+	Encrypted bool
+}
+
+// Member is a voter or learner of the system group. Silence, Failed and Report are unused for the
+// node itself.
+type Member struct {
+	ID      uint64
+	Address string
+	Voter   bool
+
+	Zone            string
+	Proxy, Draining bool
+
+	// Silence is the time since its last answer, or since it was first asked.
+	Silence time.Duration
+	Failed  bool       // the latest question got no answer
+	Detour  bool       // this node reaches it only through another
+	Report  *Report    // its last answer; nil if there was none
+	Fault   *Exclusion // nil unless it runs but cannot take part
+}
+
+// Exclusion describes a node that runs but cannot take part in its cluster.
+type Exclusion struct{ Cause, Remedy string }
+
+// Group is a Raft group as this node sees it, with or without a replica.
+type Group struct {
+	ID, Leader uint64 // Leader is 0 for none
+	Error      string // why it has stopped
+	StalledAt  uint64 // the entry at which it is stalled; 0 if it is not
+
+	Voters []uint64 // empty if not known
+	Remote bool     // this node has no replica
+	Single bool     // its rule asks for one replica
+	replication.Durability
+}
+
+// Placement is what the planner works from.
+type Placement struct {
+	placement.Cluster
+	Running    []api.ReplicaMove // the moves in progress
+	RulesError string            // why the rules cannot be used
+}
+
+// Resource is memory or disk space.
+type Resource struct {
+	Alarm        bool
+	Bytes, Limit int64 // memory in use, or disk space that is free
+}
+
+// Clocks has the offsets of wall clocks from this node's.
+type Clocks struct {
+	Nodes   map[uint64]time.Duration
+	Cluster time.Duration // the cluster time of the group that is furthest off
+}
+
+// PeerPort is how this node listens for the other members.
+type PeerPort struct {
+	Listen     string // --peer
+	Advertised string // this node's address in --cluster, or else --peer
+	IP         string // to which the port is bound
+	TLS        bool
+}
+
+// Link is what a node knows about replication between clusters.
+type Link struct {
+	SplitBrain string // why two clusters may be serving; empty if they are not
+	// Automatic is the state of automatic failover, nil while that is off.
+	Automatic *api.Failover
+	// Policies are the vhosts whose confirms should wait for a standby. A standby has them too.
+	Policies []Policy
+	// Alerts are the worst problems that the other cluster's nodes have just reported.
+	Alerts []wire.Alert
+
+	// On a primary:
+	Readers   []Reader
+	Retention time.Duration // for how long the log is kept for a silent reader
+	Refused   string        // the host whose token was just refused
+	// PlainReaders and EncryptingReaders name the readers by how they store the log.
+	PlainReaders, EncryptingReaders []string
+	// Unreplicated counts the publishes of a fenced cluster that the promoted one lacks.
+	Unreplicated uint64
+	// Lossless means that none of those was confirmed.
+	Lossless bool
+	// Failover is set if this cluster was promoted without a switchover.
+	Failover *api.Promotion
+
+	// On a standby:
+	Primary   string // cluster id
+	Sources   []Source
+	Followers []api.LinkGroup
+}
+
+// Policy is the link-confirm policy of a vhost, with the state of its group's gate.
+type Policy struct {
+	core.Confirm
+	Standby  string // for which confirms wait; empty until one has caught up
+	Degraded bool   // the gate has given up on that standby
+}
+
+// Reader is a standby, a backup or a former primary for which a primary's node retains its log.
+type Reader struct {
+	api.LinkHold
+	Kind ReaderKind
+	Lag  Lag
+}
+
+// ReaderKind says what a Reader is.
+type ReaderKind int
+
+// The kinds of reader.
+const (
+	KindStandby ReaderKind = iota
+	KindBackup
+	KindFormerPrimary
+)
+
+// Source is a node of the primary, as a standby's node sees it.
+type Source struct {
+	Address    string
+	ContactAge *float64 // in seconds; nil if it has never answered
+	Error      string   // of the latest exchange
+	Refused    bool     // that exchange reached the node, and failed on credentials or identity
+}
+
+// Report is what a node tells the other members each second.
+type Report struct {
+	At       int64              `json:"at"`          // the sender's clock, in Unix ms
+	Age      float64            `json:"age_seconds"` // of its last assessment
+	Version  string             `json:"version"`
+	NotReady string             `json:"not_ready,omitempty"`
+	Silence  map[uint64]float64 `json:"silence_seconds,omitempty"` // Member.Silence, by node
+	Detours  []uint64           `json:"detours,omitempty"`         // the nodes with Member.Detour
+	Findings []api.Problem      `json:"findings,omitempty"`
+	// Encrypted is true if the sender encrypts new files.
+	Encrypted bool `json:"encrypted,omitempty"`
+	// Fenced are the addresses at which a former primary has confirmed its fence. Only the leader
+	// hears that, and the next leader must not suspect a split brain.
+	Fenced []string `json:"fenced,omitempty"`
+}

@@ -1,0 +1,211 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+)
+
+const (
+	// stuckAfter is how long a move may take before it is a problem.
+	stuckAfter = 10 * time.Minute
+	// lossShownFor is how long a possible loss in the memory class stays a problem.
+	lossShownFor = 24 * time.Hour
+)
+
+// weaken lowers the tolerated failures to those of the weakest data group.
+func (c *Cluster) weaken(s *api.Status, cuts Cuts) {
+	running := map[uint64]bool{}
+	for _, n := range s.Nodes {
+		running[n.ID] = n.State == api.NodeRunning
+	}
+	for _, g := range c.Groups {
+		absent := func(id uint64) bool { return !running[id] || id == c.Self && g.Doubtful }
+		tolerates := cuts.Connected(slices.DeleteFunc(slices.Clone(g.Voters), absent)) - majority(len(g.Voters))
+		if len(g.Voters) > 0 && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
+			s.Quorum.Tolerates, s.Quorum.Weakest = tolerates, g.ID
+		}
+	}
+}
+
+// votes reports whether a member is known to be a voter of any group.
+func (c *Cluster) votes(m *Member) bool {
+	return m.Voter || slices.ContainsFunc(c.Groups, func(g Group) bool { return slices.Contains(g.Voters, m.ID) })
+}
+
+// drained reports whether a draining node has no votes left. It is then unready on purpose.
+func (c *Cluster) drained(m *Member) bool { return m.Draining && !c.votes(m) }
+
+// dispensable returns a sentence if no quorum depends on a member, and otherwise "".
+func (c *Cluster) dispensable(m *Member) string {
+	switch {
+	case m.Proxy:
+		return " It is a proxy, so no quorum depends on it."
+	case c.votes(m):
+		return ""
+	}
+	return " It is a voter of no group, so no quorum depends on it."
+}
+
+// down returns the members that take no part in the cluster, as far as any node can tell.
+func (c *Cluster) down() (members []*Member) {
+	return slices.DeleteFunc(c.in(api.NodeUnreachable, api.NodeExcluded), func(m *Member) bool {
+		return m.Fault == nil && c.heardByOthers(m.ID)
+	})
+}
+
+// waitsFor returns the names of those among down that keep a data group from electing a leader. A
+// node without a replica may not know the voters, and must then suspect every node that is down.
+func (g *Group) waitsFor(down []*Member) (names []string) {
+	if g.ID == placement.SystemGroup {
+		return nil
+	}
+	unknown := g.Remote && len(g.Voters) == 0
+	for _, m := range down {
+		if slices.Contains(g.Voters, m.ID) || unknown && !m.Proxy {
+			names = append(names, api.NodeName(m.ID))
+		}
+	}
+	if !unknown && !g.Doubtful && len(g.Voters)-len(names) >= majority(len(g.Voters)) {
+		return nil
+	}
+	return names
+}
+
+// groupsWithoutQuorum reports data groups that have lost their quorum while the system group has
+// its own. Otherwise the whole cluster is down, which leaderlessGroups reports.
+func groupsWithoutQuorum(f *Facts) []api.Problem {
+	if f.excluded() || f.quorumLost() {
+		return nil
+	}
+	var groups []uint64
+	var nodes []string
+	down, doubt := f.down(), ""
+	for _, g := range f.Groups {
+		if missing := g.waitsFor(down); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
+			groups, nodes = append(groups, g.ID), append(nodes, missing...)
+			if g.Doubtful {
+				doubt = " After a host has failed, a group of the memory class without a leader needs all its replicas."
+			}
+		}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	slices.SortFunc(nodes, byNumber)
+	nodes = slices.Compact(nodes)
+	return []api.Problem{{
+		ID: api.ProblemGroupQuorum, Severity: api.Critical, Nodes: nodes, What: "No quorum in Raft " + counted("group", groups),
+		Why: fmt.Sprintf("%s %s down. The vhosts of %s are unavailable; other groups are not affected.%s",
+			list(nodes), plural(len(nodes), "is", "are"), plural(len(groups), "this group", "these groups"), doubt),
+		Remedy: "Start those nodes, or repair the network. If they are permanently lost, see \"Permanent loss of quorum\" in docs/troubleshooting.md.",
+	}}
+}
+
+func missingReplicas(f *Facts) []api.Problem {
+	groups := placement.Underreplicated(f.Placement.Cluster)
+	if len(groups) == 0 || f.excluded() || f.quorumLost() {
+		return nil
+	}
+	p := api.Problem{
+		ID: api.ProblemFewReplicas, Severity: api.Warning, What: "Too few replicas in Raft " + counted("group", groups),
+		Why:    "The placement rules ask for more replicas, and the cluster has nodes for them. Until they exist, fewer nodes may fail.",
+		Remedy: "Wait until the replicas are copied. To see the progress: understudy groups plan",
+	}
+	if f.Placement.Manual {
+		p.Remedy = "Balancing is off. Turn it on: understudy groups balance on"
+	}
+	return []api.Problem{p}
+}
+
+// unpromotedNodes reports the learners that no planner promotes, because the cluster is too small.
+func unpromotedNodes(f *Facts) (found []api.Problem) {
+	const tolerantVoters = 3
+	if f.voterCount() >= tolerantVoters || f.excluded() || f.quorumLost() {
+		return nil
+	}
+	for _, m := range f.in(api.NodeRunning) {
+		if m.Voter || m.Proxy || m.Draining {
+			continue
+		}
+		name := api.NodeName(m.ID)
+		found = append(found, api.Problem{
+			ID: api.ProblemUnpromoted, Severity: api.Warning, Node: name, What: name + " has joined, but is not a voter",
+			Why:    "A cluster with fewer than three voters tolerates no failure, and promotes no new node by itself.",
+			Remedy: fmt.Sprintf("Once three nodes run: understudy members promote %d", m.ID),
+		})
+	}
+	return found
+}
+
+func unmetRules(f *Facts) (found []api.Problem) {
+	if err := f.Placement.RulesError; err != "" {
+		return []api.Problem{{
+			ID: api.ProblemRuleUnmet, Severity: api.Warning, What: "The placement rules are invalid",
+			Why: sentence("The fault: " + err), Remedy: "Correct or delete the global parameter placement.",
+		}}
+	}
+	if len(f.Placement.Nodes) == 0 || f.excluded() || f.quorumLost() {
+		return nil
+	}
+	for _, u := range placement.Unmet(f.Placement.Cluster) {
+		found = append(found, api.Problem{
+			ID: api.ProblemRuleUnmet, Severity: api.Warning, About: u.Rule, What: "The placement rule " + u.Rule + " cannot be met",
+			Why: sentence("It is met as far as possible, but " + u.Cause), Remedy: sentence("To meet it, " + u.Remedy),
+		})
+	}
+	return found
+}
+
+func stuckMoves(f *Facts) (found []api.Problem) {
+	for _, m := range f.Placement.Running {
+		age := f.Now.Sub(time.UnixMilli(m.Since))
+		if age < stuckAfter {
+			continue
+		}
+		move := placement.Move{Group: m.Group, Kind: placement.Kind(m.Kind), From: m.From, To: m.To, Reason: m.Reason}
+		found = append(found, api.Problem{
+			ID: api.ProblemMoveStuck, Severity: api.Warning, About: fmt.Sprint("group ", m.Group),
+			What:   fmt.Sprintf("A move in Raft group %d has not ended", m.Group),
+			Why:    fmt.Sprintf("It began %v ago, and its step is %s (%v).", age.Round(time.Minute), m.Step, move),
+			Remedy: "A large replica takes this long to copy. Otherwise find out what the move waits for: understudy groups plan",
+		})
+	}
+	return found
+}
+
+func blockedDrains(f *Facts) (found []api.Problem) {
+	for _, n := range f.Placement.Nodes {
+		if !n.Draining || f.excluded() || f.quorumLost() {
+			continue
+		}
+		if err := placement.CheckDrain(f.Placement.Cluster, n.ID); err != nil {
+			name := api.NodeName(n.ID)
+			found = append(found, api.Problem{
+				ID: api.ProblemDrainBlocked, Severity: api.Warning, Node: name, What: "The drain of " + name + " cannot finish",
+				Why:    sentence("The reason: " + err.Error()),
+				Remedy: fmt.Sprintf("Start or add a node, or cancel the drain: understudy members drain %d --cancel", n.ID),
+			})
+		}
+	}
+	return found
+}
+
+func lostWrites(f *Facts) (found []api.Problem) {
+	for _, g := range f.Groups {
+		if g.LostAt.IsZero() || f.Now.Sub(g.LostAt) > lossShownFor {
+			continue
+		}
+		found = append(found, api.Problem{
+			ID: api.ProblemWritesLost, Severity: api.Warning, About: fmt.Sprint("group ", g.ID),
+			What: fmt.Sprintf("Raft group %d may have lost its last 100 ms of confirmed messages", g.ID),
+			Why: fmt.Sprintf("Its rule has sync: memory, and the hosts of a majority of its replicas failed together. It continued from the longest log at %s.",
+				g.LostAt.UTC().Format(time.RFC3339)),
+			Remedy: "Publish the messages from just before the failure again. Check the standby, which may need a new initial snapshot: understudy link status",
+		})
+	}
+	return found
+}

@@ -1,0 +1,84 @@
+package telemetry
+
+import (
+	"log/slog"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
+)
+
+var metricInText = regexp.MustCompile(`\bunderstudy_[a-z_]+[a-z]\b`)
+
+var emptySources = Sources{
+	Messages: func() (x Messages) { return }, Totals: func() (x Totals) { return }, Sessions: func() (x Sessions) { return },
+	Groups: func() []Group { return []Group{{}} }, Log: func() (x Log) { return }, Alarms: func() (x Alarms) { return },
+	ClusterID: func() string { return "" }, Ready: func() bool { return true },
+}
+
+// allMetrics returns Metrics in which every metric has a sample.
+func allMetrics(t *testing.T) *Metrics {
+	t.Helper()
+	m := NewMetrics(slog.New(slog.DiscardHandler))
+	if err := m.WatchDrills(func() float64 { return 0 }); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchEncryption(func() (x api.NodeEncryption) { return }); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchPlacement(func() Placement { return Placement{ApplyTime: map[uint64]time.Duration{0: 0}} }); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchBackup(func() *float64 { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchLink(func() Link {
+		return Link{Groups: []LinkGroup{{}}, Readers: []LinkReader{{}}, Holds: []LinkHold{{}}, Confirms: []LinkConfirms{{}}}
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchHealth(func() string { return "" }, func() api.Status {
+		return api.Status{Nodes: []api.NodeStatus{{}}, Replication: []api.Replication{{LagSeconds: new(0.0)}}, Problems: []api.Problem{{}, {}}}
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.WatchFailover(func() *Failover { return &Failover{WitnessAge: new(0.0)} }); err != nil {
+		t.Fatal(err)
+	}
+	m.WatchReports(func(string) (_, _ uint64) { return })
+	m.WatchSpans(func() (x Spans) { return })
+	m.Step("publish", 0, [16]byte{})
+	scrape(t, m, emptySources)
+	return m
+}
+
+func TestTheManualHasEveryMetric(t *testing.T) {
+	families, err := allMetrics(t).registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	known := map[string]bool{}
+	var rows [][]string
+	for _, f := range families {
+		known[f.GetName()] = true
+		if name := f.GetName(); !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
+			rows = append(rows, []string{"`" + name + "`", strings.ToLower(f.GetType().String()), f.GetHelp()})
+		}
+	}
+	manual.Check(t, manual.Reference, "metrics", manual.Table([]string{"metric", "type", "what"}, rows))
+	rows = nil
+	for _, f := range append(append([]family{}, objectFamilies...), clusterFamilies...) {
+		rows = append(rows, []string{"`" + f.name + "`", "`" + strings.Join(f.metrics, "`, `") + "`"})
+	}
+	manual.Check(t, manual.Reference, "families", manual.Table([]string{"family", "metrics"}, rows))
+	for page, text := range manual.Pages(t) {
+		for _, name := range metricInText.FindAllString(text, -1) {
+			if !known[name] {
+				t.Errorf("%s tells of %s, which is no metric", page, name)
+			}
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package telemetry
+
+import (
+	"bufio"
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/surface"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// oneOfEach has one object of every kind, so that every metric shows its labels.
+type oneOfEach struct{}
+
+func (oneOfEach) Vhosts() []string                     { return []string{"/"} }
+func (oneOfEach) Queues(string) []*core.QueueInfo      { return []*core.QueueInfo{{}} }
+func (oneOfEach) Exchanges(string) []core.ExchangeInfo { return make([]core.ExchangeInfo, 1) }
+func (oneOfEach) Bindings(string) []core.BindingInfo   { return make([]core.BindingInfo, 1) }
+func (oneOfEach) Channels(string) []core.ChannelInfo   { return make([]core.ChannelInfo, 1) }
+func (oneOfEach) Connections() []Connection            { return make([]Connection, 1) }
+
+func TestSurfaceOfMetrics(t *testing.T) {
+	lines := metricLines(t, "", func(out *bufio.Writer) {
+		allMetrics(t).nodeWide(out, func(name string) string { return name })
+	})
+	objects := &selection{Objects: oneOfEach{}, vhosts: []string{"/"}, queue: func(string) bool { return true }}
+	for _, f := range slices.Concat(objectFamilies, clusterFamilies, []family{consumerCount}) {
+		lines = append(lines, metricLines(t, f.name+": ", func(out *bufio.Writer) { f.write(out, "", objects) })...)
+	}
+	surface.Check(t, "metrics.txt", lines)
+}
+
+// metricLines returns a line with the type of each metric that write exposes, and one for each label.
+// The Prometheus library names the metrics of the Go runtime and of the process.
+func metricLines(t *testing.T, prefix string, write func(*bufio.Writer)) (lines []string) {
+	t.Helper()
+	var text bytes.Buffer
+	out := bufio.NewWriter(&text)
+	write(out)
+	if err := out.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	parser := expfmt.NewTextParser(model.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(&text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, f := range families {
+		if strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_") {
+			continue
+		}
+		lines = append(lines, prefix+name+" "+strings.ToLower(f.GetType().String()))
+		for _, m := range f.GetMetric() {
+			for _, label := range m.GetLabel() {
+				lines = append(lines, prefix+name+" label "+label.GetName())
+			}
+		}
+	}
+	return lines
+}

@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+)
+
+// follow has a run go on until the answer is called.
+func follow(t *testing.T, o RunOptions) (end func()) {
+	t.Helper()
+	o.Follow = true
+	ctx, cancel := context.WithCancel(t.Context())
+	over := make(chan error, 1)
+	go func() { _, err := Run(ctx, o); over <- err }()
+	ended := false
+	end = func() {
+		t.Helper()
+		if ended {
+			return
+		}
+		ended = true
+		cancel()
+		select {
+		case err := <-over:
+			if err != nil {
+				t.Errorf("following ended with %v", err)
+			}
+		case <-time.After(nodetest.Timeout):
+			t.Error("following does not end")
+		}
+	}
+	t.Cleanup(end)
+	return end
+}
+
+// reaches waits until a backup has all that was committed at some moment after now, and answers it.
+func reaches(t *testing.T, p Place) (b *Backup) {
+	t.Helper()
+	now := time.Now()
+	nodetest.Eventually(t, "a backup has what there is", func() bool {
+		l := list(t, p)
+		if len(l) == 0 {
+			return false
+		}
+		b = l[len(l)-1]
+		return b.Until.After(now)
+	})
+	return b
+}
+
+func TestAQueueThatWasDeletedIsBackWithItsMessagesAtTheMomentBefore(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	c, o := source(t)
+	o.Pace.Mark = 50 * time.Millisecond
+	n := start(t, c)
+	client := nodetest.Dial(t, n)
+	nodetest.Send(t, client, "orders", "early")
+	end := follow(t, o)
+	reaches(t, o.To)
+	nodetest.Send(t, client, "orders", "late")
+	time.Sleep(2 * time.Millisecond) // the stamps of what comes next are later
+	before := time.Now()
+	time.Sleep(2 * time.Millisecond)
+	nodetest.Call(t, n, "DELETE", "/api/queues/%2F/orders", "", 204)
+	nodetest.Send(t, client, "other", "later")
+	reaches(t, o.To)
+	end()
+
+	to, _ := restoreTo(t, o.To, before)
+	m := start(t, to)
+	other := nodetest.Dial(t, m)
+	for _, want := range []string{"early", "late"} {
+		if body := nodetest.Take(t, other, "orders"); body != want {
+			t.Errorf("got %q, want %q", body, want)
+		}
+	}
+	if status, _ := nodetest.Ask(t, m, "/api/queues/%2F/other"); status != 404 {
+		t.Errorf("a queue is there that was made later: %d", status)
+	}
+	nodetest.Stop(t, m)
+	to, _ = restoreTo(t, o.To, time.Time{})
+	m = start(t, to)
+	if status, _ := nodetest.Ask(t, m, "/api/queues/%2F/orders"); status != 404 {
+		t.Errorf("at the end the queue is there: %d", status)
+	}
+
+	for at, says := range map[time.Time]string{
+		before.Add(-time.Hour): "no backup covers", before.Add(time.Hour): "no backup covers",
+	} {
+		if _, err := restored(t, o.To, at, nodetest.Settings(t, 1)); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("restored to %v: %v", at, err)
+		}
+	}
+}
+
+func TestABackupGoesOnWhereItWasStopped(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	c, o := source(t)
+	n := start(t, c)
+	client := nodetest.Dial(t, n)
+	nodetest.Send(t, client, "work", "1")
+	end := follow(t, o)
+	first := reaches(t, o.To)
+	end()
+	nodetest.Send(t, client, "work", "2")
+	o.Pace.Mark = 50 * time.Millisecond
+	end = follow(t, o)
+	if b := reaches(t, o.To); b.ID != first.ID || b.State != Whole {
+		t.Errorf("%+v does not go on with %s", b, first.ID)
+	}
+	end()
+	to, _ := restoreTo(t, o.To, time.Time{})
+	m := start(t, to)
+	other := nodetest.Dial(t, m)
+	for _, want := range []string{"1", "2"} {
+		if body := nodetest.Take(t, other, "work"); body != want {
+			t.Errorf("got %q, want %q", body, want)
+		}
+	}
+}
+
+// What was read and not written yet is in the former backup when the next one takes its place.
+func TestEveryMomentIsInABackupWhileTheNextOneBegins(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	c, o := source(t)
+	o.Pace.Mark, o.Pace.Piece, o.Pace.Renew, o.Pace.Again = time.Minute, time.Minute, 500*time.Millisecond, time.Millisecond
+	n := start(t, c)
+	client := nodetest.Dial(t, n)
+	end := follow(t, o)
+	whole := func() (n int) {
+		for _, b := range list(t, o.To) {
+			if b.State == Whole {
+				n++
+			}
+		}
+		return n
+	}
+	nodetest.Eventually(t, "a backup", func() bool { return whole() > 0 }) // the next one may have begun
+	nodetest.Send(t, client, "work", "1")
+	had := whole()
+	nodetest.Eventually(t, "another backup", func() bool { return whole() > had })
+	end()
+	l := list(t, o.To)
+	for i := range l[1:] {
+		if l[i].Until.Before(l[i+1].From) {
+			t.Errorf("no backup has what was between %v and %v", l[i].Until, l[i+1].From)
+		}
+	}
+}
+
+func TestEveryChangedByteIsNamedAndNothingIsRestoredOfIt(t *testing.T) {
+	t.Parallel() // it waits for the most part
+	c, o := source(t)
+	n := start(t, c)
+	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+	take(t, o)
+	files, err := o.To.List(t.Context())
+	if err != nil || len(files) < 5 {
+		t.Fatalf("%v, %v", files, err)
+	}
+	for _, f := range files {
+		at := filepath.Join(o.To.String(), f.Name)
+		was, err := os.ReadFile(at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		now := append([]byte(nil), was...)
+		now[len(now)/2] ^= 1
+		if err := os.WriteFile(at, now, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		faults, err := Verify(t.Context(), list(t, o.To)[0], func(int64, int64) {})
+		if err != nil || len(faults) != 1 || !strings.Contains(faults[0].File+faults[0].What, f.Name) {
+			t.Errorf("%s was changed: %v, %v", f.Name, faults, err)
+		}
+		into := nodetest.Settings(t, 1)
+		if _, err := restored(t, o.To, time.Time{}, into); err == nil || !strings.Contains(err.Error(), f.Name) {
+			t.Errorf("%s was changed, and restored: %v", f.Name, err)
+		}
+		if left, err := os.ReadDir(into.Data); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 1 {
+			t.Errorf("a refused restore has left %v, %v", left, err)
+		}
+		if err := os.WriteFile(at, was, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

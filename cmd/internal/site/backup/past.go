@@ -1,0 +1,233 @@
+package backup
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// clocksApart is by how much the clocks of the source's nodes and of the machine that took the backup may differ, for what comes later in
+// the log to be left unread.
+const clocksApart = time.Hour
+
+// Past is what a backup has up to a moment: standby.Past.
+type Past struct {
+	b     *Backup
+	at    time.Time // zero is the end
+	meter *meter
+}
+
+// meter tells how much has been read of a backup.
+type meter struct {
+	done, total int64
+	tell        func(done, total int64)
+}
+
+func (b *Backup) meter(tell func(done, total int64)) *meter {
+	return &meter{total: b.Bytes, tell: tell}
+}
+
+func (m *meter) Write(p []byte) (int, error) {
+	m.done += int64(len(p))
+	m.tell(m.done, m.total)
+	return len(p), nil
+}
+
+// Choose finds what is to be restored: the backup called id, or the newest that has the moment at; zero is for the latest there is.
+func Choose(list []*Backup, id string, at time.Time, progress func(done, total int64)) (*Past, *Backup, error) {
+	b, err := choose(list, id, at)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &Past{b, at, b.meter(progress)}, b, nil
+}
+
+func choose(list []*Backup, id string, at time.Time) (*Backup, error) {
+	usable := slices.DeleteFunc(slices.Clone(list), func(b *Backup) bool { return !b.usable() || id != "" && b.ID != id })
+	if len(usable) == 0 {
+		return nil, nothing(list, id)
+	}
+	newest := usable[len(usable)-1]
+	kin := family(usable, newest.Cluster)
+	if i := slices.IndexFunc(usable, func(b *Backup) bool { return !kin[b.Cluster] }); i >= 0 {
+		return nil, fmt.Errorf("there are backups of several clusters, such as %s of %s and %s of %s: choose one with --backup",
+			usable[i].ID, usable[i].Cluster, newest.ID, newest.Cluster)
+	}
+	if at.IsZero() {
+		return slices.MaxFunc(usable, func(a, b *Backup) int { return a.Until.Compare(b.Until) }), nil
+	}
+	for _, b := range slices.Backward(usable) {
+		if !at.Before(b.From) && !at.After(b.Until) {
+			return b, nil
+		}
+	}
+	return nil, fmt.Errorf("no backup covers %s; the backups cover %s", moment(at), ranges(usable))
+}
+
+func nothing(list []*Backup, id string) error {
+	for _, b := range slices.Backward(list) {
+		if id == "" || b.ID == id {
+			return fmt.Errorf("no backup can be restored: %s: %s", b.ID, b.Fault)
+		}
+	}
+	if id != "" {
+		return fmt.Errorf("there is no backup %s", id)
+	}
+	return errors.New("there is no backup")
+}
+
+// ranges names the moments that there are.
+func ranges(list []*Backup) string {
+	var all []string
+	for _, b := range list {
+		all = append(all, moment(b.From)+" to "+moment(b.Until))
+	}
+	return strings.Join(all, ", ")
+}
+
+func moment(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// Seed implements standby.Past.
+func (p *Past) Seed() wire.Seed { return p.b.manifest.Seed }
+
+// Fetch implements standby.Past.
+func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
+	if p.b.Locked() {
+		return p.b.errLocked()
+	}
+	if err := fs.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	for i, f := range p.Seed().Files {
+		out, err := fs.Create(link.SeedPath(dir, f.Position.Group), vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(p.b.snapshot(ctx, i, io.MultiWriter(out, p.meter)), out.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// snapshot copies a group's snapshot, or the ciphertext of a locked one. Errors: damaged, among others.
+func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
+	name, f := snapshotName(b.ID, i), b.manifest.Seed.Files[i]
+	in, err := b.in.Open(ctx, name)
+	if errors.Is(err, os.ErrNotExist) {
+		return damaged{name, "it is missing"}
+	}
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	from, want := io.Reader(reading{ctx, in}), stored{f.Bytes, f.SHA256}
+	if e := b.manifest.Encryption; b.Locked() {
+		want = e.Snapshots[i]
+	} else if e != nil {
+		from = &decrypter{name: name, keys: b.identities, from: from}
+	}
+	sum := sha256.New()
+	n, err := io.Copy(io.MultiWriter(sum, to), from)
+	if err != nil {
+		return err
+	}
+	if n != want.Bytes || hex.EncodeToString(sum.Sum(nil)) != want.SHA256 {
+		return damaged{name, "the file is corrupt"}
+	}
+	return nil
+}
+
+// reading ends with its ctx.
+type reading struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+func (x reading) Read(b []byte) (int, error) {
+	if err := x.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return x.r.Read(b)
+}
+
+// Entries implements standby.Past.
+func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.Item) error) error {
+	ended := map[uint64]bool{}
+	err := p.b.log(ctx, func(x pieceFile) bool { return p.at.IsZero() || x.until.Before(p.at.Add(clocksApart)) }, func(group uint64, item wire.Item) error {
+		if stamp := entry.Stamp(item.Data); !p.at.IsZero() && stamp > p.at.UnixMilli() {
+			ended[group] = true
+		}
+		if ended[group] {
+			return nil
+		}
+		return each(group, item)
+	}, p.meter)
+	if bad := (damaged{}); errors.As(err, &bad) {
+		if i := slices.IndexFunc(p.b.pieces, func(x pieceFile) bool { return x.Name == bad.Name }); i > 0 {
+			err = fmt.Errorf("%w; the earlier part can be restored with --at %s --backup %s", err, moment(p.b.pieces[i-1].until), p.b.ID)
+		}
+	}
+	return err
+}
+
+// log hands on the entries that follow the snapshots, each group's in order and once. It ends with the first piece that is not wanted.
+// Errors: damaged, among others.
+func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter) error {
+	at := b.manifest.places()
+	pieces := b.pieces
+	if last := slices.IndexFunc(pieces, func(x pieceFile) bool { return !more(x) }); last >= 0 {
+		pieces = pieces[:last+1]
+	}
+	for x, read := range b.readPieces(ctx, pieces) {
+		text, err := read.text, read.err
+		if err != nil {
+			return err
+		}
+		_, err = decodePiece(text, func(group uint64, item wire.Item) error {
+			place, known := at[group]
+			if !known { // it was added after the snapshots
+				place.Position = entry.Origin()
+			}
+			if group > placement.GroupsMax {
+				return errUnfit{fmt.Errorf("there is no group %d", group)}
+			}
+			if item.Index <= place.Index { // another run has written it too
+				return nil
+			}
+			next, err := link.Follows(place.Position, item)
+			if err != nil {
+				return errUnfit{err}
+			}
+			at[group] = wire.Position{Group: group, Position: next}
+			return each(group, item)
+		})
+		if errors.As(err, new(errUnfit)) || errors.Is(err, wire.ErrDamaged) || errors.Is(err, errHead) {
+			return damaged{x.Name, err.Error()}
+		}
+		if err != nil {
+			return err
+		}
+		_, _ = m.Write(text)
+	}
+	return nil
+}
+
+// errUnfit is an entry that does not continue its log.
+type errUnfit struct{ error }
+
+func (e errUnfit) Unwrap() error { return e.error }

@@ -1,0 +1,110 @@
+package backup
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
+	"github.com/understudy-mq/understudy/cmd/loopback"
+)
+
+// quick is a pace for tests: what takes days takes moments.
+var quick = Pace{
+	Look: 20 * time.Millisecond, Piece: 50 * time.Millisecond, Mark: time.Minute, Renew: time.Hour, Again: time.Millisecond,
+	Timeout: 5 * time.Second, Retry: 50 * time.Millisecond,
+}
+
+func options(t *testing.T, c config.Config) node.Options {
+	return node.Options{
+		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), FS: nodetest.Host().FS,
+		Fatal: func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
+		Gauges: func() alarm.Reading {
+			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}
+		},
+	}
+}
+
+func start(t *testing.T, c config.Config) *node.Node {
+	t.Helper()
+	n, err := node.Start(t.Context(), options(t, c))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if !stopped(n) {
+			nodetest.Stop(t, n)
+		}
+	})
+	nodetest.Ready(t, n)
+	return n
+}
+
+// source are settings of a node whose link can be read, and what reads it.
+func source(t *testing.T) (config.Config, RunOptions) {
+	t.Helper()
+	c := nodetest.Settings(t, 1)
+	c.Link = loopback.Addresses(t, 1)[0]
+	c.LinkServeTokenFile = filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(c.LinkServeTokenFile, []byte("secret\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return c, RunOptions{
+		Sources: []string{c.Link}, TokenFile: c.LinkServeTokenFile, To: folder{vfs.Default, t.TempDir()}, Version: "test", Pace: quick, Logger: slog.New(slog.DiscardHandler),
+	}
+}
+
+func take(t *testing.T, o RunOptions) *Backup {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
+	defer cancel()
+	b, err := Run(ctx, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func list(t *testing.T, p Place) []*Backup {
+	t.Helper()
+	l, err := List(t.Context(), p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// restoreTo makes a folder out of a backup, and answers settings for a node on it.
+func restoreTo(t *testing.T, p Place, at time.Time) (config.Config, standby.Restored) {
+	t.Helper()
+	c := nodetest.Settings(t, 1)
+	r, err := restored(t, p, at, c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, r
+}
+
+func restored(t *testing.T, p Place, at time.Time, c config.Config) (standby.Restored, error) {
+	t.Helper()
+	past, _, err := Choose(list(t, p), "", at, func(int64, int64) {})
+	if err != nil {
+		return standby.Restored{}, err
+	}
+	return node.Restore(t.Context(), node.RestoreOptions{Options: options(t, c), Past: past})
+}
+
+// stopped says whether a node was stopped by the test itself.
+func stopped(n *node.Node) bool {
+	err := n.Ready()
+	return err != nil && err.Error() == "node is stopping"
+}

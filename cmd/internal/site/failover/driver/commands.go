@@ -1,0 +1,280 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// commandTimeout bounds an operator's command.
+const commandTimeout = 25 * time.Second
+
+// race is the standby's part in a test of the witness. The primary sends the name, and the
+// standby's leader returns the result.
+type race struct {
+	Name  string `json:"name,omitempty"`
+	Done  bool   `json:"done,omitempty"`
+	Wins  int    `json:"wins,omitempty"`
+	Error string `json:"error,omitempty"`
+}
+
+func conflict(format string, args ...any) error {
+	return api.Conflict{Err: fmt.Errorf(format, args...)}
+}
+
+// command runs an operator's command on a primary, one at a time.
+func (d *Driver) command(ctx context.Context, run func(context.Context, *failover.Site) error) error {
+	d.commands.Lock()
+	defer d.commands.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	switch s := d.refresh(); {
+	case s.Standby:
+		return conflict("this cluster is a standby: run the command against a node of the primary")
+	case s.Stopped:
+		return conflict("this cluster is fenced: run the command against a node of the primary")
+	default:
+		return run(ctx, &s)
+	}
+}
+
+// change edits the settings.
+func (d *Driver) change(ctx context.Context, edit func(*failover.Site, *failover.State)) error {
+	for {
+		s := d.refresh()
+		st := s.State
+		st.Revision++
+		st.Settings.Revision++
+		edit(&s, &st)
+		switch err := d.save(ctx, &s, st); {
+		case err == nil:
+			d.refresh()
+			return nil
+		case !errors.Is(err, errOvertaken):
+			return api.Unavailable{Err: errors.New("the system group has no quorum: start the nodes that are down, and try again")}
+		}
+	}
+}
+
+// await reports whether a condition came true before ctx ended.
+func (d *Driver) await(ctx context.Context, holds func(*failover.Site, *failover.Node) bool) bool {
+	for ; ctx.Err() == nil; sleep(ctx, stepInterval) {
+		if s, n := d.snapshot(); holds(&s, &n) {
+			return true
+		}
+	}
+	return false
+}
+
+// Enable tests the witness from both sites, writes the record and turns failover on. It also
+// replaces a record that is missing or was rolled back.
+func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
+	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
+		if err := d.mayEnable(ctx); err != nil {
+			return err
+		}
+		if err := d.testWitness(ctx); err != nil {
+			return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
+		}
+		r, err := d.restart(ctx)
+		for errors.Is(err, witness.ErrConflict) { // with a renewal
+			r, err = d.restart(ctx)
+		}
+		if err != nil {
+			return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
+		}
+		return d.change(ctx, func(_ *failover.Site, st *failover.State) {
+			st.Settings = failover.Settings{Revision: st.Settings.Revision, Pair: r.Pair, Enabled: true, After: after}
+			if r.Pair != st.Seen.Pair || r.Seq > st.Seen.Seq {
+				st.Seen = r
+			}
+		})
+	})
+}
+
+func (d *Driver) mayEnable(ctx context.Context) error {
+	if d.witness == nil {
+		return api.Conflict{Err: errNoWitness}
+	}
+	for _, id := range d.o.Groups.All() {
+		if d.o.Groups.Level(id) < entry.LevelGuards {
+			return conflict("automatic failover needs feature level %d: upgrade every node of both sites, then run `understudy upgrade finish` (%s)",
+				entry.LevelGuards, cmp.Or(d.o.LevelHeld(), "the level is about to rise"))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout/5)
+	defer cancel()
+	if !d.await(ctx, func(s *failover.Site, n *failover.Node) bool { return d.now()-n.PeerAt < s.State.Settings.Timeout() }) {
+		return conflict("no standby takes part in failover: its nodes must be running with --witness, " +
+			"and, unless the sites are paired, their --link-token-file must hold a token of this site's --link-fence-token-file")
+	}
+	return nil
+}
+
+// testWitness races writers of both sites on the scratch key.
+func (d *Driver) testWitness(ctx context.Context) error {
+	store, name := d.witness.Scratch, uuid.NewString()
+	if err := witness.Check(ctx, store, name); err != nil {
+		return err
+	}
+	d.setRace(race{Name: name})
+	defer d.setRace(race{})
+	wins := 0
+	for theirs := (race{}); !theirs.Done; theirs = d.getRace() {
+		n, err := witness.Race(ctx, d.o.Logger, store, name, "primary")
+		if wins += n; ctx.Err() != nil {
+			return errors.New("the test did not finish at both sites in time: check the standby's path to the witness")
+		} else if err != nil {
+			return err
+		}
+		sleep(ctx, stepInterval)
+	}
+	theirs := d.getRace()
+	if theirs.Error != "" {
+		return fmt.Errorf("at the standby: %s", theirs.Error)
+	}
+	return witness.Verify(ctx, store, name, wins+theirs.Wins)
+}
+
+func (d *Driver) getRace() race {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.race
+}
+
+func (d *Driver) setRace(r race) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.race = r
+}
+
+// joinRace runs the standby's part of testWitness.
+func (d *Driver) joinRace(ctx context.Context, s *failover.Site) {
+	r := d.getRace()
+	if !s.Standby || r.Name == "" || r.Done {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout*3/5)
+	defer cancel()
+	err := errNoWitness
+	if d.witness != nil {
+		r.Wins, err = witness.Race(ctx, d.o.Logger, d.witness.Scratch, r.Name, "standby")
+	}
+	if r.Done = true; err != nil {
+		r.Error = err.Error()
+	}
+	d.setRace(r)
+}
+
+// restart writes an exposed record that names this cluster, unless the key is another cluster's.
+func (d *Driver) restart(ctx context.Context) (failover.Record, error) {
+	found, version, err := get(ctx, direct{d})
+	if err != nil {
+		return found, err
+	}
+	s, n := d.snapshot()
+	if n.Known.Generation > s.Generation {
+		return found, errors.New("the standby has taken over")
+	}
+	pair := s.State.Settings.Pair
+	former := found.Generation < s.Generation && (found.Pair == pair || found.Active == s.Source)
+	if found.Seq > 0 && found.Active != s.Cluster && !former {
+		return found, fmt.Errorf("its record names cluster %s as the active site: give each pair a path of its own, "+
+			"or delete the record if that cluster no longer exists", found.Active)
+	}
+	r := failover.Restart(&s, &n, found, cmp.Or(pair, found.Pair, uuid.NewString()))
+	return r, swap(ctx, direct{d}, version, r)
+}
+
+// Disable turns failover off, and returns once no standby can take over. With force it needs
+// neither the standby nor the witness, and both sites may confirm.
+func (d *Driver) Disable(ctx context.Context, force bool) error {
+	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
+		if !s.On() {
+			return nil
+		}
+		err := d.change(ctx, func(s *failover.Site, st *failover.State) {
+			st.Settings = failover.Settings{Revision: st.Settings.Revision, Pair: st.Settings.Pair, After: st.Settings.After}
+			if force {
+				s.Force(st)
+			}
+		})
+		if err == nil && !d.await(ctx, func(s *failover.Site, _ *failover.Node) bool { return !s.On() }) {
+			return api.Unavailable{Err: errors.New("failover stays on until the standby or the witness answers; " +
+				"if the other site is certainly down, use `understudy link failover disable --force`")}
+		}
+		return err
+	})
+}
+
+// Pause keeps the standby from taking over for a time, or until Resume if the time is 0.
+func (d *Driver) Pause(ctx context.Context, length time.Duration) error {
+	return d.whileEnabled(ctx, func(ctx context.Context) error {
+		err := d.change(ctx, func(_ *failover.Site, st *failover.State) {
+			if st.Settings.Paused, st.Settings.PausedUntil = true, 0; length > 0 {
+				st.Settings.PausedUntil = d.o.Groups.Now(groups.System).Add(length).UnixMilli()
+			}
+		})
+		if err == nil && !d.await(ctx, func(s *failover.Site, _ *failover.Node) bool { return s.Disarmed() || !s.State.Settings.Paused }) {
+			return api.Unavailable{Err: errors.New("the pause begins when the standby or the witness answers; until then the standby may take over")}
+		}
+		return err
+	})
+}
+
+// Resume ends a pause.
+func (d *Driver) Resume(ctx context.Context) error {
+	return d.whileEnabled(ctx, func(ctx context.Context) error {
+		return d.change(ctx, func(_ *failover.Site, st *failover.State) { st.Settings.Resume() })
+	})
+}
+
+func (d *Driver) whileEnabled(ctx context.Context, run func(context.Context) error) error {
+	return d.command(ctx, func(ctx context.Context, s *failover.Site) error {
+		if !s.State.Settings.Enabled {
+			return conflict("automatic failover is not enabled: run `understudy link failover enable`")
+		}
+		return run(ctx)
+	})
+}
+
+// MayPromote returns nil if an operator may promote this standby without force: failover is off, or
+// its rules have promoted the standby, which MayPromote waits for if they are about to.
+func (d *Driver) MayPromote(ctx context.Context) error {
+	s := d.refresh()
+	if !s.Standby || !s.On() {
+		return nil
+	}
+	timeout := s.State.Settings.Timeout()
+	ctx, cancel := context.WithTimeout(ctx, 3*timeout)
+	defer cancel()
+	begun, reason := d.now(), "the primary still renews its role at the witness"
+	d.await(ctx, func(s *failover.Site, n *failover.Node) bool {
+		switch why := failover.Unprotected(s, n, d.now()); {
+		case !s.Standby, n.Known.Active == s.Cluster:
+			return !s.Standby
+		case n.Heard > begun:
+			reason = "the primary is running; `understudy link switchover` changes the roles without loss"
+		case why != "":
+			reason = why
+		default:
+			return false
+		}
+		return d.now()-begun > timeout/3
+	})
+	if s = d.refresh(); !s.Standby {
+		return nil
+	}
+	return conflict("automatic failover does not allow a promotion: %s. If the primary is certainly down, use `understudy link promote --force`: "+
+		"confirmed messages that this standby lacks are lost, and a primary that is still running may confirm too", reason)
+}

@@ -1,0 +1,261 @@
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+const (
+	stepInterval  = 50 * time.Millisecond
+	shareInterval = 250 * time.Millisecond
+	readInterval  = 500 * time.Millisecond
+	idleInterval  = 250 * time.Millisecond // while failover is off
+	// clockStart keeps the zero Time, which means never, far in the past.
+	clockStart = 24 * time.Hour
+	// stateRegister is the system group's register that holds failover.State.
+	stateRegister = "failover"
+)
+
+// Options connect a Driver to its node.
+type Options struct {
+	Groups *groups.Set
+	// Witness is where the record is. Its URL is "" if the node has no witness setting.
+	Witness   witness.Options
+	ClusterID func() string
+	Hosts     func() []string // the client addresses of this cluster
+	// Reader returns the name under which a standby cluster reads the log, and Position the last
+	// entry of a group that such a reader has.
+	Reader   func(cluster string) string
+	Position func(reader string, group uint64) uint64
+	// LevelHeld returns what keeps the cluster at its present feature level.
+	LevelHeld    func() string
+	CloseClients func(reason string)
+	Audit        func(event, text string)
+	Logger       *slog.Logger
+}
+
+// Driver is a node's part in automatic failover.
+type Driver struct {
+	o       Options
+	witness *witness.Witness // nil without the setting
+	began   time.Time
+	process uint64 // tells this process's stamps from those of an earlier one
+
+	lifetime context.Context // ends with Run
+	stop     context.CancelFunc
+
+	commands longlock.Mutex // held during an operator's command
+
+	mu         sync.Mutex
+	site       failover.Site
+	node       failover.Node
+	proof      proof
+	witnessErr string // of the leader's last read
+	path       path
+	offered    map[uint64]failover.Time // when each follower last reported a working path to the witness
+	detour     detour
+	echoes     map[string]stamp         // the last acknowledged answer, by the primary node's address
+	members    map[uint64]failover.Time // when each follower that has a witness last called this node
+	lent       map[uint64]failover.Time // the leases that borrow has found, by node; the newest are asked first
+	race       race
+	policies   policies
+	history    history
+
+	sample        sample                   // only observe uses it
+	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
+}
+
+// proof is the newest evidence of quorums.
+type proof struct {
+	term        uint64
+	led, proven failover.Time
+}
+
+// policies summarises the vhosts' policies.
+type policies struct {
+	onLoss time.Duration
+	lossy  []string
+}
+
+// sample is how far each group had applied at a time.
+type sample struct {
+	applied []uint64
+	at      failover.Time
+}
+
+// New returns a Driver. Call Open and then Run once the Raft groups have started.
+func New(o Options) *Driver {
+	progressQuery.Serve(o.Groups, progressOf)
+	lifetime, stop := context.WithCancel(context.Background())
+	return &Driver{
+		lifetime: lifetime, stop: stop, offered: map[uint64]failover.Time{},
+		o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{},
+		lent: map[uint64]failover.Time{}, groupPolicies: map[uint64]groupPolicies{},
+	}
+}
+
+// Open reads the site's state, and contacts nobody. Errors: the witness settings are wrong.
+func (d *Driver) Open() (err error) {
+	if d.o.Witness.URL != "" {
+		d.witness, err = witness.Open(d.o.Witness)
+	}
+	d.refresh()
+	return err
+}
+
+func (d *Driver) now() failover.Time { return clockStart + time.Since(d.began) }
+
+// snapshot returns copies of the site and of the node's memory.
+func (d *Driver) snapshot() (failover.Site, failover.Node) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.site, d.node
+}
+
+// Run works until ctx ends.
+func (d *Driver) Run(ctx context.Context) {
+	context.AfterFunc(ctx, func() { d.stop() })
+	var tasks sync.WaitGroup
+	for _, t := range []struct {
+		step     func(context.Context, *failover.Site)
+		interval time.Duration
+		always   bool // also while failover is off
+	}{
+		{d.observe, stepInterval, true},
+		{d.joinRace, shareInterval, true},
+		{d.act, stepInterval, true}, // a standby learns from a note that failover is enabled
+		{d.poll, readInterval, true},
+		{d.probe, readInterval, true},
+		{d.prove, shareInterval, false},
+		{d.proveStandby, time.Second, false},
+		{d.share, shareInterval, false},
+		{d.borrow, shareInterval, false},
+		{d.readPolicies, time.Second, false},
+	} {
+		tasks.Go(func() {
+			panics.Restart(ctx, d.o.Logger, panics.Link, func(ctx context.Context) { d.repeat(ctx, t.step, t.interval, t.always) })
+		})
+	}
+	if tasks.Wait(); d.witness != nil {
+		d.witness.Close()
+	}
+}
+
+func (d *Driver) repeat(ctx context.Context, step func(context.Context, *failover.Site), interval time.Duration, always bool) {
+	for ctx.Err() == nil {
+		site, _ := d.snapshot()
+		if always || site.On() {
+			step(ctx, &site)
+		}
+		if site.On() {
+			sleep(ctx, interval)
+		} else {
+			sleep(ctx, idleInterval)
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-ctx.Done():
+	}
+}
+
+// refresh reads the site from the Raft groups, and returns it.
+func (d *Driver) refresh() failover.Site {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	set, s := d.o.Groups, d.site
+	system, status := set.Link(groups.System), set.Status(groups.System)
+	s.Cluster, s.Source, s.Stopped = d.o.ClusterID(), system.Source, system.Fence.Fenced
+	s.Standby = system.Role == core.RoleStandby || system.Role == core.RolePrimary && status.Standby
+	s.Generation, s.Guards, s.Fenced, s.Diverged = system.Generation.Number, nil, true, false
+	ids, current := set.Listed() // after the system group's guard, so that no earlier group is missing
+	if s.Standby && !current {
+		ids = append(slices.Clip(ids), uint64(len(ids))) // there may be another, which has no guard
+	}
+	for _, id := range ids {
+		l := system
+		if id != groups.System {
+			l = set.Link(id)
+		}
+		if s.Standby {
+			l.Guard, s.Generation = l.SourceGuard, system.SourceGeneration.Number
+		}
+		s.Guards = append(s.Guards, l.Guard)
+		s.Fenced, s.Diverged = s.Fenced && l.Fence.By.Number > 0, s.Diverged || l.Diverged != 0
+	}
+	d.readState(&s.State)
+	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {
+		s.Term = status.Term
+	}
+	if s.Term == d.proof.term {
+		s.Led = d.proof.led
+	}
+	now := d.now()
+	s.Proven, s.Wall = d.proof.proven, set.Now(groups.System).UnixMilli()
+	s.Complete = complete(set.Statuses(), func(id uint64) bool { return id == set.Self() || now-d.members[id] < s.State.Settings.Timeout() })
+	if s.OnLoss = d.policies.onLoss; s.OnLoss == 0 {
+		s.OnLoss = s.State.Settings.DefaultOnLoss()
+	}
+	d.site = s
+	d.node.Observe(&s, now)
+	return s
+}
+
+// readState updates a State from its register. While the group is stuck, the State stays as it is.
+func (d *Driver) readState(st *failover.State) {
+	d.o.Groups.TryView(groups.System, func(m *core.Machine) {
+		if value, revision := m.Register(stateRegister); revision != st.Revision {
+			*st = failover.State{Revision: revision}
+			if json.Unmarshal([]byte(value), st) != nil {
+				d.o.Logger.Error("the stored state of automatic failover is corrupt: run `understudy link failover enable` again")
+			}
+		}
+	})
+}
+
+func (d *Driver) observe(_ context.Context, was *failover.Site) {
+	if was.On() {
+		lag, hosts := d.measureLag(was), strings.Join(d.o.Hosts(), ",")
+		d.mu.Lock()
+		d.site.Lag, d.site.Hosts = lag, hosts
+		d.mu.Unlock()
+	}
+	d.refresh()
+	d.report()
+}
+
+// measureLag returns for how long the standby has lacked an entry that this node had applied.
+func (d *Driver) measureLag(s *failover.Site) time.Duration {
+	_, n := d.snapshot()
+	if s.Standby || d.sample.at == 0 || d.has(d.o.Reader(n.Peer.Cluster), d.sample.applied) {
+		d.sample = sample{d.applied(), d.now()}
+	}
+	return d.now() - d.sample.at
+}
+
+func (d *Driver) has(reader string, applied []uint64) bool {
+	for id, index := range applied {
+		if d.o.Position(reader, uint64(id)) < index {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,179 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// This file reads the data groups, of which this node may have no replica.
+
+// queryTimeout is how long the groups on other nodes are waited for.
+const queryTimeout = 2 * time.Second
+
+// groupPolicies summarises the policies of one group's vhosts.
+type groupPolicies struct {
+	OnLoss  time.Duration // the shortest link-on-loss time that a policy gives, or 0
+	Default bool          // a vhost has failover's default time
+	Lossy   []string      // the vhosts that may lose confirms
+}
+
+var policiesQuery = groups.NewQuery("failover.policies", func(m *core.Machine, _ struct{}) (p groupPolicies) {
+	for _, c := range m.GuardedConfirms() {
+		p.OnLoss, p.Default = shorter(p.OnLoss, time.Duration(c.Degrade)*time.Millisecond), p.Default || c.Degrade == 0
+		if c.Mode != core.ConfirmSync {
+			p.Lossy = append(p.Lossy, c.Vhost)
+		}
+	}
+	return p
+})
+
+// shorter returns the shorter of two times. One that is not positive does not count.
+func shorter(a, b time.Duration) time.Duration {
+	if b <= 0 {
+		return a
+	}
+	return min(cmp.Or(a, b), b)
+}
+
+// readPolicies finds the shortest link-on-loss time, and the vhosts that may lose confirms. A group
+// that does not answer keeps its last answer; without one, all its vhosts count as lossy.
+func (d *Driver) readPolicies(ctx context.Context, s *failover.Site) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	set := d.o.Groups
+	ids := set.Data()
+	answers, _ := policiesQuery.AskEach(ctx, set, ids, struct{}{})
+	var p policies
+	for _, id := range ids {
+		if answer, ok := answers[id]; ok {
+			d.groupPolicies[id] = answer
+		}
+		g, known := d.groupPolicies[id]
+		if !known {
+			g.Lossy = vhostsOf(set, id)
+		}
+		if p.onLoss, p.lossy = shorter(p.onLoss, g.OnLoss), append(p.lossy, g.Lossy...); g.Default {
+			p.onLoss = shorter(p.onLoss, s.State.Settings.DefaultOnLoss())
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.policies = p
+}
+
+func vhostsOf(set *groups.Set, group uint64) (names []string) {
+	set.TryView(groups.System, func(m *core.Machine) {
+		for _, v := range m.RegisteredVhosts() {
+			if slices.Contains(v.Groups(), group) {
+				names = append(names, v.Name)
+			}
+		}
+	})
+	return names
+}
+
+// Lossless reports whether every vhost is known to be in mode sync, by the policies that are
+// applied now.
+func (d *Driver) Lossless() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+	defer cancel()
+	return !slices.ContainsFunc(d.o.Groups.Data(), func(id uint64) bool {
+		p, err := policiesQuery.Ask(ctx, d.o.Groups, id, struct{}{})
+		return len(p.Lossy) > 0 || err != nil && len(vhostsOf(d.o.Groups, id)) > 0
+	})
+}
+
+// groupProgress is how far a replica has applied, and its guard by then.
+type groupProgress struct {
+	Applied uint64
+	Guard   entry.Guard
+	Reader  string // the standby of that guard
+}
+
+var progressQuery = groups.NewServedQuery[struct{}, groupProgress]("failover.progress")
+
+func progressOf(r *groups.Replica, _ struct{}) (p groupProgress, err error) {
+	p.Applied, _ = r.State.Applied()
+	l, _ := r.State.Link()
+	p.Guard, p.Reader = l.Guard, l.ConfirmsFor
+	return p, nil
+}
+
+// AwaitStandby returns once the standby has everything that this node has applied or has seen
+// applied elsewhere, or at once if confirms do not wait for it. The error is that of ctx.
+func (d *Driver) AwaitStandby(ctx context.Context) error {
+	set := d.o.Groups
+	if s, _ := d.snapshot(); !s.On() && !slices.ContainsFunc(set.All(), func(id uint64) bool { return set.Link(id).Guard.On() }) {
+		return nil
+	}
+	for ids := set.All(); len(ids) > 0; sleep(ctx, stepInterval) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		answers, failed := progressQuery.AskEach(ctx, set, ids, struct{}{})
+		for id, p := range answers {
+			if err := d.awaitGroup(ctx, id, p); err != nil {
+				return err
+			}
+		}
+		// An exposed primary waits for nobody, so it need not hear from every group.
+		if ids = slices.Collect(maps.Keys(failed)); len(ids) == 0 || !set.Link(groups.System).Guard.Holds() {
+			break
+		}
+	}
+	return nil
+}
+
+// awaitGroup waits until the standby has reached p, or until the group's guard is even. A group
+// that was just added has none, and waits as the system group does.
+func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
+	set := d.o.Groups
+	for ; ctx.Err() == nil; sleep(ctx, 2*time.Millisecond) {
+		l := set.Link(id)
+		if l.Guard.Number == 0 {
+			l = set.Link(groups.System)
+		}
+		holds, reader := l.Guard.Holds(), l.ConfirmsFor
+		if p.Guard.Over(l.Guard) {
+			holds, reader = p.Guard.Holds(), p.Reader
+		}
+		if !holds || d.o.Position(reader, id) >= p.Applied {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// applied returns the last entry of each group that this node has applied or heard of.
+func (d *Driver) applied() (indexes []uint64) {
+	for _, status := range d.o.Groups.Statuses() {
+		indexes = append(indexes, status.Applied)
+	}
+	return indexes
+}
+
+// complete reports whether the present voters are a quorum of every group, and would be one if the
+// joining nodes had votes. A node that joins is a learner of every group; proxies and most nodes of
+// a large cluster are learners of the system group for ever.
+func complete(statuses []replication.Status, present func(node uint64) bool) bool {
+	joining := slices.Clone(statuses[groups.System].Learners)
+	for _, g := range statuses {
+		joining = slices.DeleteFunc(joining, func(id uint64) bool { return !slices.Contains(g.Learners, id) })
+	}
+	for _, g := range statuses {
+		absent := len(slices.DeleteFunc(slices.Clone(g.Voters), present))
+		if len(g.Voters)-absent <= absent+len(joining) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,267 @@
+package driver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// envelope is what a beat or its answer carries.
+type envelope struct {
+	failover.Note
+	// Stamp dates an answer. A beat returns it as the acknowledgement that extends the lease.
+	Stamp stamp `json:"stamp"`
+	Race  race  `json:"race"`
+}
+
+type stamp struct {
+	Process uint64        `json:"process,omitempty"`
+	At      failover.Time `json:"at,omitempty"`
+}
+
+// takesPart reports whether this node exchanges notes with the other site. d.mu is held.
+func (d *Driver) takesPart() bool { return d.site.Guards != nil && (d.witness != nil || d.site.On()) }
+
+// encode returns a note, or nil if this node takes no part. d.mu is held.
+func (d *Driver) encode(s stamp) []byte {
+	if !d.takesPart() {
+		return nil
+	}
+	b, _ := json.Marshal(envelope{d.node.Note(&d.site, d.now()), s, d.race})
+	return b
+}
+
+// decode reads a note of the other site. d.mu is held.
+func (d *Driver) decode(note []byte) (e envelope, ok bool) {
+	return e, d.takesPart() && json.Unmarshal(note, &e) == nil && (e.Record == failover.Record{} || e.Record.Valid())
+}
+
+// Note returns this standby node's note for a beat to an address, or nil.
+func (d *Driver) Note(address string) []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.site.Standby {
+		return nil
+	}
+	if carried, ok := d.detour.beats[address]; ok {
+		delete(d.detour.beats, address)
+		return carried
+	}
+	return d.encode(d.echoes[address])
+}
+
+// Heard takes the note in the answer of the primary's node at an address.
+func (d *Driver) Heard(address string, note []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.hear(address, note) {
+		d.detour.answered = d.now()
+		d.detour.keep(address, note)
+	}
+}
+
+// hear is Heard for an answer from any source, and reports whether it is valid. d.mu is held.
+func (d *Driver) hear(address string, note []byte) bool {
+	e, ok := d.decode(note)
+	if !ok || !d.site.Standby {
+		return false
+	}
+	if d.node.HearPrimary(&d.site, e.Note, d.now()) {
+		d.echoes[address] = e.Stamp
+	}
+	if e.Race.Name != "" && e.Race.Name != d.race.Name && d.site.Term != 0 {
+		d.race = race{Name: e.Race.Name}
+	}
+	return true
+}
+
+// Beat implements source.Failover.
+func (d *Driver) Beat(standby string, note []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e, ok := d.decode(note)
+	if !ok || e.Cluster != standby || d.site.Standby {
+		return
+	}
+	now := d.now()
+	if d.node.HearStandby(&d.site, e.Note, now) && e.Stamp.Process == d.process {
+		d.node.Extend(min(e.Stamp.At, now))
+	}
+	if e.Race.Done && e.Race.Name == d.race.Name {
+		d.race = e.Race
+	}
+}
+
+// Answer implements source.Failover.
+func (d *Driver) Answer() []byte {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.encode(stamp{d.process, d.now()})
+}
+
+// digestPrefix begins the question of a follower. The other questions between nodes begin otherwise.
+const digestPrefix = "\x00failover"
+
+// digest is what two nodes of a site tell each other, usually a follower and the leader.
+// Times are ages.
+type digest struct {
+	HasWitness bool            `json:"has_witness"`
+	Known      failover.Record `json:"known"`
+	Peer       failover.Note   `json:"peer"`
+	PeerAge    time.Duration   `json:"peer_age"`
+	HeardAge   time.Duration   `json:"heard_age"`
+
+	PathWorks bool  `json:"path_works,omitempty"` // the node can write to the witness, and relays requests
+	Carried   notes `json:"carried,omitempty"`    // see detour
+
+	LeaseAge time.Duration `json:"lease_age"` // counts only in an answer
+
+	// The remaining fields count only in the leader's answer.
+
+	ContactAge time.Duration  `json:"contact_age"`
+	Fault      failover.Fault `json:"fault"`
+	Error      string         `json:"error,omitempty"`
+	Detour     bool           `json:"detour,omitempty"` // the leader wants one
+}
+
+// digest returns this node's digest. d.mu is held.
+func (d *Driver) digest(carried notes) []byte {
+	n, now := &d.node, d.now()
+	age := func(t failover.Time) time.Duration {
+		if t == 0 {
+			return -1
+		}
+		return now - t
+	}
+	b, _ := json.Marshal(digest{
+		HasWitness: d.witness != nil, Known: n.Known, Peer: n.Peer, PeerAge: age(n.PeerAt), HeardAge: age(n.Heard),
+		LeaseAge: age(n.Lease), ContactAge: age(n.Contact), Fault: n.Fault, Error: d.witnessErr,
+		PathWorks: d.path.works(), Carried: carried, Detour: d.site.Standby && now-d.detour.answered > detourAfter,
+	})
+	return b
+}
+
+// before returns the time at an age of a digest, which is never for a negative one.
+func before(at failover.Time, age time.Duration) failover.Time {
+	if age < 0 {
+		return 0
+	}
+	return max(at-age, 0)
+}
+
+// merge takes what another node of this cluster knew at a time. d.mu is held.
+func (d *Driver) merge(g *digest, at failover.Time) {
+	s, n := &d.site, &d.node
+	n.Learn(s, g.Known, d.now())
+	if heard := before(at, g.PeerAge); !s.Standby && heard > n.PeerAt {
+		n.HearStandby(s, g.Peer, heard)
+	}
+	if g.Peer.Cluster == n.Peer.Cluster {
+		n.Heard = max(n.Heard, before(at, g.HeardAge))
+	}
+}
+
+// share exchanges digests with the leader.
+func (d *Driver) share(ctx context.Context, s *failover.Site) {
+	answers := d.takeAnswers()
+	leader := d.o.Groups.Status(groups.System).Leader
+	if leader == 0 || leader == d.o.Groups.Self() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/2)
+	defer cancel()
+	if g, asked, ok := d.exchange(ctx, leader, answers); ok {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.node.Contact, d.node.Fault, d.witnessErr = max(d.node.Contact, before(asked, g.ContactAge)), g.Fault, g.Error
+		d.path.needed = !g.PathWorks
+		d.detour.wanted = g.Detour
+		if len(g.Carried) > 0 {
+			d.detour.beats = g.Carried
+		}
+	}
+}
+
+// lenders is how many nodes borrow asks at a time.
+const lenders = 3
+
+// borrow asks other nodes for their lease when this node's is getting old. The standby may not call
+// this node, which is usual for a proxy, and the leader may be down or not be called either.
+func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
+	timeout := s.State.Settings.Timeout()
+	if _, n := d.snapshot(); s.Standby || s.Stopped || !s.Guards[0].Holds() || d.now()-n.Lease < timeout/3 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout/12)
+	defer cancel()
+	set := d.o.Groups
+	others := slices.DeleteFunc(set.Members(), func(id uint64) bool { return id == set.Self() })
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+	d.mu.Lock()
+	slices.SortStableFunc(others, func(a, b uint64) int { return cmp.Compare(d.lent[b], d.lent[a]) })
+	d.mu.Unlock()
+	var asking sync.WaitGroup
+	for _, id := range others[:min(lenders, len(others))] {
+		asking.Go(func() {
+			defer panics.Recover(d.o.Logger, panics.Link, nil)
+			g, asked, ok := d.exchange(ctx, id, nil)
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			if delete(d.lent, id); ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
+				d.lent[id] = before(asked, g.LeaseAge)
+			}
+		})
+	}
+	asking.Wait()
+}
+
+// exchange exchanges digests with a node, and takes over its lease. Ages count from the time of the
+// question, so a shared lease never ends later than the other node's.
+func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g digest, asked failover.Time, ok bool) {
+	d.mu.Lock()
+	question, asked := append([]byte(digestPrefix), d.digest(carried)...), d.now()
+	d.mu.Unlock()
+	if answer, err := d.o.Groups.Node().Ask(ctx, node, question); err != nil || json.Unmarshal(answer, &g) != nil {
+		return g, asked, false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.merge(&g, asked)
+	d.node.Extend(before(asked, g.LeaseAge))
+	return g, asked, true
+}
+
+// AnswerPeer answers the digest or the relayed request of another node, and reports whether the
+// question was one.
+func (d *Driver) AnswerPeer(from uint64, question []byte) (answer []byte, ours bool) {
+	if request, ok := bytes.CutPrefix(question, []byte(relayPrefix)); ok {
+		return d.relay(request), true
+	}
+	question, ours = bytes.CutPrefix(question, []byte(digestPrefix))
+	var g digest
+	if !ours || json.Unmarshal(question, &g) != nil {
+		return nil, ours
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.site.Guards == nil {
+		return nil, true
+	}
+	if d.merge(&g, d.now()); g.HasWitness {
+		d.members[from] = d.now()
+	}
+	delete(d.offered, from)
+	if g.PathWorks {
+		d.offered[from] = d.now()
+	}
+	return d.digest(d.hearCarried(g.Carried)), true
+}

@@ -1,0 +1,184 @@
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
+)
+
+// This file tests the node's own path to the witness, and lends that path to a leader without one.
+
+const (
+	// probeInterval is the time between two tests of a path that the site may need now, and
+	// spareProbeInterval that of any other.
+	probeInterval      = 4 * time.Second
+	spareProbeInterval = 20 * time.Second
+	// storeInterval is the time between two tests that store a value. etcd and versioned buckets
+	// keep every such write.
+	storeInterval = time.Minute
+	// offerLasts is how long a follower's report of a working path counts.
+	offerLasts = 3 * shareInterval
+
+	// relayPrefix begins a request to use the receiver's path.
+	relayPrefix = "\x00witness"
+)
+
+// path is the state of this node's own path to the witness.
+type path struct {
+	probed, stored failover.Time
+	fault          string // of the last failed request, until a value has been stored again
+	needed         bool   // the leader has no working path of its own
+}
+
+func (p *path) works() bool { return p.stored != 0 && p.fault == "" }
+
+// probe tests whether this node can write to the witness. Reads do not show that: a store that is
+// full, or whose token has lost a permission, still answers them.
+func (d *Driver) probe(ctx context.Context, s *failover.Site) {
+	d.mu.Lock()
+	p := d.path
+	wanted := d.witness != nil && (s.On() || s.Retracts(d.node.Known))
+	d.mu.Unlock()
+	now := d.now()
+	inUse := s.Term != 0 || p.needed
+	interval := spareProbeInterval
+	if inUse {
+		interval = probeInterval
+	}
+	if !wanted || p.works() && now-p.probed < interval {
+		return
+	}
+	// A write of the record has the timeout for its two requests.
+	test, timeout := witness.ProbeAdmission, s.State.Settings.Timeout()/2
+	if !p.works() || inUse && now-p.stored >= storeInterval {
+		test, timeout = witness.ProbeWrite, s.State.Settings.Timeout()
+		p.stored = now
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if d.noteFault(test(ctx, d.witness.Scratch)) != nil {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.path.probed = now
+	if p.stored == now {
+		d.path.stored = now
+		d.path.fault = ""
+	}
+}
+
+// noteFault records the failure of a request on this node's own path, and returns the error.
+func (d *Driver) noteFault(err error) error {
+	if err != nil && !errors.Is(err, witness.ErrConflict) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.path.fault = err.Error()
+	}
+	return err
+}
+
+// route returns the record's key on a path that can write: this node's, or else a follower's.
+// Without one it returns this node's path, which may still serve reads.
+func (d *Driver) route() (record witness.Store, writable bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.path.works() {
+		for node, at := range d.offered {
+			if d.now()-at < offerLasts {
+				return relayed{d, node}, true
+			}
+		}
+	}
+	return direct{d}, d.path.works()
+}
+
+// direct is the record's key on this node's own path.
+type direct struct{ d *Driver }
+
+func (x direct) Get(ctx context.Context) ([]byte, witness.Version, error) {
+	if x.d.witness == nil {
+		return nil, "", errNoWitness
+	}
+	value, version, err := x.d.witness.Record.Get(ctx)
+	return value, version, x.d.noteFault(err)
+}
+
+func (x direct) Swap(ctx context.Context, version witness.Version, value []byte) error {
+	if x.d.witness == nil {
+		return errNoWitness
+	}
+	return x.d.noteFault(x.d.witness.Record.Swap(ctx, version, value))
+}
+
+// relayed is the record's key on another node's path.
+type relayed struct {
+	d    *Driver
+	node uint64
+}
+
+// relayMessage is a relayed request, which is a read if it has no value, or its answer.
+type relayMessage struct {
+	Version  witness.Version `json:"version,omitempty"`
+	Value    []byte          `json:"value,omitempty"`
+	Conflict bool            `json:"conflict,omitempty"`
+	Error    string          `json:"error,omitempty"`
+	Done     bool            `json:"done,omitempty"`
+}
+
+func (x relayed) Get(ctx context.Context) ([]byte, witness.Version, error) {
+	answer, err := x.call(ctx, relayMessage{})
+	return answer.Value, answer.Version, err
+}
+
+func (x relayed) Swap(ctx context.Context, version witness.Version, value []byte) error {
+	_, err := x.call(ctx, relayMessage{Version: version, Value: value})
+	return err
+}
+
+func (x relayed) call(ctx context.Context, request relayMessage) (answer relayMessage, err error) {
+	question, _ := json.Marshal(request) // it holds only strings and bytes
+	text, err := x.d.o.Groups.Node().Ask(ctx, x.node, append([]byte(relayPrefix), question...))
+	if err == nil {
+		err = json.Unmarshal(text, &answer)
+	}
+	switch {
+	case err != nil:
+		return answer, fmt.Errorf("through %s: %w", api.NodeName(x.node), err)
+	case answer.Conflict:
+		return answer, witness.ErrConflict
+	case !answer.Done:
+		return answer, fmt.Errorf("through %s: %s", api.NodeName(x.node), answer.Error)
+	}
+	return answer, nil
+}
+
+// relay carries out another node's request to the witness.
+func (d *Driver) relay(question []byte) []byte {
+	var request, answer relayMessage
+	s, _ := d.snapshot()
+	if s.Guards == nil || json.Unmarshal(question, &request) != nil { // without guards, Open has not run yet
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(d.lifetime, s.State.Settings.Timeout())
+	defer cancel()
+	var err error
+	if request.Value == nil {
+		answer.Value, answer.Version, err = direct{d}.Get(ctx)
+	} else {
+		err = direct{d}.Swap(ctx, request.Version, request.Value)
+	}
+	answer.Done = err == nil
+	answer.Conflict = errors.Is(err, witness.ErrConflict)
+	if err != nil {
+		answer.Error = err.Error()
+	}
+	text, _ := json.Marshal(answer)
+	return text
+}

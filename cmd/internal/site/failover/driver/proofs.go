@@ -1,0 +1,69 @@
+package driver
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/internal/panics"
+)
+
+// prove asks for the confirmation of a quorum: of every group on a primary, and of the system group
+// on a standby, whose leader must keep granting the lease while another group has no quorum.
+func (d *Driver) prove(ctx context.Context, s *failover.Site) {
+	set, asked, ids := d.o.Groups, d.now(), d.o.Groups.All()
+	if s.Standby {
+		ids = ids[:1]
+	}
+	if !d.haveQuorums(ctx, s, ids) {
+		return
+	}
+	status := set.Status(groups.System)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !s.Standby {
+		d.proof.proven = asked
+	}
+	if status.Leader == set.Self() && status.Term == s.Term {
+		d.proof.term, d.proof.led = s.Term, asked
+	}
+}
+
+// proveStandby asks every group of a standby. The lag does not show that a group could be promoted:
+// it may be idle, or replicate in another part of a partitioned site.
+func (d *Driver) proveStandby(ctx context.Context, s *failover.Site) {
+	if asked := d.now(); s.Standby && d.haveQuorums(ctx, s, d.o.Groups.All()) {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.proof.proven = max(d.proof.proven, asked)
+	}
+}
+
+// haveQuorums reports whether a quorum of each group answers in time. A standby's node must also
+// have applied the system group's entries, which hold its bids and waivers.
+func (d *Driver) haveQuorums(ctx context.Context, s *failover.Site, ids []uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/3)
+	defer cancel()
+	var asking sync.WaitGroup // in turn, many groups would not fit into the time
+	var proven atomic.Int64
+	for _, id := range ids {
+		asking.Go(func() {
+			defer panics.Recover(d.o.Logger, panics.Link, nil)
+			g, err := d.o.Groups.Raft(id)
+			if err != nil {
+				return
+			}
+			index, err := g.Committed(ctx)
+			if err == nil && s.Standby && id == groups.System {
+				err = g.Await(ctx, func() bool { return g.Status().Applied >= index })
+			}
+			if err == nil {
+				proven.Add(1)
+			}
+		})
+	}
+	asking.Wait()
+	return proven.Load() == int64(len(ids))
+}

@@ -1,0 +1,226 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+)
+
+// closeInterval is the time between two closings of all clients while the lease has ended.
+const closeInterval = time.Second
+
+var errLease = errors.New("this site reaches neither its standby nor the witness, so the standby may take over: connect to the other site")
+
+// history is what report has seen so far.
+type history struct {
+	at                 failover.Time
+	standby, protected bool
+	since              time.Time // when protected last changed
+	closed             failover.Time
+	leased             bool   // this process has had a lease
+	witness            string // its state
+	counts             Counts
+}
+
+// Counts are the totals of this process.
+type Counts struct {
+	Exposed   time.Duration // spent unprotected while failover was enabled
+	Failovers uint64
+}
+
+// Counts returns the totals of this process.
+func (d *Driver) Counts() Counts {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.history.counts
+}
+
+// Enabled reports whether failover is enabled for this pair. A fenced former primary still knows.
+func (d *Driver) Enabled() bool {
+	s, _ := d.snapshot()
+	return s.State.Settings.Enabled
+}
+
+// AwaitSettings returns once a standby has stored its primary's settings. A switchover before that
+// would turn failover off. A primary without a witness sends none, so the wait for the first note
+// is bounded. The error is that of ctx.
+func (d *Driver) AwaitSettings(ctx context.Context) error {
+	for began := time.Now(); d.witness != nil && ctx.Err() == nil; sleep(ctx, stepInterval) {
+		s, n := d.snapshot()
+		heard := n.Heard != 0 || s.State.Settings.Enabled || time.Since(began) > queryTimeout
+		if !s.Standby || heard && n.Offered.Revision <= s.State.Settings.Revision {
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// Automatic reports whether this cluster was promoted by an automatic failover.
+func (d *Driver) Automatic() bool {
+	s := d.refresh()
+	return automatic(&s)
+}
+
+func automatic(s *failover.Site) bool { return !s.Standby && s.State.Won }
+
+// StandbyHosts returns the client addresses of the standby that may take over.
+func (d *Driver) StandbyHosts() []string {
+	s, n := d.snapshot()
+	if s.Standby || !s.State.Settings.Enabled || n.Peer.Hosts == "" {
+		return nil
+	}
+	return strings.Split(n.Peer.Hosts, ",")
+}
+
+// Refusal returns why this node must serve no client although it is a primary's, or nil.
+func (d *Driver) Refusal() error {
+	// After a restart, the node may have replayed its promotion or a guard since the last observation.
+	if s, _ := d.snapshot(); s.Standby || s.Stopped || s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard {
+		d.refresh()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.refusal()
+}
+
+func (d *Driver) refusal() error {
+	s := &d.site
+	if !s.On() || s.Standby || s.Stopped || d.node.Serves(s, d.now()) {
+		return nil
+	}
+	if r := d.node.Known; r.Generation > s.Generation && r.Hosts != "" {
+		return errors.New("the standby has taken over: connect to " + r.Hosts)
+	}
+	return errLease
+}
+
+// witnessStatus describes the witness. d.mu is held.
+func (d *Driver) witnessStatus(now failover.Time) api.FailoverWitness {
+	n, w := &d.node, api.FailoverWitness{URL: d.o.Witness.URL, State: api.WitnessOK, Error: d.witnessErr}
+	w.NodeError = d.path.fault
+	if n.Contact != 0 {
+		w.ContactAge = new((now - n.Contact).Seconds())
+	}
+	switch {
+	case d.witness == nil:
+		w.State, w.Error = api.WitnessUnreachable, errNoWitness.Error()
+	case n.Fault == failover.Rewound:
+		w.State, w.Error = api.WitnessRewound, "the record is missing, or older than one that it returned before"
+	case n.Fault == failover.Foreign:
+		w.State, w.Error = api.WitnessForeign, "the record belongs to another pair of sites"
+	case w.Error != "":
+		w.State = api.WitnessUnreachable
+	case now-n.Contact >= d.site.State.Settings.Timeout():
+		w.State, w.Error = api.WitnessUnreachable, "no answer yet"
+	}
+	return w
+}
+
+// Status returns the state of failover, or nil if it is off.
+func (d *Driver) Status() *api.Failover {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s, now := &d.site, d.now()
+	if !s.On() {
+		return nil
+	}
+	set, r := s.State.Settings, d.node.Known
+	f := &api.Failover{
+		Enabled: set.Enabled, Reason: failover.Unprotected(s, &d.node, now), Since: d.history.since.UnixMilli(),
+		AfterSeconds: set.Timeout().Seconds(), Paused: set.Paused, PausedUntil: set.PausedUntil, Active: r.Active, Standby: r.Standby,
+		LossyVhosts: append([]string{}, d.policies.lossy...), Witness: d.witnessStatus(now),
+	}
+	if f.Protected = f.Reason == ""; f.Protected != d.history.protected || d.history.since.IsZero() {
+		f.Since = time.Now().UnixMilli()
+	}
+	f.NeedsStandby = failover.Dependent(s, &d.node, now)
+	slices.Sort(f.LossyVhosts)
+	f.Summary = summary(f, s.Standby)
+	return f
+}
+
+func summary(f *api.Failover, standby bool) string {
+	lost, other := "this site", "the other"
+	if standby {
+		lost, other = "the primary", "this site"
+	}
+	switch {
+	case !f.Protected && f.NeedsStandby:
+		return fmt.Sprintf("If either site is lost now, the service may stop: %s.", f.Reason)
+	case !f.Protected:
+		return fmt.Sprintf("If %s is lost now, %s does not take over: %s.", lost, other, f.Reason)
+	case len(f.LossyVhosts) > 0:
+		return fmt.Sprintf("If %s is lost now, %s takes over. Nothing is lost, except up to link-max-lag of confirms in the vhosts %.200s.",
+			lost, other, strings.Join(f.LossyVhosts, ", "))
+	}
+	return fmt.Sprintf("If %s is lost now, %s takes over and nothing is lost.", lost, other)
+}
+
+// report logs, audits and counts each change, and closes the clients while the lease has ended.
+func (d *Driver) report() {
+	f := d.Status()
+	d.mu.Lock()
+	was, now, h, refusal := d.history, d.now(), &d.history, d.refusal()
+	h.at, h.standby, h.protected, h.witness = now, d.site.Standby, f != nil && f.Protected, ""
+	if h.protected != was.protected || was.witness == "" {
+		h.since = time.Now()
+	}
+	if f != nil {
+		if h.witness = f.Witness.State; !f.Protected && was.at != 0 {
+			h.counts.Exposed += now - was.at
+		}
+	}
+	if was.standby && automatic(&d.site) {
+		h.counts.Failovers++
+	}
+	if refusal == nil {
+		h.closed, h.leased = 0, h.leased || d.node.Lease != 0
+	} else if now-h.closed >= closeInterval && !d.node.Keeps(&d.site, now) {
+		h.closed = now
+	}
+	is := *h
+	d.mu.Unlock()
+	if is.closed > was.closed {
+		d.o.CloseClients(refusal.Error())
+	}
+	if f != nil {
+		d.announce(&was, &is, f, refusal)
+	}
+}
+
+func (d *Driver) announce(was, is *history, f *api.Failover, refusal error) {
+	log := d.o.Logger
+	switch {
+	case is.counts.Failovers > was.counts.Failovers:
+		log.Warn("automatic failover: the primary is lost, and this site has taken over")
+		d.o.Audit("failover", "the primary was lost, and this site took over")
+	case is.protected && !was.protected:
+		log.Info("automatic failover: the pair is protected")
+		d.o.Audit("failover_protected", f.Summary)
+	case was.protected && !is.protected:
+		log.Warn("automatic failover: the pair is not protected", "reason", f.Reason)
+		d.o.Audit("failover_exposed", f.Summary)
+	}
+	switch {
+	case !was.leased: // the node is starting
+	case is.closed != 0 && was.closed == 0:
+		log.Warn("automatic failover: this node refuses clients", "reason", refusal)
+		d.o.Audit("failover_lease_ended", refusal.Error())
+	case is.closed == 0 && was.closed != 0 && f.Active == d.o.ClusterID():
+		log.Info("automatic failover: this node accepts clients again")
+	}
+	switch w := f.Witness; {
+	case is.witness == was.witness, was.witness == "":
+	case w.State == api.WitnessOK:
+		log.Info("the witness answers", "witness", w.URL)
+	default:
+		log.Warn("the witness cannot be used", "witness", w.URL, "reason", w.Error)
+	}
+}

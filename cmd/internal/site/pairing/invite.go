@@ -1,0 +1,186 @@
+package pairing
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+const (
+	invitationsMax = 8               // that are remembered; see register.issue
+	keysTimeout    = 5 * time.Second // for the members to publish their keys
+	nameBytesMax   = 300             // of an address or an id from the other site
+)
+
+// issued is the primary's record of an invitation.
+type issued struct {
+	ID      string `json:"id"`
+	Expires int64  `json:"expires"`
+	// Cluster and Members describe the standby, once its first node has redeemed the invitation.
+	Cluster string   `json:"cluster,omitempty"`
+	Members []uint64 `json:"members,omitempty"`
+}
+
+// Invite issues an invitation. Errors: api.Conflict, api.Unavailable.
+func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitation, error) {
+	if err := s.mayInvite(); err != nil {
+		return api.Invitation{}, api.Conflict{Err: err}
+	}
+	if _, err := s.o.Port.open(); err != nil {
+		return api.Invitation{}, api.Conflict{Err: err}
+	}
+	valid := time.Duration(cmp.Or(n.ValidSeconds, time.Hour.Seconds()) * float64(time.Second))
+	v := invitation{Cluster: s.set.ClusterID(), Expires: s.set.Now(groups.System).Add(valid).UnixMilli(), Secret: rand.Text()}
+	err := s.change(ctx, func(r *register) error {
+		r.issue(issued{ID: v.id(), Expires: v.Expires}, s.set.Now(groups.System))
+		return nil
+	})
+	if err == nil {
+		err = s.publish(ctx)
+	}
+	if err != nil {
+		return api.Invitation{}, api.Unavailable{Err: err}
+	}
+	wait, cancel := context.WithTimeout(ctx, keysTimeout)
+	defer cancel()
+	_ = s.set.Await(wait, groups.System, func() bool { return len(s.unlisted()) == 0 }) // see warnings
+	v.Nodes = slices.DeleteFunc(s.read().Pair.Nodes, func(n api.PairNode) bool { return n.Key == "" })
+	return api.Invitation{Invitation: v.text(), Expires: v.Expires, Addresses: addresses(v.Nodes), Warnings: s.warnings(v)}, nil
+}
+
+// issue records an invitation, and is idempotent. To make room it forgets an invitation that admits
+// no further node, and voids the oldest only if there is none. Of the former, the paired site's goes
+// last, because a node whose answer was lost may repeat its redemption.
+func (r *register) issue(n issued, now time.Time) {
+	if slices.ContainsFunc(r.Invitations, func(i issued) bool { return i.ID == n.ID }) {
+		return
+	}
+	spent := func(i issued) bool { return r.spent(i, now) }
+	for len(r.Invitations) >= invitationsMax {
+		at := slices.IndexFunc(r.Invitations, func(i issued) bool { return spent(i) && i.ID != r.Pair.Other.Invitation })
+		if at < 0 {
+			at = max(0, slices.IndexFunc(r.Invitations, spent))
+		}
+		r.Invitations = slices.Delete(r.Invitations, at, at+1)
+	}
+	r.Invitations = append(r.Invitations, n)
+}
+
+// spent reports whether an invitation admits no further node.
+func (r *register) spent(i issued, now time.Time) bool {
+	other := &r.Pair.Other
+	missing := func(id uint64) bool { return find(other.Nodes, id).ID == 0 }
+	return now.UnixMilli() > i.Expires || i.Cluster != "" && (i.ID != other.Invitation || !slices.ContainsFunc(i.Members, missing))
+}
+
+func (s *Service) mayInvite() error {
+	switch {
+	case s.set.IsStandby():
+		return errors.New("this cluster is a standby: send the command to the primary")
+	case s.set.Link(groups.System).Fence.Fenced:
+		return errors.New("this cluster is fenced: send the command to the cluster that took over")
+	case s.set.Level(groups.System) < entry.LevelGuards:
+		return errors.New("pairing needs feature level 3: upgrade every node, then run `understudy upgrade finish`")
+	}
+	return nil
+}
+
+// unlisted returns the members that have not published a key.
+func (s *Service) unlisted() []uint64 {
+	nodes := s.read().Pair.Nodes
+	return slices.DeleteFunc(s.set.Members(), func(id uint64) bool { return find(nodes, id).Key != "" })
+}
+
+func (s *Service) warnings(v invitation) []string {
+	list := []string{}
+	for _, id := range s.unlisted() {
+		list = append(list, fmt.Sprintf("node %d is not in the invitation: it is not running, or its log says why its link port is closed", id))
+	}
+	if slices.ContainsFunc(addresses(v.Nodes), isLoopback) {
+		list = append(list, "a loopback address works only for a standby on the same host: for another host, set --link to an address that it can reach")
+	}
+	if s.keys.Paired() {
+		list = append(list, fmt.Sprintf("the cluster that uses this invitation replaces the paired site at %s, "+
+			"which can then neither replicate from this cluster nor be fenced by it", strings.Join(s.keys.Sources(), ", ")))
+	}
+	return list
+}
+
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// redeem pins the key of a node that presents a valid invitation.
+func (s *Service) redeem(w http.ResponseWriter, r *http.Request) {
+	var q redemption
+	if wire.ReadJSON(r.Body, &q) != nil || !slices.Contains(q.Members, q.Node) || len(q.Members) > placement.NodesMax ||
+		q.Cluster == "" || max(len(q.Address), len(q.Cluster)) > nameBytesMax {
+		reply(w, nil, refuse("the request is malformed"))
+		return
+	}
+	var answer welcome
+	err := s.mayInvite()
+	if err == nil {
+		now := s.set.Now(groups.System)
+		err = s.change(r.Context(), func(reg *register) (err error) {
+			answer, err = reg.redeem(q, peerKey(r.TLS), now)
+			return err
+		})
+	}
+	if err == nil {
+		answer.Groups = len(s.set.Data())
+		text := fmt.Sprintf("node %d of standby %s, key %s", q.Node, answer.Cluster, peerKey(r.TLS))
+		s.o.Audit(audit.Event{Event: "invitation_redeemed", Peer: r.RemoteAddr, Text: text})
+		s.o.Logger.Info("a node of the standby has redeemed the invitation", "node", q.Node, "standby", answer.Cluster, "from", r.RemoteAddr)
+	} else if errors.As(err, new(refusal)) {
+		s.o.Audit(audit.Event{Event: "invitation_refused", Peer: r.RemoteAddr, Text: err.Error()})
+	}
+	reply(w, answer, err)
+}
+
+// redeem applies a redemption. It is idempotent for the same key. Errors: refusal; temporary ones.
+func (r *register) redeem(q redemption, key string, now time.Time) (welcome, error) {
+	id := invitation{Secret: q.Secret}.id()
+	at := slices.IndexFunc(r.Invitations, func(i issued) bool { return i.ID == id })
+	if at < 0 {
+		return welcome{}, refuse("the primary does not know this invitation, or has forgotten it because it remembers only %d: %s",
+			invitationsMax, inviteAgain)
+	}
+	i, other := &r.Invitations[at], &r.Pair.Other
+	used, was := i.Cluster != "", find(other.Nodes, q.Node)
+	switch {
+	case used && other.Invitation == id && was.Key == key: // the answer was lost
+	case used && (other.Invitation != id || !slices.Equal(i.Members, q.Members)):
+		return welcome{}, refuse("the invitation has already been used by another cluster, with the nodes %v: "+
+			"give all nodes of a standby the same --cluster, or %s", i.Members, inviteAgain)
+	case used && was.ID != 0:
+		return welcome{}, refuse("the invitation has already been used by a node %d: to replace that node, remove it and start "+
+			"this one with --join and a new id; for a new standby, %s", q.Node, inviteAgain)
+	case now.UnixMilli() > i.Expires && used:
+		return welcome{}, refuse("the invitation expired before this node used it: replace --cluster by --join and the admin URL of node %d", i.Members[0])
+	case now.UnixMilli() > i.Expires:
+		return welcome{}, expired(i.Expires)
+	case !used && q.Node != q.Members[0]:
+		return welcome{}, fmt.Errorf("node %d of this site has to use the invitation first", q.Members[0])
+	case !used:
+		i.Cluster, i.Members = q.Cluster, q.Members
+		*other = api.PairSite{Epoch: other.Epoch + 1, Invitation: id}
+	}
+	other.Nodes = with(other.Nodes, api.PairNode{ID: q.Node, Key: key, Address: q.Address})
+	return welcome{Cluster: i.Cluster, Primary: r.Pair.Nodes, Standby: other.Nodes}, nil
+}

@@ -1,0 +1,199 @@
+package pairing
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+// Dir is the part of a data directory, readable by its owner alone, in which file holds the node's
+// private key and the pinned keys of both sites.
+const (
+	Dir  = "link-pair"
+	file = Dir + "/keys.json"
+)
+
+// serverName is the TLS server name by which a caller asks for the pinned key instead of the
+// certificate of --link-tls-cert. It is never resolved.
+const serverName = "pair.understudy.invalid"
+
+// stored is the content of file.
+type stored struct {
+	Seed []byte   `json:"private_key"` // of an Ed25519 key
+	Pair api.Pair `json:"pair"`
+	// Cluster and Groups describe a standby that is forming, and Pending lists the peer addresses of
+	// the members that its first node has yet to add.
+	Cluster string            `json:"cluster,omitempty"`
+	Groups  int               `json:"groups,omitempty"`
+	Pending map[uint64]string `json:"pending,omitempty"`
+}
+
+// Keyring is a node's link key and the keys that it trusts. A nil Keyring is not paired.
+type Keyring struct {
+	dir  *datadir.Dir
+	mu   sync.Mutex // serializes writes
+	now  atomic.Pointer[stored]
+	cert atomic.Pointer[tls.Certificate] // nil until the node has a key
+}
+
+// Open reads the keyring of a data directory. It creates nothing.
+func Open(dir *datadir.Dir) (*Keyring, error) {
+	k, s := &Keyring{dir: dir}, new(stored)
+	k.now.Store(s)
+	b, err := dir.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return k, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the link keys: %w", err)
+	}
+	if json.Unmarshal(b, s) != nil || len(s.Seed) != ed25519.SeedSize {
+		return nil, fmt.Errorf("%s is damaged: restore it, or replace the node", dir.Path(file))
+	}
+	return k, k.certify(s.Seed)
+}
+
+// certify wraps the key in a self-signed certificate. Only the key is ever checked.
+func (k *Keyring) certify(seed []byte) error {
+	key := ed25519.NewKeyFromSeed(seed)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: serverName}, NotAfter: time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return fmt.Errorf("make the link certificate: %w", err)
+	}
+	leaf, err := x509.ParseCertificate(der)
+	if err != nil {
+		return fmt.Errorf("make the link certificate: %w", err)
+	}
+	k.cert.Store(&tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf})
+	return nil
+}
+
+// update changes the file durably. The first call makes the node's key. change must replace the
+// slices and maps that it alters.
+func (k *Keyring) update(change func(*stored)) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	was := k.now.Load()
+	next := *was
+	if next.Seed == nil {
+		next.Seed = make([]byte, ed25519.SeedSize)
+		_, _ = rand.Read(next.Seed) // never fails
+	}
+	change(&next)
+	if bytes.Equal(encode(was), encode(next)) {
+		return nil
+	}
+	if err := durable.MakeDir(k.dir.FS(), k.dir.Path(Dir), 0o700); err != nil {
+		return fmt.Errorf("save the link keys: %w", err)
+	}
+	if err := k.dir.Replace(file, encode(next)); err != nil {
+		return fmt.Errorf("save the link keys: %w", err)
+	}
+	k.now.Store(&next)
+	if k.hasKey() {
+		return nil
+	}
+	return k.certify(next.Seed)
+}
+
+// Adopt merges what another node of this cluster knows about the pair.
+func (k *Keyring) Adopt(p api.Pair) error {
+	return k.update(func(s *stored) { s.Pair = merge(s.Pair, p) })
+}
+
+func (k *Keyring) hasKey() bool { return k != nil && k.cert.Load() != nil }
+
+// key returns the pin of this node's key.
+func (k *Keyring) key() string { return digest(k.cert.Load().Leaf.RawSubjectPublicKeyInfo) }
+
+// Pair returns the pinned keys and the link addresses of both sites.
+func (k *Keyring) Pair() api.Pair {
+	if k == nil {
+		return api.Pair{}
+	}
+	return k.now.Load().Pair
+}
+
+// Paired reports whether an invitation has connected this site with another.
+func (k *Keyring) Paired() bool { return k.Pair().Other.Epoch > 0 }
+
+// Sources returns the link addresses of the other site.
+func (k *Keyring) Sources() []string { return addresses(k.Pair().Other.Nodes) }
+
+// Applies reports whether connections to the other cluster use the pinned keys. They do not if the
+// settings have a token or a CA for a --link-source that is not the paired site.
+func (k *Keyring) Applies(cfg *config.Config) bool {
+	other := func(a string) bool { return slices.Contains(k.Sources(), a) }
+	return k.Paired() && (cfg.LinkSource == "" || cfg.LinkTokenFile == "" && cfg.LinkTLSCA == "" || slices.ContainsFunc(cfg.LinkSources(), other))
+}
+
+// StandbyID returns the id that was chosen for this cluster when it accepted an invitation. It is ""
+// once the cluster has formed.
+func (k *Keyring) StandbyID() string {
+	if k == nil {
+		return ""
+	}
+	return k.now.Load().Cluster
+}
+
+func (k *Keyring) trusts(key string) bool {
+	p := k.Pair()
+	return pinned(p.Nodes, key) || pinned(p.Other.Nodes, key)
+}
+
+// peerKey returns the pin of the key that the other end has proved to own, or "".
+func peerKey(c *tls.ConnectionState) string {
+	if c == nil || len(c.PeerCertificates) == 0 {
+		return ""
+	}
+	return digest(c.PeerCertificates[0].RawSubjectPublicKeyInfo)
+}
+
+// errUnpinned is the client's verdict on a server with an unknown key.
+var errUnpinned = errors.New("its key is not pinned: it does not belong to the paired cluster")
+
+// ClientTLS returns the configuration for connections to a link port of either site.
+func (k *Keyring) ClientTLS() *tls.Config { return k.clientTLS(k.trusts) }
+
+func (k *Keyring) clientTLS(trusts func(key string) bool) *tls.Config {
+	return &tls.Config{
+		MinVersion:           tls.VersionTLS13,
+		ServerName:           serverName,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return k.cert.Load(), nil },
+		InsecureSkipVerify:   true, // there is no CA: the key is checked below
+		VerifyConnection: func(c tls.ConnectionState) error {
+			if !trusts(peerKey(&c)) {
+				return errUnpinned
+			}
+			return nil
+		},
+	}
+}
+
+// serverTLS accepts any client key, because a new standby has to present its invitation first. The
+// handler checks the pin on every request, so an open connection ends with the pin.
+func (k *Keyring) serverTLS() *tls.Config {
+	return &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return k.cert.Load(), nil },
+		ClientAuth:             tls.RequireAnyClientCert,
+		SessionTicketsDisabled: true,
+	}
+}

@@ -1,0 +1,295 @@
+package pairing
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+const (
+	registerName     = "pairing"
+	syncInterval     = 500 * time.Millisecond // between comparisons of the keyring and the register
+	exchangeInterval = 2 * time.Second        // between exchanges with the other site
+	commitTimeout    = 4 * time.Second
+	// registerBytes is what a register of the system group holds, less its name.
+	registerBytes = 255 << 10
+)
+
+// register is the cluster's copy of the pair, in a register of the system group.
+type register struct {
+	Pair        api.Pair `json:"pair"`
+	Invitations []issued `json:"invitations"`
+
+	revision uint64
+}
+
+// Options connect a Service to its node.
+type Options struct {
+	Keys   *Keyring
+	Port   *Port
+	Groups *groups.Set
+	Logger *slog.Logger
+	Audit  func(audit.Event)
+	// AddMember adds a node to this cluster. It can be repeated.
+	AddMember func(ctx context.Context, id uint64, address string) error
+	// Serve serves a listener with TLS.
+	Serve func(net.Listener, http.Handler, *tls.Config) *http.Server
+}
+
+// Service issues invitations, and keeps a running node's keyring, its cluster's register and the
+// other site up to date.
+type Service struct {
+	o       Options
+	keys    *Keyring
+	set     *groups.Set
+	handler http.Handler
+	adopted atomic.Uint64 // the revision of the register that the keyring contains
+
+	mu     sync.Mutex
+	server *http.Server // of the port's own listener
+	closed bool
+}
+
+// New returns a Service.
+func New(o Options) *Service { return &Service{o: o, keys: o.Keys, set: o.Groups} }
+
+// Keyring returns the node's keys.
+func (s *Service) Keyring() *Keyring { return s.keys }
+
+// Pair returns the pinned keys, and reports whether the cluster has ever invited or been invited.
+func (s *Service) Pair() (api.Pair, bool) { return s.keys.Pair(), s.keys.hasKey() }
+
+// Guard returns the link port's handler. Of the callers that use pairing's TLS, only those with a
+// pinned key reach link. It is called once, before Run.
+func (s *Service) Guard(link http.Handler) http.Handler {
+	routes := func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == pathRedeem:
+			s.redeem(w, r)
+		case !s.Trusted(r):
+			reply(w, nil, refuse("the caller's key is not pinned: it is not a member of the paired site, or a newer invitation has replaced that site"))
+		case r.URL.Path == pathNodes:
+			s.exchanged(w, r)
+		default:
+			link.ServeHTTP(w, r)
+		}
+	}
+	s.handler = http.HandlerFunc(routes)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.keys.hasKey() && r.TLS != nil && r.TLS.ServerName == serverName {
+			routes(w, r)
+		} else {
+			link.ServeHTTP(w, r)
+		}
+	})
+}
+
+// Trusted reports whether a request comes from a node of either site.
+func (s *Service) Trusted(r *http.Request) bool {
+	key := peerKey(r.TLS)
+	if key == "" || !s.keys.hasKey() {
+		return false
+	}
+	// The key may have been pinned a moment ago, through another node.
+	return s.keys.trusts(key) || s.adopt() == nil && s.keys.trusts(key)
+}
+
+// read returns the register as this node has applied it.
+func (s *Service) read() (r register) {
+	var value string
+	s.set.View(groups.System, func(m *core.Machine) { value, r.revision = m.Register(registerName) })
+	if r.revision > 0 {
+		_ = json.Unmarshal([]byte(value), &r) // written by change
+	}
+	return r
+}
+
+// adopt merges the register into the keyring.
+func (s *Service) adopt() error {
+	r := s.read()
+	if r.revision == s.adopted.Load() {
+		return nil
+	}
+	if err := s.keys.Adopt(r.Pair); err != nil {
+		return err
+	}
+	s.adopted.Store(r.revision)
+	return nil
+}
+
+// change merges the keyring into the register and applies edit, by compare-and-swap. It returns
+// once edit, which must be idempotent, leaves the committed register unchanged.
+func (s *Service) change(ctx context.Context, edit func(*register) error) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	for {
+		r := s.read()
+		before := encode(r)
+		r.Pair = merge(r.Pair, s.keys.Pair())
+		if err := edit(&r); err != nil {
+			return err
+		}
+		if bytes.Equal(before, encode(r)) {
+			return s.adopt()
+		}
+		if len(encode(r)) > registerBytes {
+			return refuse("the list of both sites' nodes would exceed %d bytes: shorten their link addresses", registerBytes)
+		}
+		swap := &entry.LinkRegister{Cluster: s.set.ClusterID(), Name: registerName, Revision: r.revision + 1, Value: encode(r)}
+		if s.set.CommitLocal(ctx, groups.System, swap, func() bool { return s.read().revision > r.revision }) != nil {
+			return errNoQuorum
+		}
+	}
+}
+
+var errNoQuorum = errors.New("the cluster cannot record the change: it has no quorum at the moment")
+
+// serve opens and serves the link port, and returns its address.
+func (s *Service) serve() (string, error) {
+	address, err := s.o.Port.open()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.o.Port.Listener(); l != nil && s.server == nil && !s.closed {
+		s.server = s.o.Serve(l, s.handler, s.keys.serverTLS())
+		s.o.Logger.Info("the link port is open for the paired site", "address", address)
+	}
+	return address, err
+}
+
+// Close closes the port's own listener and its connections.
+func (s *Service) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed = true; s.server == nil {
+		return nil
+	}
+	return s.server.Close()
+}
+
+// publish lists this node in the register, and unpins the removed members.
+func (s *Service) publish(ctx context.Context) error {
+	address, closed := s.serve() // a node with a closed port can still call the other site
+	status := s.set.Status(groups.System)
+	if status.Leader == 0 || s.set.ClusterID() == "" || slices.Contains(status.Removed, s.set.Self()) {
+		return closed
+	}
+	return errors.Join(closed, s.change(ctx, func(r *register) error {
+		r.Pair.Nodes = with(r.Pair.Nodes, api.PairNode{ID: s.set.Self(), Key: s.keys.key(), Address: address})
+		for _, id := range status.Removed {
+			r.Pair.Nodes = with(r.Pair.Nodes, api.PairNode{ID: id})
+		}
+		r.Pair.Follows = r.Pair.Follows || s.set.IsStandby()
+		return nil
+	}))
+}
+
+// Run keeps the keyring and the register up to date until ctx ends. It passes the other site's
+// link addresses to sources after each look.
+func (s *Service) Run(ctx context.Context, sources func([]string)) {
+	logged := ""
+	every(ctx, syncInterval, func() {
+		err := s.adopt()
+		if err == nil && s.keys.hasKey() {
+			err = errors.Join(s.publish(ctx), s.addMembers(ctx))
+			sources(s.keys.Sources())
+		}
+		if err == nil {
+			logged = ""
+		} else if ctx.Err() == nil && err.Error() != logged {
+			logged = err.Error()
+			s.o.Logger.Warn("the pair's keys and members cannot be updated; retrying", "error", err)
+		}
+	})
+}
+
+func every(ctx context.Context, interval time.Duration, do func()) {
+	for ctx.Err() == nil {
+		do()
+		select {
+		case <-time.After(interval):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// addMembers adds the other nodes of --cluster as learners, on the standby's first node. Each
+// promotes itself once it has caught up.
+func (s *Service) addMembers(ctx context.Context) error {
+	pending := s.keys.now.Load().Pending
+	if s.keys.StandbyID() == "" || s.set.ClusterID() == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	for _, id := range slices.Sorted(maps.Keys(pending)) {
+		if slices.Contains(s.set.Status(groups.System).Removed, id) {
+			continue
+		}
+		if err := s.o.AddMember(ctx, id, pending[id]); err != nil {
+			return fmt.Errorf("add node %d: %w", id, err)
+		}
+	}
+	return s.keys.update(func(s *stored) { s.Cluster, s.Groups, s.Pending = "", 0, nil })
+}
+
+// Exchange sends this site's committed list of nodes to the other site and merges the answer,
+// until ctx ends. Every node does so, because the other site may not have pinned the leader yet.
+func (s *Service) Exchange(ctx context.Context) {
+	client := newClient(s.o.Port.host, s.keys.clientTLS(func(key string) bool { return pinned(s.keys.Pair().Other.Nodes, key) }))
+	defer client.CloseIdleConnections()
+	turn := 0
+	every(ctx, exchangeInterval, func() {
+		other := s.keys.Pair().Other
+		all := addresses(other.Nodes)
+		if len(all) == 0 {
+			return
+		}
+		turn++
+		var answer nodeList
+		err := call(ctx, client, all[turn%len(all)], pathNodes, nodeList{s.read().Pair.Nodes}, &answer)
+		if err == nil {
+			err = s.vouched(other, answer)
+		}
+		if err != nil { // the status of replication reports an unreachable site
+			s.o.Logger.Debug("cannot exchange keys with the other site", "error", err)
+		}
+	})
+}
+
+// exchanged is the other end of Exchange.
+func (s *Service) exchanged(w http.ResponseWriter, r *http.Request) {
+	var list nodeList
+	other := s.keys.Pair().Other
+	if !pinned(other.Nodes, peerKey(r.TLS)) || wire.ReadJSON(r.Body, &list) != nil {
+		reply(w, nil, refuse("only the other site may list its nodes"))
+		return
+	}
+	reply(w, nodeList{s.read().Pair.Nodes}, s.vouched(other, list))
+}
+
+// vouched pins the nodes that the other site has listed.
+func (s *Service) vouched(other api.PairSite, list nodeList) error {
+	if slices.ContainsFunc(list.Nodes, func(n api.PairNode) bool { return len(n.Key)+len(n.Address) > nameBytesMax }) {
+		return refuse("the list of nodes is malformed")
+	}
+	other.Nodes = list.Nodes
+	return s.keys.Adopt(api.Pair{Other: other})
+}

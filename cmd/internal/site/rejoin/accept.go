@@ -1,0 +1,174 @@
+package rejoin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// Pattern is the pattern under which the link port serves ServeHTTP, to callers that may fence.
+const Pattern = "POST " + route
+
+// ServeHTTP answers an offer, and accepts its plan if the node may.
+func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var o offer
+	if wire.ReadJSON(r.Body, &o) != nil {
+		wire.WriteJSON(w, http.StatusBadRequest, wire.Refusal{Reason: "the body is not an offer to rejoin"})
+		return
+	}
+	a := reply{Node: s.groups.Self(), Cluster: s.o.Dir.Identity().ClusterID}
+	if s.joined != nil {
+		a.Former = s.joined.Former
+	}
+	if o.Heartbeat != nil && o.Heartbeat.Standby == s.Status().Standby {
+		s.heartbeat.Store(o.Heartbeat)
+	}
+	if o.Lossless && o.Former == a.Cluster {
+		s.o.HeardLossless()
+	}
+	if o.Former != "" {
+		s.describe(&a)
+	}
+	if s.mayLeave(&o) {
+		a.Links = s.links(r.Context())
+		if err := s.consider(r.Context(), o); err != nil {
+			a.Blocked = err.Error()
+		} else {
+			a.Willing = true
+		}
+	}
+	wire.WriteJSON(w, http.StatusOK, a)
+}
+
+func (s *Service) describe(a *reply) {
+	system := s.groups.Status(groups.System)
+	a.Fenced, a.Members, a.Voters = s.superseded(), map[uint64]string{}, len(system.Voters)
+	a.Balance = s.o.Members.Balancing()
+	for _, id := range s.groups.Members() {
+		if a.Members[id] = system.Addresses[id]; s.o.Members.IsProxy(id) {
+			a.Proxies = append(a.Proxies, id)
+		}
+	}
+	for _, status := range s.groups.Statuses() {
+		if a.Voters = min(a.Voters, len(status.Voters)); !status.Remote {
+			a.Applied += status.Applied
+		}
+	}
+	if s.joined != nil {
+		a.FormerGroups, a.Examined = s.joined.FormerGroups, s.joined.examined(s.o.Dir)
+		s.describeAbsent(a)
+	}
+	if s.o.Ready() != nil {
+		a.Voters = 0
+	}
+	a.Complete = a.Voters > 0 && s.joined != nil && len(s.missingMembers()) == 0
+}
+
+// describeAbsent adds the members of this node's plan that have not arrived, so that the next plan
+// keeps them.
+func (s *Service) describeAbsent(a *reply) {
+	for _, id := range s.missingMembers() {
+		a.Members[id] = cmp.Or(a.Members[id], s.joined.Plan.Members[id])
+		if slices.Contains(s.joined.Plan.Proxies, id) && !slices.Contains(a.Proxies, id) {
+			a.Proxies = append(a.Proxies, id)
+		}
+	}
+}
+
+// superseded reports whether the cluster is fenced permanently, because another one was promoted.
+func (s *Service) superseded() bool { return s.groups.Link(groups.System).Fence.By.Number > 0 }
+
+// mayLeave reports whether the offer is about this node's cluster, and that cluster cannot serve
+// clients through this node.
+func (s *Service) mayLeave(o *offer) bool {
+	own, system := s.o.Dir.Identity().ClusterID, s.groups.Status(groups.System)
+	if o.Former == "" || o.Primary == own {
+		return false
+	}
+	if own == o.Former { // a node that returns late has missed the fence, and finds no leader
+		leaderless := system.Leader == 0 || !s.groups.Node().Reachable(system.Leader) // a learner never forgets its leader
+		return s.superseded() || leaderless && o.Generation.Over(s.groups.Link(groups.System).Generation)
+	}
+	// The standby of a plan may be replaced until it has two voters.
+	return s.joined != nil && s.joined.Former == o.Former && s.groups.Link(groups.System).Role != core.RolePromoted &&
+		len(system.Voters) < 2 && o.Plan != nil && (o.Plan.Attempt > s.joined.Plan.Attempt || o.Generation.Over(s.joined.Generation))
+}
+
+// consider checks that this node can replicate from the promoted cluster, and then accepts the
+// offer's plan if it has one.
+func (s *Service) consider(ctx context.Context, o offer) (err error) {
+	if o.LateGroups == 0 { // otherwise the other site may have changed its cluster since
+		o.Sources, err = s.reach(ctx, &o)
+		o.Earlier = s.joined.predecessors()
+	}
+	if err != nil || o.Plan == nil {
+		return err
+	}
+	s.leaving.Lock()
+	defer s.leaving.Unlock()
+	select {
+	case <-s.accepted:
+		return nil
+	default:
+	}
+	id := s.o.Dir.Identity()
+	r := &record{offer: o, Node: id.NodeID, Groups: id.Groups, Left: id.ClusterID, FormerGroups: id.Groups, Quorums: map[uint64]int{}}
+	if len(o.Cuts) > 1 { // either site may have added groups that the other lacks
+		r.Groups = len(o.Cuts) - 1
+	}
+	r.Groups = cmp.Or(o.LateGroups, r.Groups)
+	for _, g := range s.groups.Statuses() {
+		if slices.Contains(g.Voters, id.NodeID) {
+			r.Quorums[g.Group] = len(g.Voters)/2 + 1
+		}
+	}
+	if id.ClusterID != o.Former { // it leaves the standby of a replaced plan
+		r.FormerGroups, r.Quorums = s.joined.FormerGroups, s.joined.Quorums
+	}
+	r.Configured = slices.Equal(o.Sources, s.o.Config.LinkSources()) && (s.joined == nil || s.joined.Configured)
+	if err := r.check(); err != nil {
+		return err
+	}
+	if err := r.write(s.o.Dir); err != nil {
+		return fmt.Errorf("cannot save the plan: %w", err)
+	}
+	s.log.Warn("this node of the former primary rejoins as a standby", "primary", o.Primary, "standby", o.Plan.Standby, "first_node", o.Plan.First)
+	s.o.Audit(audit.Event{Event: "rejoin", Text: fmt.Sprintf("cluster %s becomes standby %s of cluster %s", o.Former, o.Plan.Standby, o.Primary)})
+	close(s.accepted)
+	return nil
+}
+
+// reach returns the addresses under which this node finds the promoted cluster. The configured ones
+// come first, because behind NAT the cluster does not know its own.
+func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
+	cause := errors.New("it has no link port")
+	for _, addresses := range [][]string{s.otherSite(), o.Sources} {
+		errs := make([]error, len(addresses))
+		each(s.log, addresses, func(i int, address string) {
+			ctx, cancel := context.WithTimeout(ctx, callTimeout/4) // the caller is waiting
+			defer cancel()
+			r, err := s.call(ctx, address, offer{})
+			if errs[i] = err; err == nil && r.Cluster != o.Primary {
+				errs[i] = fmt.Errorf("%s belongs to cluster %s", address, r.Cluster)
+			}
+		})
+		if slices.Contains(errs, nil) {
+			return addresses, nil
+		}
+		cause = cmp.Or(append(errs, cause)...)
+	}
+	if s.o.Keys.Applies(&s.o.Config) {
+		return nil, fmt.Errorf("cannot replicate from the new primary: %w. It must reach that site's link port, "+
+			"whose address --link-advertise sets there", cause)
+	}
+	return nil, fmt.Errorf("cannot replicate from the new primary: %w. It needs a token that may fence, in --link-token-file or else "+
+		"--link-fence-token-file, and can be given the addresses in --link-source", cause)
+}

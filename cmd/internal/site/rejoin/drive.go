@@ -1,0 +1,273 @@
+package rejoin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// register is the system group's register that holds the progress.
+const register = "rejoin"
+
+// progress is the promoted cluster's replicated record of a rejoin.
+type progress struct {
+	Former  string   `json:"former"`
+	Plan    *plan    `json:"plan,omitempty"`
+	Links   []string `json:"links,omitempty"`   // of the former primary, as its nodes report them
+	Sources []string `json:"sources,omitempty"` // of this cluster
+	Final   bool     `json:"final,omitempty"`   // the plan is not replaced any more
+	Started bool     `json:"started,omitempty"` // its first node has run as a standby
+	State   string   `json:"state"`
+	Reason  string   `json:"reason,omitempty"`
+}
+
+// load returns the progress of the present former primary's rejoin, and the register's revision.
+// State is api.RejoinNone if none was requested.
+func (s *Service) load() (p progress, revision uint64, ok bool) {
+	var value string
+	ok = s.groups.TryView(groups.System, func(m *core.Machine) { value, revision = m.Register(register) })
+	if former := s.groups.Link(groups.System).Source; json.Unmarshal([]byte(value), &p) != nil || p.Former != former {
+		p = progress{Former: former, State: api.RejoinNone}
+	}
+	return p, revision, ok
+}
+
+// save commits the progress, and reports whether it is the register's value now.
+func (s *Service) save(ctx context.Context, p *progress, revision uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	value, _ := json.Marshal(p) // it cannot fail
+	var stored string
+	_ = s.groups.CommitLocal(ctx, groups.System, &entry.LinkRegister{
+		Cluster: s.o.Dir.Identity().ClusterID, Name: register, Revision: revision + 1, Value: value,
+	}, func() bool {
+		var now uint64
+		s.groups.View(groups.System, func(m *core.Machine) { stored, now = m.Register(register) })
+		return now > revision
+	})
+	return stored == string(value)
+}
+
+// Status returns how far the former primary is with rejoining.
+func (s *Service) Status() api.Rejoin {
+	p, _, _ := s.load()
+	if p.State == api.RejoinNone {
+		return api.Rejoin{State: p.State}
+	}
+	status := api.Rejoin{State: p.State, Reason: p.Reason, Former: p.Former}
+	if p.Plan != nil {
+		status.Standby = p.Plan.Standby
+	}
+	return status
+}
+
+// promoted reports whether this cluster was promoted in every group, and is still the primary.
+func (s *Service) promoted() bool {
+	return !slices.ContainsFunc(s.groups.All(), func(id uint64) bool {
+		return !standby.Serving(s.groups, id) || s.groups.Link(id).Fence.Fenced
+	})
+}
+
+// Request starts the rejoin for an operator. It does nothing if one was started before.
+func (s *Service) Request(ctx context.Context, by string) error {
+	switch {
+	case !s.promoted():
+		return api.Conflict{Err: errors.New("this cluster is not a promoted primary: send the command to the cluster that has taken over")}
+	case len(s.otherSite()) == 0:
+		return api.Conflict{Err: errors.New("the former primary's addresses are not known: set --link-source on this cluster's nodes")}
+	case s.groups.Level(groups.System) < entry.LevelGuards:
+		return api.Conflict{Err: errors.New("the cluster's upgrade is not finished: run understudy upgrade finish, or rejoin a stopped node with --data")}
+	}
+	if p, revision, _ := s.load(); p.State == api.RejoinNone {
+		p.State = api.RejoinWaiting
+		if !s.save(ctx, &p, revision) && s.Status().State == api.RejoinNone {
+			return api.Unavailable{Err: errors.New("the request was not committed in time: check the cluster's quorum and try again")}
+		}
+		s.o.Audit(audit.Event{Event: "rejoin", By: by, Principal: audit.PrincipalOf(ctx), Text: "requested for cluster " + p.Former})
+	}
+	return nil
+}
+
+// driver is the leader's memory between rounds.
+type driver struct {
+	standby string    // of the plan that alive is about
+	alive   time.Time // when that plan was made, or its cluster last answered or advanced
+	step    string    // of its first node
+	surveys int       // since the plan was carried out
+}
+
+// lastSurveys is how often the nodes are asked for a missing export before it is reported.
+const lastSurveys = 4
+
+// unexamined returns the former primary's data groups that no quorum of their voters has exported.
+// A smaller number of logs may lack a confirmed message.
+func unexamined(answers []answer) (ids []uint64) {
+	byNode, count := map[uint64]map[uint64]int{}, 0
+	for _, a := range answers {
+		if a.err == nil && a.FormerGroups > 0 {
+			byNode[a.Node], count = a.Examined, max(count, a.FormerGroups)
+		}
+	}
+	for g := uint64(1); g <= uint64(min(count, placement.GroupsMax)); g++ {
+		logs, quorum := 0, 1
+		for _, examined := range byNode {
+			if n, ok := examined[g]; ok {
+				logs, quorum = logs+1, max(quorum, n)
+			}
+		}
+		if logs < quorum {
+			ids = append(ids, g)
+		}
+	}
+	return ids
+}
+
+// answer is the result of an offer to one address.
+type answer struct {
+	reply
+	address string
+	err     error
+}
+
+// drive runs one round on the leader of a promoted cluster: it surveys the former primary's nodes,
+// commits the progress, and sends the plan to the nodes whose turn it is.
+func (s *Service) drive(ctx context.Context, d *driver) {
+	if !s.groups.Leads(groups.System) || !s.promoted() {
+		*d = driver{}
+		return
+	}
+	p, revision, ok := s.load()
+	if !ok || p.State == api.RejoinDone || p.State == api.RejoinNone && !s.o.Automatic() {
+		return
+	}
+	before, _ := json.Marshal(p)
+	p.Sources = union(p.Sources, s.links(ctx))
+	o := offer{
+		Former: p.Former, Primary: s.o.Dir.Identity().ClusterID, Generation: s.groups.Link(groups.System).Generation,
+		Sources: p.Sources, Cuts: map[uint64]uint64{}, Lossless: s.o.Lossless(),
+	}
+	for _, id := range s.groups.All() {
+		o.Cuts[id] = s.groups.Link(id).Position.Index
+	}
+	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
+	if h := s.heartbeat.Swap(nil); h != nil && h.Standby == d.standby {
+		d.alive, d.step = time.Now(), h.Step
+	}
+	p.advance(answers, d, time.Now(), s.o.RepickAfter)
+	if p.State == api.RejoinDone && !o.Lossless && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
+		if ids := unexamined(answers); len(ids) > 0 {
+			if d.surveys++; d.surveys < lastSurveys {
+				return
+			}
+			p.Reason = fmt.Sprintf("the groups %.200s may have unreplicated messages that were not exported: "+
+				"too few of their nodes have rejoined with the log; run understudy link lost-tail on any other", fmt.Sprint(ids))
+			s.log.Warn("the former primary's log was not examined completely", "groups", ids)
+		}
+	}
+	if after, _ := json.Marshal(p); !bytes.Equal(before, after) {
+		if !s.save(ctx, &p, revision) {
+			return
+		}
+		s.log.Info("the former primary's rejoin", "state", p.State, "reason", p.Reason)
+	}
+	o.Plan = p.Plan
+	o.Links = union(s.otherSite(), p.Links)
+	for _, a := range s.send(ctx, p.due(answers), o) {
+		if a.Blocked != "" {
+			s.log.Warn("a node of the former primary cannot rejoin", "address", a.address, "reason", a.Blocked)
+		}
+	}
+}
+
+func (s *Service) send(ctx context.Context, addresses []string, o offer) []answer {
+	answers := make([]answer, len(addresses))
+	each(s.log, addresses, func(i int, address string) {
+		r, err := s.call(ctx, address, o)
+		answers[i] = answer{r, address, err}
+	})
+	return answers
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// advance updates the progress from a survey.
+func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAfter time.Duration) {
+	if p.Plan != nil && d.standby != p.Plan.Standby {
+		*d = driver{standby: p.Plan.Standby, alive: now}
+	}
+	var best *answer
+	complete, blocked, silent := false, "", ""
+	for i := range answers {
+		switch a := &answers[i]; {
+		case a.err != nil:
+			silent = cmp.Or(silent, a.address)
+		case a.Blocked != "":
+			blocked = cmp.Or(blocked, fmt.Sprintf("node %d of the former primary %s", a.Node, a.Blocked))
+		case p.Plan != nil && a.Cluster == p.Plan.Standby:
+			if a.Voters > 0 {
+				d.alive, p.Started = now, true
+			}
+			p.Final, complete = p.Final || a.Voters > 1, complete || a.Complete
+		case a.Cluster == p.Former:
+			p.Links = union(p.Links, a.Links)
+			if a.Willing && !slices.Contains(a.Proxies, a.Node) && (a.Fenced || p.Plan != nil) && (best == nil || a.Applied > best.Applied) {
+				best = a
+			}
+		}
+	}
+	switch {
+	case best == nil || p.Final || complete:
+	case p.Plan == nil:
+		p.Plan = &plan{Standby: uuid.NewString(), First: best.Node, Members: best.Members, Proxies: best.Proxies, Balance: best.Balance}
+	case now.Sub(d.alive) > repickAfter<<min(p.Plan.Attempt, 10) && best.Node != p.Plan.First:
+		next := *p.Plan
+		next.Standby, next.First, next.Attempt = uuid.NewString(), best.Node, next.Attempt+1
+		p.Plan, p.Started, d.step = &next, false, ""
+	}
+	p.State, p.Reason = p.summary(complete, blocked, silent, d.step)
+}
+
+// summary returns the state and its reason.
+func (p *progress) summary(complete bool, blocked, silent, step string) (state, reason string) {
+	switch {
+	case complete:
+		return api.RejoinDone, ""
+	case blocked != "":
+		return api.RejoinBlocked, blocked
+	case p.Plan == nil && silent != "":
+		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable, refuses this cluster or runs an older version"
+	case p.Plan == nil:
+		return api.RejoinWaiting, "no fenced node of the former primary answers yet"
+	case !p.Started:
+		return api.RejoinRunning, fmt.Sprintf("node %d is %.100s", p.Plan.First, cmp.Or(step, "rewinding or loading an initial snapshot"))
+	}
+	return api.RejoinRunning, "the other nodes are joining; start any that are stopped"
+}
+
+// due returns the addresses of the nodes that are to carry out the plan now: the first node, and
+// once that runs as a standby all others.
+func (p *progress) due(answers []answer) (addresses []string) {
+	for _, a := range answers {
+		if a.err == nil && p.Plan != nil && a.Cluster != p.Plan.Standby && (p.Started || a.Node == p.Plan.First) {
+			addresses = append(addresses, a.address)
+		}
+	}
+	return addresses
+}

@@ -1,0 +1,73 @@
+package rejoin
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
+)
+
+const heartbeatInterval = 2 * time.Second
+
+// heartbeat tells the primary that the first node of a plan has advanced.
+type heartbeat struct {
+	Standby string `json:"standby"`
+	Step    string `json:"step"`
+}
+
+// ReportProgress tells the primary whenever the work of the returned context has advanced, until
+// stop is called. The first node of a plan needs that, because it answers no offer while it starts.
+// Other nodes send nothing.
+func ReportProgress(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, log *slog.Logger) (_ context.Context, stop func()) {
+	r, _ := readRecord(dir) // Prepare returns the error
+	if r == nil || r.Node != r.Plan.First {
+		return ctx, func() {}
+	}
+	var step atomic.Pointer[string]
+	var sending sync.WaitGroup
+	lifetime, cancel := context.WithCancel(ctx)
+	sending.Go(func() {
+		defer panics.Recover(log, panics.Link, nil)
+		o := Options{Config: cfg, Host: host.Until(lifetime), Dir: dir, Logger: log}
+		for {
+			select {
+			case <-time.After(heartbeatInterval):
+			case <-lifetime.Done():
+				return
+			}
+			if advanced := step.Swap(nil); advanced != nil {
+				if err := sendHeartbeat(lifetime, o, r, *advanced); err != nil {
+					log.Warn("cannot report the progress of the rejoin", "error", err)
+				}
+			}
+		}
+	})
+	return activity.Observe(ctx, func(name string) { step.Store(&name) }), func() {
+		cancel()
+		sending.Wait()
+	}
+}
+
+// sendHeartbeat calls every node of the primary, because any of them may lead.
+func sendHeartbeat(ctx context.Context, o Options, r *record, step string) (err error) {
+	if o.Keys, err = pairing.Open(o.Dir); err != nil {
+		return err
+	}
+	s, err := New(o)
+	if err != nil {
+		return err
+	}
+	defer s.closeCallers()
+	each(o.Logger, r.Sources, func(_ int, address string) {
+		_, _ = s.call(ctx, address, offer{Heartbeat: &heartbeat{r.Plan.Standby, step}}) // a node may be down
+	})
+	return nil
+}

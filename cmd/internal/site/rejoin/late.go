@@ -1,0 +1,109 @@
+package rejoin
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+)
+
+// This file lets a rejoined cluster fetch its own late nodes. The other site offers a plan only
+// while it is the primary, and only to the cluster that it has replaced.
+
+const (
+	lateInterval = 2 * time.Second
+	// predecessorsKept is the number of its former clusters that a site remembers.
+	predecessorsKept = 32
+)
+
+// predecessor is a former cluster of a site.
+type predecessor struct {
+	Cluster  string            `json:"cluster"`
+	Cuts     map[uint64]uint64 `json:"cuts,omitempty"`     // the last replicated entry, by group
+	Lossless bool              `json:"lossless,omitempty"` // as in offer
+}
+
+// predecessors returns the former clusters of the record's site, oldest first. r may be nil.
+func (r *record) predecessors() []predecessor {
+	if r == nil {
+		return nil
+	}
+	all := slices.Clone(r.Earlier)
+	if !slices.ContainsFunc(all, func(p predecessor) bool { return p.Cluster == r.Former }) {
+		all = append(all, predecessor{r.Former, r.Cuts, r.Lossless})
+	}
+	return all[max(0, len(all)-predecessorsKept):]
+}
+
+// fetchLateNodes offers this cluster's plan to members that still run in a former cluster. Every
+// node does so, because the leader may have joined without a plan.
+func (s *Service) fetchLateNodes(ctx context.Context) {
+	system := s.groups.Status(groups.System)
+	final := len(system.Voters) > 1 || s.groups.Link(groups.System).Role == core.RolePromoted
+	if s.joined == nil || !final || s.groups.Fenced() || s.o.Ready() != nil {
+		return
+	}
+	late := slices.DeleteFunc(s.missingMembers(), func(id uint64) bool {
+		return slices.Contains(system.Voters, id) || id == s.groups.Self() || s.groups.Node().Reachable(id)
+	})
+	if len(late) == 0 {
+		return
+	}
+	each(s.log, union(s.joined.Links, s.likelyLinks(late)), func(_ int, address string) {
+		r, err := s.callOwnSite(ctx, address, offer{})
+		if err != nil || !slices.Contains(late, r.Node) {
+			return
+		}
+		o, ok := s.lateOffer(r)
+		if !ok {
+			return
+		}
+		if r, _ := s.callOwnSite(ctx, address, o); r.Blocked != "" { // a failed call is repeated
+			s.log.Warn("a late node of this site cannot rejoin", "address", address, "reason", r.Blocked)
+		}
+	})
+}
+
+// lateOffer returns the offer for a node that runs in a former cluster of this site, or in the
+// standby of a plan that was replaced.
+func (s *Service) lateOffer(r reply) (o offer, ok bool) {
+	o = s.joined.offer
+	o.Earlier = s.joined.predecessors()
+	o.LateGroups = s.joined.Groups
+	for _, cluster := range []string{r.Cluster, r.Former} {
+		if i := slices.IndexFunc(o.Earlier, func(p predecessor) bool { return p.Cluster == cluster }); i >= 0 {
+			o.Former = cluster
+			o.Cuts = o.Earlier[i].Cuts
+			o.Lossless = o.Earlier[i].Lossless
+			return o, r.Cluster != o.Plan.Standby
+		}
+	}
+	return o, false
+}
+
+// likelyLinks returns the link addresses of the members that use the same ports as this node. The
+// other site does not know the address of a node that it has never reached.
+func (s *Service) likelyLinks(members []uint64) (addresses []string) {
+	_, linkPort, _ := net.SplitHostPort(s.linkAddress())
+	_, peerPort, _ := net.SplitHostPort(s.joined.Plan.Members[s.groups.Self()])
+	for _, id := range members {
+		if host, port, _ := net.SplitHostPort(s.joined.Plan.Members[id]); linkPort != "" && port == peerPort {
+			addresses = append(addresses, net.JoinHostPort(host, linkPort))
+		}
+	}
+	return addresses
+}
+
+func (s *Service) callOwnSite(ctx context.Context, address string, o offer) (r reply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lateInterval)
+	defer cancel()
+	caller := s.local
+	if s.o.Keys.Applies(&s.o.Config) {
+		caller = s.pinned
+	}
+	err = caller.Call(ctx, address, route, o, &r)
+	return r, err
+}

@@ -1,0 +1,142 @@
+package rejoin
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// route is the link port's route for offers.
+const route = "/link/v1/rejoin"
+
+// plan describes the standby cluster that a former primary becomes.
+type plan struct {
+	Standby string            `json:"standby"`           // its new cluster id
+	First   uint64            `json:"first"`             // the node that rewinds; the others join it
+	Members map[uint64]string `json:"members"`           // peer addresses by node id
+	Proxies []uint64          `json:"proxies,omitempty"` // among the members
+	Balance bool              `json:"balance,omitempty"` // replicas are placed automatically
+	Attempt int               `json:"attempt"`           // counts replaced plans
+}
+
+// offer is the promoted cluster's request to a node of its former primary. The zero offer only asks
+// for the node's cluster id.
+type offer struct {
+	Former     string            `json:"former,omitempty"`
+	Primary    string            `json:"primary,omitempty"`
+	Generation entry.Generation  `json:"generation,omitzero"`
+	Sources    []string          `json:"sources,omitempty"` // the promoted cluster's link addresses
+	Cuts       map[uint64]uint64 `json:"cuts,omitempty"`    // the last replicated entry, by group
+	Plan       *plan             `json:"plan,omitempty"`    // set if the node is to carry it out now
+	Links      []string          `json:"links,omitempty"`   // the former primary's link addresses
+
+	// Lossless means that the former primary has confirmed no message after the cuts.
+	Lossless bool `json:"lossless,omitempty"`
+	// Heartbeat is set, and nothing else, in a call from the plan's first node to the primary.
+	Heartbeat *heartbeat `json:"heartbeat,omitempty"`
+	// LateGroups is set if the plan's own cluster sends the offer. It is its number of data groups.
+	LateGroups int `json:"late_groups,omitempty"`
+	// Earlier has the site's former clusters, in such an offer and in a record.
+	Earlier []predecessor `json:"earlier,omitempty"`
+}
+
+// reply is a node's answer to an offer.
+type reply struct {
+	Node    uint64 `json:"node"`
+	Cluster string `json:"cluster"`
+	Former  string `json:"former,omitempty"` // the cluster from which the node has rejoined
+	// Willing means that the node would accept a plan. Otherwise Blocked may name an obstacle that
+	// needs an operator.
+	Willing bool   `json:"willing,omitempty"`
+	Blocked string `json:"blocked,omitempty"`
+	Fenced  bool   `json:"fenced,omitempty"`
+	Applied uint64 `json:"applied,omitempty"` // the sum over the node's replicas
+	// Members and Links are the peer and link addresses of the node's cluster.
+	Members map[uint64]string `json:"members,omitempty"`
+	Links   []string          `json:"links,omitempty"`
+	Proxies []uint64          `json:"proxies,omitempty"` // among the members
+	Balance bool              `json:"balance,omitempty"`
+	// Voters are the voters of every group, if the node is ready. Complete means that no member of
+	// the plan remains to be added.
+	Voters   int  `json:"voters,omitempty"`
+	Complete bool `json:"complete,omitempty"`
+	// A node that has rejoined reports the former primary's number of data groups, and the groups of
+	// which it has exported the unreplicated messages as a voter, each with the size of its quorum.
+	FormerGroups int            `json:"former_groups,omitempty"`
+	Examined     map[uint64]int `json:"examined,omitempty"`
+}
+
+// recordFile is the node's record of the last plan that it has accepted.
+const recordFile = "rejoin.json"
+
+// record is the content of recordFile.
+type record struct {
+	offer
+	Node   uint64 `json:"node"`
+	Groups int    `json:"groups"` // data groups
+	// Left is the cluster that the node has left: Former, or the standby of a replaced plan.
+	Left string `json:"left"`
+	// Configured means that Sources came from --link-source, whose later changes then count.
+	Configured bool `json:"configured,omitempty"`
+	// FormerGroups is the former primary's number of data groups, and Quorums has the size of the
+	// quorum of each group in which this node was a voter.
+	FormerGroups int            `json:"former_groups,omitempty"`
+	Quorums      map[uint64]int `json:"quorums,omitempty"`
+}
+
+// examined returns the Quorums of the groups whose unreplicated messages the node has exported.
+func (r *record) examined(dir *datadir.Dir) map[uint64]int {
+	var ids []uint64
+	text, _ := dir.ReadFile(filepath.Join(formerDir, r.Former, exportedFile)) // the export may have failed
+	_ = json.Unmarshal(text, &ids)
+	quorums := maps.Clone(r.Quorums)
+	maps.DeleteFunc(quorums, func(g uint64, _ int) bool { return !slices.Contains(ids, g) })
+	return quorums
+}
+
+// readRecord returns the record, or nil if there is none.
+func readRecord(dir *datadir.Dir) (*record, error) {
+	b, err := dir.ReadFile(recordFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	r := new(record)
+	if err == nil {
+		err = errors.Join(jsontext.Explain(json.Unmarshal(b, r)), r.check())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read %s: %w; replace this node with an empty --data", dir.Path(recordFile), err)
+	}
+	return r, nil
+}
+
+// check refuses an incomplete record. Its ids become file names.
+func (r *record) check() error {
+	if r.Plan == nil || r.Plan.Members[r.Node] == "" || r.Plan.Members[r.Plan.First] == "" || len(r.Sources) == 0 {
+		return fmt.Errorf("the plan does not list node %d, its first node or the primary", r.Node)
+	}
+	for _, id := range []string{r.Former, r.Left, r.Plan.Standby} {
+		if uuid.Validate(id) != nil {
+			return fmt.Errorf("%q is not a cluster id", id)
+		}
+	}
+	return nil
+}
+
+func (r *record) write(dir *datadir.Dir) error {
+	b, err := json.MarshalIndent(r, "", "  ")
+	if err != nil {
+		return err
+	}
+	return dir.Replace(recordFile, append(b, '\n'))
+}

@@ -1,0 +1,236 @@
+package rejoin
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/activity"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+const (
+	// formerDir has one directory for each cluster that the node has left.
+	formerDir = datadir.FormerDir
+	// formerKept is how long such a directory stays after its export.
+	formerKept = 7 * 24 * time.Hour
+	// exportedFile marks a directory in formerDir whose unreplicated messages are exported. It
+	// lists the groups that were examined.
+	exportedFile = "exported"
+	// nextDir receives the result of a rewind.
+	nextDir = "rejoin-next"
+	// tailPrefix starts the name of a file with unreplicated messages.
+	tailPrefix = "lost-tail-"
+)
+
+func tailFile(cluster string) string { return tailPrefix + cluster + ".jsonl" }
+
+// clusterFiles belong to the node's cluster, and not to its host.
+var clusterFiles = []string{
+	datadir.LogDir, datadir.StoreDir, datadir.StreamsDir, datadir.ImagesDir,
+	standby.SeedFile, standby.SeedDir, standby.SeedsDir, standby.PromotionFile,
+}
+
+// Export writes the publishes that a former primary's log has after the cuts. It returns the groups
+// whose log the node has from the cut on. It calls advanced for each record that it reads.
+type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error)
+
+// preparation is the work between a node's two lives.
+type preparation struct {
+	*record
+	host   platform.Host
+	dir    *datadir.Dir
+	cfg    *config.Config
+	log    *slog.Logger
+	export Export
+}
+
+// Prepare carries out the plan that the node has accepted, as far as that is not done, and adjusts
+// cfg to it. It changes nothing on a node that has never rejoined. Without export, old data is
+// never removed.
+func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *config.Config, export Export, log *slog.Logger) error {
+	r, err := readRecord(dir)
+	if err != nil || r == nil {
+		return err
+	}
+	id := dir.Identity().ClusterID
+	if !dir.Fresh() && id != r.Left && id != r.Plan.Standby {
+		return nil
+	}
+	cfg.NodeID, cfg.Groups, cfg.Cluster, cfg.Join = r.Node, r.Groups, fmt.Sprintf("%d=%s", r.Node, r.Plan.Members[r.Node]), ""
+	cfg.LinkTokenFile, cfg.LinkSeed, cfg.Standby = tokenFile(cfg), r.Plan.First, false
+	if !r.Configured || cfg.LinkSource == "" {
+		cfg.LinkSource = strings.Join(r.Sources, ",")
+	}
+	if id == r.Plan.Standby {
+		return nil
+	}
+	p := preparation{r, host, dir, cfg, log, export}
+	if err := p.run(ctx); err != nil {
+		return fmt.Errorf("cannot rejoin as a standby: %w (the next start continues; the old data is in %s)", err, dir.Path(formerDir))
+	}
+	return nil
+}
+
+func (p *preparation) run(ctx context.Context) error {
+	if !p.dir.Fresh() {
+		removeFormer(p.dir, p.log, func(id string, _ time.Time) bool { return id != p.Former })
+		if err := p.dir.SetAside(filepath.Join(formerDir, p.Left), clusterFiles); err != nil {
+			return err
+		}
+	}
+	if p.Left != p.Former { // the standby of a replaced plan has nothing to export
+		if err := p.dir.Replace(filepath.Join(formerDir, p.Left, exportedFile), nil); err != nil {
+			return err
+		}
+	}
+	first := p.Node == p.Plan.First
+	if err := p.useFormer(ctx, first); err != nil {
+		return err
+	}
+	if err := p.dir.FS().RemoveAll(p.dir.Path(nextDir)); err != nil {
+		return err
+	}
+	return p.dir.Claim(datadir.Identity{NodeID: p.Node, Groups: p.Groups, ClusterID: p.Plan.Standby, Joined: !first, Balance: first && p.Plan.Balance})
+}
+
+// useFormer exports from the former primary's data, and rewinds from there on the first node.
+func (p *preparation) useFormer(ctx context.Context, first bool) error {
+	former, err := p.dir.OpenAside(filepath.Join(formerDir, p.Former))
+	removed := errors.Is(err, datadir.ErrNoData) && p.Left != p.Former // since the replaced plan
+	switch {
+	case removed && first:
+		return standby.ExpectSeed(p.dir, p.Primary, p.Plan.Standby)
+	case removed:
+		return nil
+	case err != nil:
+		return err
+	}
+	defer former.Close()
+	if err := p.exportTail(ctx, former); err != nil {
+		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it", "directory", former.Path(), "error", err)
+	}
+	if !first {
+		return nil
+	}
+	return p.seed(ctx, former)
+}
+
+// exportTail writes the unreplicated messages to a file, if there are any.
+func (p *preparation) exportTail(ctx context.Context, former *datadir.Dir) error {
+	fs := p.dir.FS()
+	if _, err := fs.Stat(former.Path(exportedFile)); err == nil || p.export == nil {
+		return nil
+	}
+	part, name := p.dir.Path("rejoin-export"), p.dir.Path(tailFile(p.Former))
+	f, err := fs.Create(part, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	buffered := bufio.NewWriter(f)
+	examined, err := p.export(former, p.Cuts, buffered, func() { activity.Note(ctx, "examining the end of its log") })
+	err = errors.Join(err, buffered.Flush(), f.Sync(), f.Close())
+	info, statErr := fs.Stat(part)
+	switch err = errors.Join(err, statErr); {
+	case err != nil || info.Size() == 0:
+		err = errors.Join(err, fs.Remove(part))
+	case p.Lossless:
+		err = durable.Rename(fs, part, name)
+		p.log.Info("the former primary had unreplicated messages, and had confirmed none of them", "file", name)
+	default:
+		err = durable.Rename(fs, part, name)
+		p.log.Warn("the former primary had unreplicated messages", "file", name)
+	}
+	if err != nil {
+		return err
+	}
+	list, _ := json.Marshal(examined) // it holds only numbers
+	return former.Replace(exportedFile, list)
+}
+
+// seed gives the first node its initial snapshot by a rewind, or else the record that makes the
+// node download one. It waits while the primary is unreachable.
+func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
+	if _, err := p.dir.FS().Stat(p.dir.Path(standby.SeedFile)); err == nil {
+		return nil
+	}
+	keys, err := pairing.Open(p.dir)
+	if err != nil {
+		return err
+	}
+	o := standby.RewindOptions{
+		Host: p.host, Dir: former, Sources: p.Sources, Token: p.cfg.LinkTokenFile, TLS: tlsFiles(p.cfg), Keys: keys,
+		To: p.dir.Path(nextDir), Logger: p.log,
+	}
+	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
+	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {
+		p.log.Warn("cannot reach the new primary to rewind; trying again", "error", err)
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return err
+		}
+		cuts, err = standby.AskCuts(ctx, o, p.Plan.Standby)
+	}
+	if err == nil {
+		_, err = standby.RewindTo(ctx, o, p.Plan.Standby, cuts)
+	}
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil:
+		p.log.Warn("cannot rewind: downloading an initial snapshot instead", "reason", err)
+		return standby.ExpectSeed(p.dir, p.Primary, p.Plan.Standby)
+	}
+	p.log.Info("rewound to the promotion")
+	if err := p.dir.FS().RemoveAll(p.dir.Path(standby.SeedDir)); err != nil { // of an interrupted try
+		return err
+	}
+	next := p.dir.At(o.To)
+	record, err := next.ReadFile(standby.SeedFile)
+	if err = errors.Join(err, next.Clone(standby.SeedDir, p.dir)); err != nil {
+		return err
+	}
+	return p.dir.Replace(standby.SeedFile, record)
+}
+
+// removeFormer removes the old data for which expired returns true, if its export has succeeded.
+func removeFormer(dir *datadir.Dir, log *slog.Logger, expired func(cluster string, exported time.Time) bool) {
+	names, _ := dir.FS().List(dir.Path(formerDir)) // there may be none
+	for _, name := range names {
+		if info, err := dir.FS().Stat(dir.Path(formerDir, name, exportedFile)); err != nil || !expired(name, info.ModTime()) {
+			continue
+		}
+		if err := dir.FS().RemoveAll(dir.Path(formerDir, name)); err != nil {
+			log.Warn("cannot remove the data of a former cluster", "error", err)
+		}
+	}
+}
+
+// LostTails returns the paths of the files with this node's unreplicated messages, except those
+// that are known to contain no confirmed one.
+func (s *Service) LostTails() (paths []string) {
+	names, _ := s.o.Dir.FS().List(s.o.Dir.Path()) // monitoring reports a broken disk elsewhere
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		unconfirmed := func(p predecessor) bool { return p.Lossless && name == tailFile(p.Cluster) }
+		if strings.HasPrefix(name, tailPrefix) && !slices.ContainsFunc(s.joined.predecessors(), unconfirmed) {
+			paths = append(paths, s.o.Dir.Path(name))
+		}
+	}
+	return paths
+}

@@ -1,0 +1,143 @@
+package rejoin
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/google/uuid"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+var program = datadir.Program{Version: "test", Level: entry.Level}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// accepted returns the file system of node 2, which has accepted a plan whose first node is 1.
+func accepted(t *testing.T, path string) (*vfs.MemFS, *record) {
+	mem, former := vfs.NewCrashableMem(), uuid.NewString()
+	r := &record{Node: 2, Groups: 1, Left: former, offer: offer{
+		Former: former, Sources: []string{"primary:7500"},
+		Plan: &plan{Standby: uuid.NewString(), First: 1, Members: map[uint64]string{1: "a:7400", 2: "b:7400"}},
+	}}
+	dir, err := datadir.Open(mem, path, program)
+	check(t, err)
+	defer dir.Close()
+	check(t, errors.Join(dir.Claim(datadir.Identity{NodeID: 2, Groups: 1, ClusterID: former}), r.write(dir), dir.Replace("token", []byte("mine"))))
+	for _, name := range []string{"streams/1/a", "streams/1/b", "images/c"} {
+		check(t, errors.Join(durable.MakeDir(mem, dir.Path(filepath.Dir(name)), 0o700), dir.Replace(name, []byte(name))))
+	}
+	return mem, r
+}
+
+// prepare runs Prepare. The lock files are the only ones on the real disk.
+func prepare(t *testing.T, fs vfs.FS, path string, r *record, export Export) (*datadir.Dir, config.Config, error) {
+	check(t, os.MkdirAll(filepath.Join(path, formerDir, r.Former), 0o700))
+	cfg := config.Config{Cluster: "1=a:7400,2=b:7400", Join: "http://a", LinkFenceTokenFile: "fence"}
+	dir, err := datadir.Open(fs, path, program)
+	if err != nil {
+		return nil, cfg, err
+	}
+	defer dir.Close()
+	err = Prepare(t.Context(), platform.Host{}, dir, &cfg, export, slog.New(slog.DiscardHandler))
+	return dir, cfg, err
+}
+
+func exportStream(former *datadir.Dir, _ map[uint64]uint64, to io.Writer, _ func()) ([]uint64, error) {
+	b, err := former.ReadFile("streams/1/b")
+	_, _ = to.Write(b)
+	return nil, err
+}
+
+func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
+	path := t.TempDir()
+	for cutAt, finished := 0, false; !finished; cutAt++ {
+		mem, r := accepted(t, path)
+		writes, after := 0, mem
+		_, _, _ = prepare(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+				if writes++; writes == cutAt+1 {
+					after = mem.CrashClone(vfs.CrashCloneCfg{})
+				}
+			}
+			return nil
+		})), path, r, exportStream)
+		if finished = after == mem; finished && cutAt < 20 {
+			t.Fatalf("only %d writes were seen", cutAt)
+		}
+		dir, cfg, err := prepare(t, after, path, r, exportStream)
+		if err != nil {
+			t.Fatalf("after a cut at write %d: %v", cutAt, err)
+		}
+		former := filepath.Join(formerDir, r.Former) + "/"
+		for name, want := range map[string]string{
+			former + "streams/1/a": "streams/1/a", former + "images/c": "images/c", tailPrefix + r.Former + ".jsonl": "streams/1/b",
+			"token": "mine", "streams/1/a": "",
+		} {
+			if got, _ := dir.ReadFile(name); string(got) != want {
+				t.Errorf("after a cut at write %d, %s has %q, want %q", cutAt, name, got, want)
+			}
+		}
+		if id := dir.Identity(); id.ClusterID != r.Plan.Standby || !id.Joined || cfg.LinkSource != "primary:7500" || cfg.LinkTokenFile != "fence" || cfg.Join != "" {
+			t.Fatalf("after a cut at write %d: %+v, %+v", cutAt, id, cfg)
+		}
+	}
+}
+
+func TestOldDataIsRemovedOnlyIfItsExportSucceeded(t *testing.T) {
+	for _, failure := range []error{nil, errors.New("damaged")} {
+		path := t.TempDir()
+		mem, r := accepted(t, path)
+		dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) { return nil, failure })
+		check(t, err)
+		removeFormer(dir, slog.New(slog.DiscardHandler), func(string, time.Time) bool { return true })
+		if _, err := mem.Stat(dir.Path(formerDir, r.Former)); (err == nil) != (failure != nil) {
+			t.Errorf("after an export with the error %v: %v", failure, err)
+		}
+		if tails := (&Service{o: Options{Dir: dir}}).LostTails(); len(tails) > 0 {
+			t.Errorf("an empty export has left %v", tails)
+		}
+	}
+}
+
+func TestAConfiguredLinkSourceCanBeChangedAfterARejoin(t *testing.T) {
+	for configured, want := range map[bool]string{true: "moved:7500", false: "primary:7500"} {
+		path := t.TempDir()
+		mem, r := accepted(t, path)
+		dir, _, err := prepare(t, mem, path, r, nil)
+		r.Configured = configured
+		cfg := config.Config{LinkSource: "moved:7500"}
+		check(t, errors.Join(err, r.write(dir), Prepare(t.Context(), platform.Host{}, dir, &cfg, nil, slog.New(slog.DiscardHandler))))
+		if cfg.LinkSource != want {
+			t.Errorf("configured %v: link-source is %s", configured, cfg.LinkSource)
+		}
+	}
+}
+
+func TestAPlanIsIgnoredOnceTheNodeBelongsToAThirdCluster(t *testing.T) {
+	path := t.TempDir()
+	mem, r := accepted(t, path)
+	dir, err := datadir.Open(mem, path, program)
+	check(t, err)
+	check(t, errors.Join(dir.ReplaceClusterID("recovered"), dir.Close()))
+	dir, cfg, err := prepare(t, mem, path, r, exportStream)
+	if _, readErr := dir.ReadFile("images/c"); err != nil || readErr != nil || cfg.LinkSource != "" {
+		t.Errorf("%v, %v, %+v", err, readErr, cfg)
+	}
+}

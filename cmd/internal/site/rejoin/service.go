@@ -1,0 +1,208 @@
+package rejoin
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link"
+)
+
+const (
+	offerInterval = 500 * time.Millisecond
+	callTimeout   = 5 * time.Second
+	// repickTimeout is how long the first plan may show no progress before it is replaced.
+	repickTimeout = time.Minute
+)
+
+// Options connect a Service to its node.
+type Options struct {
+	Config  config.Config
+	Host    platform.Host
+	Dir     *datadir.Dir
+	Groups  *groups.Set
+	Members Members
+	Keys    *pairing.Keyring
+	Logger  *slog.Logger
+	// LinkAddress is the address on which the link port listens, "" if it is closed.
+	LinkAddress string
+	// Automatic reports whether automatic failover is enabled.
+	Automatic func() bool
+	Ready     func() error
+	Audit     func(audit.Event)
+	// Lossless reports whether this cluster has every message that its former primary has confirmed.
+	// HeardLossless is called on the former primary when the promoted cluster says so.
+	Lossless      func() bool
+	HeardLossless func()
+	// RepickAfter replaces repickTimeout in tests.
+	RepickAfter time.Duration
+}
+
+// Service is one node's part in rejoins, on either side.
+type Service struct {
+	o        Options
+	groups   *groups.Set
+	log      *slog.Logger
+	joined   *record              // the plan by which this node came to its cluster, or nil
+	added    map[uint64]time.Time // when addMembers added each node
+	caller   *link.Caller
+	pinned   *link.Caller // for the paired site
+	local    *link.Caller // for this site, unless it is paired
+	accepted chan struct{}
+	leaving  longlock.Mutex // held while a plan is accepted
+
+	// heartbeat is the newest one about the present plan that drive has not seen.
+	heartbeat atomic.Pointer[heartbeat]
+}
+
+// New returns a Service. Errors: the link's certificates or the node's record cannot be read.
+func New(o Options) (*Service, error) {
+	o.RepickAfter = cmp.Or(o.RepickAfter, repickTimeout)
+	s := &Service{o: o, groups: o.Groups, log: o.Logger, accepted: make(chan struct{}), added: map[uint64]time.Time{}}
+	r, err := readRecord(o.Dir)
+	if err != nil {
+		return nil, err
+	}
+	if r != nil && r.Plan.Standby == o.Dir.Identity().ClusterID {
+		s.joined = r
+	}
+	secure, err := standby.ClientTLS(tlsFiles(&o.Config), o.Logger)
+	if err != nil {
+		return nil, err
+	}
+	s.caller = link.NewCallerOn(o.Host, tokenFile(&o.Config), secure)
+	s.local = link.NewCallerOn(o.Host, o.Config.LinkFenceTokenFile, secure)
+	s.pinned = link.NewCallerOn(o.Host, "", o.Keys.ClientTLS())
+	return s, nil
+}
+
+func (s *Service) closeCallers() {
+	s.caller.Close()
+	s.pinned.Close()
+	s.local.Close()
+}
+
+func tlsFiles(c *config.Config) certs.Files {
+	return certs.Files{Cert: c.LinkTLSCert, Key: c.LinkTLSKey, CA: c.LinkTLSCA}
+}
+
+// tokenFile returns the file with the token for the other site. A cluster that has only been a
+// primary has none of its own, and presents the one that it demands.
+func tokenFile(c *config.Config) string { return cmp.Or(c.LinkTokenFile, c.LinkFenceTokenFile) }
+
+// Accepted is closed once this node has accepted a plan. The caller then stops the node and starts
+// it again.
+func (s *Service) Accepted() <-chan struct{} { return s.accepted }
+
+// Run offers plans, adds members and removes old data, until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	defer s.closeCallers()
+	var d driver
+	var cleaned, fetched time.Time
+	for {
+		if time.Since(cleaned) > time.Hour {
+			cleaned = time.Now()
+			removeFormer(s.o.Dir, s.log, func(_ string, exported time.Time) bool { return time.Since(exported) > formerKept })
+		}
+		s.addMembers(ctx)
+		s.drive(ctx, &d)
+		if time.Since(fetched) > lateInterval {
+			s.fetchLateNodes(ctx)
+			fetched = time.Now()
+		}
+		select {
+		case <-time.After(offerInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Service) call(ctx context.Context, address string, o offer) (r reply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	caller := s.caller
+	if s.o.Keys.Applies(&config.Config{LinkSource: address, LinkTokenFile: tokenFile(&s.o.Config), LinkTLSCA: s.o.Config.LinkTLSCA}) {
+		caller = s.pinned
+	}
+	err = caller.Call(ctx, address, route, o, &r)
+	return r, err
+}
+
+// otherSite returns the link addresses of the other cluster, as far as this node knows them.
+func (s *Service) otherSite() []string {
+	if s.o.Keys.Applies(&s.o.Config) {
+		return s.o.Keys.Sources()
+	}
+	return s.o.Config.LinkSources()
+}
+
+// each calls f for all items concurrently, and waits.
+func each[T any](log *slog.Logger, items []T, f func(i int, item T)) {
+	var all sync.WaitGroup
+	for i, item := range items {
+		all.Go(func() {
+			defer panics.Recover(log, panics.Link, nil)
+			f(i, item)
+		})
+	}
+	all.Wait()
+}
+
+// linkQuestion asks another member for its link address.
+const linkQuestion = `{"want":"link-address"}`
+
+// Answer responds to another member, and reports whether the question was for this package.
+func (s *Service) Answer(question []byte) ([]byte, bool) {
+	if string(question) != linkQuestion {
+		return nil, false
+	}
+	return []byte(s.linkAddress()), true
+}
+
+// linkAddress returns where the other site reaches this node's link port: a port that listens on
+// every address is reached at the host of the node's peer address.
+func (s *Service) linkAddress() string {
+	host, port, err := net.SplitHostPort(s.o.LinkAddress)
+	if err != nil {
+		return ""
+	}
+	if name, _, _ := net.SplitHostPort(s.o.Config.Link); name != "" {
+		host = name // it may resolve to another address after a restart
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host, _, _ = net.SplitHostPort(s.groups.Status(groups.System).Addresses[s.groups.Self()])
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// links returns the link addresses of the members that answer.
+func (s *Service) links(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	members := s.groups.Members()
+	list := make([]string, len(members))
+	each(s.log, members, func(i int, id uint64) {
+		if id == s.groups.Self() {
+			list[i] = s.linkAddress()
+		} else if b, err := s.groups.Node().Ask(ctx, id, []byte(linkQuestion)); err == nil {
+			list[i] = string(b)
+		}
+	})
+	return slices.DeleteFunc(list, func(a string) bool { _, _, err := net.SplitHostPort(a); return err != nil })
+}

@@ -1,0 +1,91 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// Reason is the text with which a standby refuses clients.
+const Reason = "standby, not promoted"
+
+// ReadOnly returns an error if the admin API may change nothing on this cluster.
+func (s *Site) ReadOnly() error {
+	if s.groups.IsStandby() {
+		return api.Unavailable{Err: errors.New(Reason + ": make changes on the primary")}
+	}
+	if s.groups.Fenced() { // the state machines would ignore the change
+		fence := s.groups.Link(groups.System).Fence
+		return api.Unavailable{Err: errors.New("fenced, so make changes on the new primary; " + fence.Reason())}
+	}
+	return nil
+}
+
+// ParkedMax limits the clients that wait at one node for a promotion. It is below
+// amqp.Options.HandshakesMax, so that further clients still receive the refusal.
+const ParkedMax = 512
+
+// parkInterval is how often a parked client checks whether this node serves.
+const parkInterval = 25 * time.Millisecond
+
+// ErrUnregistered is why a node without a leader of the system group admits no client.
+var ErrUnregistered = errors.New("no quorum: this node cannot reach a leader of the cluster")
+
+// Parked returns the number of clients that wait for a promotion.
+func (s *Site) Parked() int { return int(s.parked.Load()) }
+
+// Admit returns an error if a client may not connect: the system group is fenced, the cluster is a
+// standby that does not park clients, or this node does not receive changes of permissions.
+func (s *Site) Admit(ctx context.Context) error {
+	if fence := s.groups.Link(groups.System).Fence; fence.Fenced {
+		return &session.Error{Code: core.CodeConnectionForced, Text: fence.Reason()}
+	}
+	if err := s.park(ctx); err != nil {
+		return err
+	}
+	if err := s.failover.Refusal(); err != nil {
+		return &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
+	}
+	if !s.groups.Registered(groups.System) {
+		return &session.Error{Code: core.CodeConnectionForced, Text: ErrUnregistered.Error()}
+	}
+	return nil
+}
+
+// park refuses a client of a standby, or makes it wait until this node serves as a primary.
+func (s *Site) park(ctx context.Context) error {
+	refusal := &session.Error{Code: core.CodeConnectionForced, Text: Reason}
+	if s.groups.IsStandby() {
+		if s.cfg.StandbyClients != config.ClientsPark {
+			return refusal
+		}
+		defer s.parked.Add(-1)
+		if s.parked.Add(1) > ParkedMax {
+			return refusal
+		}
+	}
+	for s.groups.IsStandby() || s.JustPromoted() {
+		select {
+		case <-s.groups.System().Raft().Changed():
+		case <-time.After(parkInterval):
+		case <-ctx.Done():
+			return refusal
+		}
+		if s.o.Stopping() {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// JustPromoted reports whether the cluster was promoted and this node has not served since. Clients
+// wait in that state. Later, a node that loses a group's leader makes no client wait.
+func (s *Site) JustPromoted() bool {
+	return !s.o.Served() && s.groups.Link(groups.System).Role == core.RolePromoted
+}

@@ -1,0 +1,50 @@
+package standby
+
+import (
+	"context"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
+	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link"
+)
+
+func (s *Site) newFailover() *driver.Driver {
+	return driver.New(driver.Options{
+		Groups: s.groups, ClusterID: s.o.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
+		Witness:   WitnessOptions(s.o.Host, &s.cfg),
+		LevelHeld: func() string { return s.o.Levels().HeldBy }, CloseClients: s.o.CloseClients, Logger: s.log,
+		Audit: func(event, text string) { s.o.Audit(audit.Event{Event: event, Text: text}) },
+	})
+}
+
+// WitnessOptions returns the settings of the witness.
+func WitnessOptions(host platform.Host, c *config.Config) witness.Options {
+	return witness.Options{
+		Host: host, URL: c.Witness, TokenFile: c.WitnessTokenFile, CA: c.WitnessTLSCA, Cert: c.WitnessTLSCert, Key: c.WitnessTLSKey,
+	}
+}
+
+// Failover returns this node's part in automatic failover.
+func (s *Site) Failover() *driver.Driver { return s.failover }
+
+// ForcePromote is Promote without the consent of automatic failover.
+func (s *Site) ForcePromote(ctx context.Context) (api.Promotion, error) {
+	return s.promoted(ctx, func(ctx context.Context, c *link.Conductor) error { return c.Promote(ctx) })
+}
+
+// FailoverMetrics returns the metrics of automatic failover, or nil while it is off.
+func (s *Site) FailoverMetrics() *telemetry.Failover {
+	f := s.failover.Status()
+	if f == nil {
+		return nil
+	}
+	counts := s.failover.Counts()
+	return &telemetry.Failover{
+		Protected: f.Protected, ExposedSeconds: counts.Exposed.Seconds(), Failovers: counts.Failovers, WitnessAge: f.Witness.ContactAge,
+	}
+}

@@ -1,0 +1,96 @@
+package standby
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// This file has the site's part when replicas move and groups are added.
+
+// guardTimeout is how long a client waits for a new group's guard.
+const guardTimeout = 5 * time.Second
+
+// Enter is groups.Set.Enter, and also waits until the group has the system group's odd guard. A
+// group that is added to a protected cluster would otherwise confirm without the standby.
+func (s *Site) Enter(ctx context.Context, group uint64) error {
+	if err := s.groups.Enter(ctx, group); err != nil {
+		return err
+	}
+	guarded := func() bool {
+		system := s.groups.Link(groups.System).Guard
+		return !system.Holds() || !system.Over(s.groups.Link(group).Guard)
+	}
+	if guarded() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
+	defer cancel()
+	if s.groups.Await(ctx, group, guarded) != nil {
+		return fmt.Errorf("automatic failover does not cover Raft group %d yet: try again, or check understudy link status", group)
+	}
+	return nil
+}
+
+// MayRetire returns nil if a node's replica of a group may be discarded, and otherwise the standby
+// or backup that still needs its log. The wait ends with that reader's retention at the latest.
+func (s *Site) MayRetire(ctx context.Context, group, node uint64) error {
+	return s.groups.Node().MayRetire(ctx, group, node, func(reader string) bool { return kindOf(reader) != health.KindFormerPrimary })
+}
+
+// linkLog returns the log of a group of All.
+func (s *Site) linkLog(group uint64) replication.LinkLog {
+	return s.groups.Node().LinkLog(s.groups.Replicas()[group].Raft())
+}
+
+// logs returns the log of every group. Do not change the map.
+func (s *Site) logs() map[uint64]source.Log {
+	ids := s.groups.All()
+	if known := s.served.Load(); known != nil && len(*known) == len(ids) {
+		return *known
+	}
+	logs := map[uint64]source.Log{}
+	for _, id := range ids {
+		logs[id] = s.linkLog(id)
+	}
+	s.served.Store(&logs)
+	return logs
+}
+
+func (s *Site) exporters() map[uint64]source.Exporter {
+	all := map[uint64]source.Exporter{}
+	for _, id := range s.groups.All() {
+		all[id] = s.linkLog(id)
+	}
+	return all
+}
+
+// concernsRemote reports whether holds is true for a remote group whose confirms depend on the
+// standby's position in group: that group itself, or any if it is the system group.
+func (s *Site) concernsRemote(group uint64, holds func(id uint64) bool) bool {
+	ids := []uint64{group}
+	if group == groups.System {
+		ids = s.groups.Data()
+	}
+	return slices.ContainsFunc(ids, func(id uint64) bool { _, local := s.groups.Local(id); return !local && holds(id) })
+}
+
+// waitsElsewhere reports whether confirms of a remote group wait for the position in group.
+func (s *Site) waitsElsewhere(group uint64) bool {
+	return s.concernsRemote(group, func(id uint64) bool { return s.groups.Link(id).Confirms != entry.GateOff })
+}
+
+// Readers returns the last entry of a group that each standby and backup has.
+func (s *Site) Readers(ctx context.Context, group uint64) (map[string]uint64, error) {
+	positions, err := s.groups.Node().Readers(ctx, group)
+	maps.DeleteFunc(positions, func(reader string, _ uint64) bool { return kindOf(reader) == health.KindFormerPrimary })
+	return positions, err
+}

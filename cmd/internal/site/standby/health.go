@@ -1,0 +1,160 @@
+package standby
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// Facts returns what the health model needs to know about replication. It never waits for a
+// stalled group.
+func (s *Site) Facts() health.Link {
+	l := health.Link{Policies: s.policies(), Readers: s.readers(), Retention: s.cfg.LinkHold(), Unreplicated: s.tail.publishes.Load()}
+	_, l.SplitBrain = s.splitBrain()
+	l.Lossless = s.tail.lossless.Load()
+	l.Automatic = s.failover.Status()
+	if s.groups.IsStandby() {
+		s.addPrimary(&l)
+		return l
+	}
+	if s.source != nil {
+		contacts := s.source.Contacts()
+		l.Refused, l.Alerts = contacts.Refused, contacts.Alerts
+		l.PlainReaders, l.EncryptingReaders = contacts.Plain, contacts.Encrypting
+	}
+	if p, promoted := s.Promotion(); promoted && !p.NothingCanMissing && p.At != 0 {
+		l.Failover = &p
+	}
+	return l
+}
+
+// addPrimary adds a standby's view of its primary.
+func (s *Site) addPrimary(l *health.Link) {
+	l.Primary, l.Followers = s.groups.Link(groups.System).Source, s.linkGroups()
+	if s.follow == nil {
+		return
+	}
+	for _, n := range s.follow.Sources() {
+		source := health.Source{Address: n.Address, Error: n.Error, Refused: n.Refused}
+		if strings.Contains(n.Error, "still forming") { // every release refuses so, and no setting is at fault
+			source.Refused = false
+		}
+		if !n.Answered.IsZero() {
+			source.ContactAge = new(time.Since(n.Answered).Seconds())
+		}
+		if n.Alert != nil && n.Error == "" {
+			l.Alerts = append(l.Alerts, *n.Alert)
+		}
+		l.Sources = append(l.Sources, source)
+	}
+}
+
+func (s *Site) policies() (list []health.Policy) {
+	for _, g := range s.groups.Data() {
+		s.groups.TryView(g, func(m *core.Machine) {
+			gate := m.Link()
+			if gate.Confirms == entry.GateOff {
+				gate.ConfirmsFor = ""
+			}
+			for _, c := range m.Confirms() {
+				list = append(list, health.Policy{Confirm: c, Standby: gate.ConfirmsFor, Degraded: gate.Confirms == entry.GateDegraded})
+			}
+		})
+	}
+	return list
+}
+
+func (s *Site) readers() (list []health.Reader) {
+	holds := s.groups.Node().Holds()
+	standbys := slices.DeleteFunc(slices.Clone(holds), func(h replication.Hold) bool { return kindOf(h.Name) != health.KindStandby })
+	lags := s.progress.lags(s.groups.Statuses(), standbys)
+	for _, h := range holds {
+		list = append(list, health.Reader{LinkHold: linkHold(h), Kind: kindOf(h.Name), Lag: lags[h.Name]})
+	}
+	return list
+}
+
+func kindOf(reader string) health.ReaderKind {
+	switch {
+	case wire.IsBackup(reader):
+		return health.KindBackup
+	case strings.HasPrefix(reader, FormerName("")):
+		return health.KindFormerPrimary
+	}
+	return health.KindStandby
+}
+
+// progress is sampled whenever the facts are collected, which is at least once a second.
+type progress struct {
+	mu sync.Mutex
+	of map[uint64]health.Progress // by group
+}
+
+// lags takes a sample, and returns the lag of each standby over all groups.
+func (p *progress) lags(statuses []replication.Status, standbys []replication.Hold) map[string]health.Lag {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, lags, sampled := time.Now(), map[string]health.Lag{}, map[uint64]health.Progress{}
+	for _, g := range statuses {
+		reached := g.Applied
+		for _, h := range standbys {
+			reached = min(reached, h.Positions[g.Group])
+		}
+		sampled[g.Group] = p.of[g.Group].With(now, g.Applied, reached)
+		for _, h := range standbys {
+			lag := sampled[g.Group].Behind(now, h.Positions[g.Group])
+			lags[h.Name] = health.Lag{Entries: lags[h.Name].Entries + lag.Entries, Age: max(lags[h.Name].Age, lag.Age)}
+		}
+	}
+	p.of = sampled
+	return lags
+}
+
+// ProbeFence returns nil if the primary accepts this standby's credentials for a switchover.
+func (s *Site) ProbeFence(ctx context.Context) error {
+	if s.follow == nil {
+		return link.ErrNoStandby
+	}
+	return s.follow.ProbeFence(ctx)
+}
+
+// WithProgress adds the cluster's role and the state of a running promotion to a plan.
+func (s *Site) WithProgress(p api.LinkPlan) api.LinkPlan {
+	p.Role, p.Switch = s.role(), s.planned()
+	running, err := s.takeover.state()
+	if p.Running = running; err != nil {
+		p.Error = err.Error()
+	}
+	return p
+}
+
+// ConfirmedFences returns the addresses at which the former primary has confirmed its fence.
+func (s *Site) ConfirmedFences() []string {
+	return slices.Sorted(maps.Keys(s.reports.get().FencesDelivered))
+}
+
+// AdoptFences saves the confirmations that another member has received, unless this node has one.
+func (s *Site) AdoptFences(addresses []string) {
+	if p := s.reports.get(); len(addresses) > 0 && len(p.FencesDelivered) == 0 && p.At != 0 {
+		standbyCluster{s}.FenceTaken(addresses[0])
+	}
+}
+
+// Forget stops retaining this node's log for a reader, and reports whether it was retained.
+func (s *Site) Forget(name string) bool {
+	known := slices.ContainsFunc(s.groups.Node().Holds(), func(h replication.Hold) bool { return h.Name == name })
+	s.groups.Node().Unhold(name)
+	return known
+}

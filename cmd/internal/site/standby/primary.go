@@ -1,0 +1,106 @@
+package standby
+
+import (
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/link/wire"
+)
+
+// SeedsDir holds the snapshots that a primary has prepared for standbys.
+const SeedsDir = "link-seeds"
+
+// serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
+// paired.
+func (s *Site) serveLink() error {
+	secure, err := s.linkServerTLS()
+	if err != nil {
+		return err
+	}
+	o := source.Options{
+		Failover: s.failover,
+		Node:     s.cfg.NodeID, CurrentLogs: s.logs, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
+		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.o.Alert,
+	}
+	o.Trusted = s.o.Pairing.Trusted
+	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
+		return err
+	}
+	o.Seeds.Room, o.Seeds.Groups = s.o.RoomForSeed, s.exporters
+	for _, t := range []struct {
+		file string
+		to   **source.Tokens
+	}{{s.cfg.LinkServeTokenFile, &o.Read}, {s.cfg.LinkFenceTokenFile, &o.Fence}} {
+		if t.file == "" {
+			continue
+		}
+		if *t.to, err = source.OpenTokensOn(s.o.Host, t.file, s.log); err != nil {
+			return err
+		}
+	}
+	s.source = source.New(o)
+	for pattern, handler := range s.o.Routes() {
+		s.source.HandleFencing(pattern, handler)
+	}
+	s.server = s.o.Serve(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
+	return nil
+}
+
+// Identity returns what this node reports about its cluster to standbys.
+func (s *Site) Identity() source.Identity {
+	state := s.groups.Link(groups.System)
+	id := source.Identity{Cluster: s.o.ClusterID(), Generation: state.Generation, Former: state.Source, Role: state.Role.String(), Fenced: s.groups.Fenced()}
+	if s.groups.IsStandby() { // also while it is waiting to become one
+		id.Role = source.RoleStandby
+	}
+	return id
+}
+
+// Superseded reports whether another cluster has been promoted in place of this one, or is taking
+// over in a switchover.
+func (s *Site) Superseded() bool { return s.groups.Link(groups.System).Fence.Fenced }
+
+// linkNotes records the positions of standbys and backups.
+type linkNotes struct{ s *Site }
+
+// Note implements source.Notes.
+func (x linkNotes) Note(reader, _ string, level uint64, positions []wire.Position) {
+	if wire.IsBackup(reader) {
+		after := map[uint64]uint64{}
+		for _, p := range positions {
+			if x.s.groups.Replica(p.Group) != nil {
+				after[p.Group] = p.Index
+			}
+		}
+		if len(after) > 0 {
+			x.s.groups.Node().ReserveEverywhere(reader, x.s.o.Level, after)
+		}
+		return
+	}
+	for _, p := range positions {
+		if x.s.groups.Replica(p.Group) != nil {
+			x.s.groups.Node().Hold(reader, level, p.Group, p.Index)
+			x.s.covered(reader, p.Group, p.Index)
+		}
+	}
+}
+
+// BackedUp records the report of a backup.
+func (x linkNotes) BackedUp(until int64) { x.s.o.BackedUp(until) }
+
+// Done implements source.Notes.
+func (x linkNotes) Done(reader string) { x.s.groups.Node().UnholdEverywhere(reader) }
+
+// Held implements source.Notes.
+func (x linkNotes) Held(reader string) *wire.Hold {
+	for _, h := range x.s.groups.Node().Holds() {
+		if h.Name == reader {
+			return &wire.Hold{State: string(h.State), Holding: h.Holding, Reason: h.Reason, Held: h.Held, Left: h.Left}
+		}
+	}
+	return nil
+}
+
+// Hurried implements source.Notes.
+func (x linkNotes) Hurried(group uint64) bool {
+	return x.s.gate.Wants(group) || x.s.waitsElsewhere(group)
+}

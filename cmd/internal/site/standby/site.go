@@ -1,0 +1,189 @@
+package standby
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/failover/driver"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/link"
+	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/session"
+	"github.com/understudy-mq/understudy/session/gate"
+)
+
+// Options connect a Site to its node.
+type Options struct {
+	Config  config.Config
+	Host    platform.Host
+	Logger  *slog.Logger
+	Dir     *datadir.Dir
+	Groups  *groups.Set
+	Broker  *session.Broker
+	Pairing *pairing.Service
+	Level   uint64 // the feature level that this node reads
+	// Downloaded reports that this process has downloaded an initial snapshot.
+	Downloaded bool
+
+	ClusterID     func() string
+	Hosts         func() []string // the nodes' addresses for clients, as far as they are known
+	ClientAddress func() string   // this node's address for clients
+	VhostHome     func(vhost string) (session.Home, bool)
+
+	Ready    func() error // nil if the node is ready
+	Served   func() bool  // the node has served clients as a primary
+	Stopping func() bool
+	// Promoted is called after a promotion, and returns once the node serves clients.
+	Promoted func(context.Context)
+
+	Levels       func() api.LinkLevel
+	MembersLevel func() uint64           // the feature level that all members read
+	Readable     func(data []byte) error // an error if a member cannot read this entry
+	RoomForSeed  func() error            // an error if the disk has no room for a snapshot
+
+	Encrypts     func() bool        // reports whether this node encrypts its files; may be nil
+	Alert        func() *wire.Alert // this node's worst problem, for the other cluster
+	Audit        func(audit.Event)
+	BackedUp     func(until int64) // a backup contains everything up to this time, in Unix ms
+	CloseClients func(reason string)
+	// Routes are further routes of the link port, by pattern, for callers that may fence.
+	Routes func() map[string]http.HandlerFunc
+	// Serve serves the link port, with TLS if the configuration is not nil.
+	Serve func(http.Handler, *tls.Config) *http.Server
+	// Spawn runs a task that the node waits for when it stops, and restarts it after a panic.
+	Spawn func(context.Context, panics.Scope, func(context.Context))
+}
+
+// Site is one node's part in replication between clusters, on a primary or on a standby.
+type Site struct {
+	o      Options
+	cfg    config.Config
+	log    *slog.Logger
+	dir    *datadir.Dir
+	groups *groups.Set
+	gate   *gate.Gate
+
+	failover *driver.Driver
+
+	server     *http.Server
+	source     *source.Server
+	served     atomic.Pointer[map[uint64]source.Log] // see logs
+	switchover *switchover
+	degraded   degradation
+	progress   progress
+	tail       tail
+
+	follow    *link.Link      // nil if no primary is configured
+	conductor *link.Conductor // likewise
+	reports   reports
+	parked    atomic.Int64 // clients that wait for a promotion
+	takeover  takeover
+}
+
+// New returns a Site. It is called before the Raft groups start, and Start afterwards.
+func New(o Options) *Site {
+	s := &Site{o: o, cfg: o.Config, log: o.Logger, dir: o.Dir, groups: o.Groups}
+	s.switchover = &switchover{s: s}
+	data := map[uint64]gate.Group{}
+	for _, r := range s.groups.Replicas()[1:] {
+		data[r.ID] = gated{r.State}
+	}
+	s.gate = gate.New(gate.Options{
+		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
+		Cluster: o.ClusterID, Changed: s.gateChanged,
+		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
+	})
+	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
+	s.failover = s.newFailover()
+	return s
+}
+
+// gated is a group's state as a gate.FedGroup.
+type gated struct{ *store.Group }
+
+func (g gated) Feed() (fed bool, index uint64, summary *core.Summary) {
+	f := g.Fed()
+	return f.Active, f.Index, f.Summary
+}
+
+// Gate returns the gate between the state machines and the broker, where confirms wait for the
+// standby.
+func (s *Site) Gate() *gate.Gate { return s.gate }
+
+// Switch returns the handler of a standby's requests to drain and to fence this cluster.
+func (s *Site) Switch() source.Switch { return s.switchover }
+
+// Start serves standbys and replicates from a primary, as configured, until work ends.
+func (s *Site) Start(work context.Context) error {
+	s.takeover.work = work
+	if err := s.failover.Open(); err != nil {
+		return err
+	}
+	if err := s.serveLink(); err != nil {
+		return err
+	}
+	s.o.Spawn(work, panics.Link, s.failover.Run)
+	s.o.Spawn(work, panics.Task, s.watchGate)
+	defer s.startPairing(work) // once s.follow is set
+	if len(s.cfg.LinkSources()) == 0 {
+		return nil
+	}
+	secure, err := linkClientTLS(&s.cfg, s.o.Pairing.Keyring(), s.log)
+	if err != nil {
+		return err
+	}
+	replicas := map[uint64]link.Replica{}
+	ids := s.groups.All()
+	for _, id := range ids {
+		replicas[id] = &replica{s.groups, id}
+	}
+	s.follow = link.New(link.Options{
+		Host: s.o.Host, Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
+		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
+		Groups: ids, Replicas: replicas, Active: s.groups.IsStandby,
+		Failover: s.failover.Note, Heard: s.failover.Heard,
+		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert, Compress: s.cfg.LinkCompress, Encrypts: s.o.Encrypts,
+	})
+	s.groups.OnAdded(func(r *groups.Replica) { s.follow.Add(r.ID, &replica{s.groups, r.ID}) })
+	for _, id := range s.groups.Data() { // any that came in between
+		s.follow.Add(id, &replica{s.groups, id})
+	}
+	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
+	s.recallReport()
+	s.o.Spawn(work, panics.Link, s.follow.Run)
+	s.o.Spawn(work, panics.Link, s.conductor.Run)
+	s.o.Spawn(work, panics.Link, s.watchPromotion)
+	return nil
+}
+
+// Close closes the link port.
+func (s *Site) Close() error {
+	err := s.server.Close()
+	s.source.Close()
+	return errors.Join(err, s.o.Pairing.Close())
+}
+
+// Applied closes the clients when a group is fenced. It runs in the group's apply goroutine.
+func (s *Site) Applied(fx *core.Effects) {
+	for i := range fx.List {
+		e := &fx.List[i]
+		if e.Kind == core.EffectLink && (e.Command == entry.KindLinkFence || e.Command == entry.KindLinkFenced) {
+			s.o.CloseClients(e.Text)
+		}
+	}
+}

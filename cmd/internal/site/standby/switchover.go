@@ -1,0 +1,234 @@
+package standby
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/link/source"
+	"github.com/understudy-mq/understudy/link/wire"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+const (
+	// drainSlack is how much longer than the requested drain deliveries stay paused, so that the
+	// fence comes first.
+	drainSlack = 15 * time.Second
+	drainMax   = time.Hour
+	// switchoverStep limits one request of the standby, which retries.
+	switchoverStep = 5 * time.Second
+)
+
+// switchover carries out, on a primary, the requests of a standby that takes over. Every step is a
+// log entry, so any node can continue where another stopped.
+type switchover struct {
+	s *Site
+	// suspected is why the fence of a cluster that claims to be promoted was rejected, or nil.
+	suspected atomic.Pointer[string]
+}
+
+var _ source.Switch = (*switchover)(nil)
+
+// Drain implements source.Switch.
+func (h *switchover) Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error) {
+	if err := h.fits(d); err != nil {
+		return wire.DrainAnswer{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
+	defer cancel()
+	if d.Cancelled {
+		err := h.everywhere(ctx, func(uint64) entry.Command {
+			return &entry.LinkFenceCancel{Cluster: d.Cluster, Switch: d.Switch}
+		}, func(l core.Link) bool { return l.Fence.Cancelled == d.Switch })
+		return wire.DrainAnswer{State: "cancelled"}, err
+	}
+	drain := &entry.LinkDrain{Cluster: d.Cluster, Switch: d.Switch, Millis: (h.length(d) + drainSlack).Milliseconds()}
+	err := h.everywhere(ctx, func(uint64) entry.Command { return drain },
+		// Another switchover's drain does not count: the state machine keeps the shorter of two.
+		func(l core.Link) bool { return l.Fence.Drain != 0 && l.Fence.Switch == d.Switch || l.Fence.Fenced })
+	if err != nil {
+		return wire.DrainAnswer{State: "draining"}, err
+	}
+	if !h.drained(ctx) {
+		return wire.DrainAnswer{State: "draining"}, nil
+	}
+	return h.fence(ctx, d)
+}
+
+// fence fences every group for a switchover. Of concurrent switchovers, the one that fences the
+// system group wins. If each fenced some groups, none could finish and no cluster would serve.
+func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error) {
+	fence := &entry.LinkFence{Cluster: d.Cluster, Switch: d.Switch, Hosts: strings.Join(d.Hosts, ",")}
+	for _, stage := range h.stages() {
+		ids := stage()
+		err := h.carriedOut(ctx, ids, func(uint64) entry.Command { return fence }, func(l core.Link) bool { return l.Fence.Fenced })
+		if err != nil {
+			return wire.DrainAnswer{State: "fencing"}, err
+		}
+		if err := h.fencedFor(d.Switch, ids); err != nil {
+			return wire.DrainAnswer{}, err
+		}
+	}
+	a := wire.DrainAnswer{State: "fenced"}
+	for _, g := range h.s.groups.All() {
+		a.Fences = append(a.Fences, wire.Position{Group: g, Position: entry.Position{Index: h.s.groups.Link(g).Fence.FencedAt}})
+	}
+	return a, nil
+}
+
+// fits returns an error if this cluster must not drain for the request.
+func (h *switchover) fits(d wire.Drain) error {
+	role := h.s.groups.Link(groups.System).Role
+	switch {
+	case d.Switch == "" || d.Cluster == "" || d.Cluster != h.s.o.ClusterID():
+		return fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, h.s.o.ClusterID(), d.Cluster)
+	case role == core.RoleStandby:
+		return fmt.Errorf("%w: %s", source.ErrConflict, source.ReasonStandby)
+	}
+	for _, g := range h.s.groups.All() {
+		if by := h.s.groups.Link(g).Fence.By; by.Number > 0 && !d.Cancelled {
+			return fmt.Errorf("%w: cluster %s has already been promoted in its place", source.ErrConflict, by.Cluster)
+		}
+	}
+	return nil
+}
+
+func (h *switchover) length(d wire.Drain) time.Duration {
+	return min(max(time.Duration(d.Millis)*time.Millisecond, 0), drainMax)
+}
+
+// drained reports whether no delivery is unacknowledged, or the drain time is over.
+func (h *switchover) drained(ctx context.Context) bool {
+	set := h.s.groups
+	for _, g := range set.All() {
+		if until := set.Link(g).Fence.Drain; until != 0 && set.Now(g).Add(drainSlack).UnixMilli() >= until {
+			return true
+		}
+	}
+	counts, failed := unacknowledged.AskEach(ctx, set, set.Data(), struct{}{})
+	return len(failed) == 0 && !slices.ContainsFunc(set.Data(), func(g uint64) bool { return counts[g] > 0 })
+}
+
+// fencedFor returns an error if a group is fenced for another switchover.
+func (h *switchover) fencedFor(id string, ids []uint64) error {
+	for _, g := range ids {
+		if fence := h.s.groups.Link(g).Fence; fence.Switch != id {
+			return fmt.Errorf("%w: it is fenced for another switchover", source.ErrConflict)
+		}
+	}
+	return nil
+}
+
+// stages returns the groups in the order of a request: the system group, and then the others. They
+// are listed only then, because no group is added once the system group is fenced.
+func (h *switchover) stages() []func() []uint64 {
+	return []func() []uint64{func() []uint64 { return []uint64{groups.System} }, h.s.groups.AwaitListed}
+}
+
+// everywhere is carriedOut for all stages.
+func (h *switchover) everywhere(ctx context.Context, command func(group uint64) entry.Command, done func(core.Link) bool) error {
+	for _, stage := range h.stages() {
+		if err := h.carriedOut(ctx, stage(), command, done); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// carriedOut proposes a command in each group where done is false, and waits until it is true.
+func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(group uint64) entry.Command, done func(core.Link) bool) error {
+	for _, id := range ids[1:] { // so that the groups work at the same time
+		if !done(h.s.groups.Link(id)) {
+			_ = h.s.groups.ProposeLocal(id, command(id)) // CommitLocal reports the error
+		}
+	}
+	for _, id := range ids {
+		shown := func() bool { return done(h.s.groups.Link(id)) }
+		if shown() {
+			continue
+		}
+		if err := h.s.groups.CommitLocal(ctx, id, command(id), shown); err != nil {
+			return fmt.Errorf("group %d has not applied the request yet: %w", id, err)
+		}
+	}
+	return nil
+}
+
+// Fence implements source.Switch.
+func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer, error) {
+	own := h.s.o.ClusterID()
+	switch {
+	case f.Cluster == "" || own == "":
+		return wire.FenceAnswer{}, fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, own, f.Cluster)
+	case f.Cluster != own:
+		return wire.FenceAnswer{Cluster: own, Reason: "cluster " + own + " now runs at this address"}, nil
+	}
+	cuts := map[uint64]entry.Position{}
+	for _, c := range f.Cuts {
+		cuts[c.Group] = c.Position
+	}
+	for _, g := range h.s.groups.AwaitListed() {
+		if _, known := cuts[g]; !known && h.s.groups.WasAdded(g) { // after the standby's last entry
+			cuts[g] = entry.Origin()
+		}
+	}
+	if err := h.verify(ctx, f, cuts); err != nil {
+		text := err.Error()
+		h.suspected.Store(&text)
+		h.s.log.Error("rejected the fence of a cluster that claims to have been promoted in place of this one", "cluster", f.Generation.Cluster, "reason", err)
+		return wire.FenceAnswer{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, switchoverStep)
+	defer cancel()
+	err := h.everywhere(ctx, func(g uint64) entry.Command {
+		return &entry.LinkFenced{Cluster: f.Cluster, Generation: f.Generation, Cut: cuts[g], Hosts: strings.Join(f.Hosts, ",")}
+	}, func(l core.Link) bool { return l.Fence.Fenced && !f.Generation.Over(l.Fence.By) })
+	if err != nil {
+		return wire.FenceAnswer{Reason: err.Error()}, nil
+	}
+	h.suspected.Store(nil)
+	h.s.countTail(ctx, f, cuts)
+	return wire.FenceAnswer{Fenced: true}, nil
+}
+
+// verify compares the cuts with the groups' logs, so that a cluster with another history cannot
+// fence this one. A cut that is no longer in the log, or in no log that can be reached, proves
+// nothing, but at least one must be there.
+func (h *switchover) verify(ctx context.Context, f wire.Fence, cuts map[uint64]entry.Position) error {
+	own := h.s.groups.Link(groups.System).Generation
+	if !f.Generation.Over(own) {
+		return fmt.Errorf("%w: its generation %d is not below %d", source.ErrConflict, own.Number, f.Generation.Number)
+	}
+	ctx, cancel := context.WithTimeout(ctx, switchoverStep/2)
+	defer cancel()
+	found := 0
+	for _, g := range h.s.groups.All() {
+		cut, ok := cuts[g]
+		if !ok {
+			return fmt.Errorf("%w: the request has no cut of group %d", source.ErrConflict, g)
+		}
+		r, err := h.s.linkLog(g).Read(ctx, cut.Index, cut.Term, cut.Hash, 0)
+		if err != nil && !errors.Is(err, replication.ErrNotRelayed) {
+			return err
+		}
+		switch r.Status {
+		case replication.ReadMismatch:
+			return fmt.Errorf("%w: the cut of group %d at entry %d is not in this cluster's log", source.ErrConflict, g, cut.Index)
+		case replication.ReadAhead:
+			return fmt.Errorf("this node has not reached the cut of group %d at entry %d: try another node", g, cut.Index)
+		case replication.ReadEntries:
+			found++
+		}
+	}
+	if found == 0 {
+		return errors.New("the log at the cuts is no longer retained: the fence cannot be verified")
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package entrances
+
+import (
+	"maps"
+	"slices"
+	"testing"
+)
+
+// List has, for each name that the tests use, the marks by which tidy finds it in the source.
+type List map[string][]string
+
+// Entrances are the ways in which commands of a user reach a vhost.
+var Entrances = List{
+	"091":         {"attach in amqp/v091"},
+	"10":          {"attach in amqp/v10"},
+	"http":        {"attach in cmd/internal/admin/management"},
+	"inspect":     nil, // the HTTP routes that read a replica without a session
+	"api10":       {"relay in cmd/internal/node"},
+	"shovel":      {"bridge in cmd/internal/node"}, // federation links use the same connections
+	"definitions": {"unvalidated command in cmd/internal/admin/management"},
+}
+
+// LoginMethods are the ways in which a user proves an identity.
+var LoginMethods = List{
+	"PLAIN":     {"sasl.Plain", "login.Service.Password"},
+	"AMQPLAIN":  {"sasl.AMQPlain"},
+	"ANONYMOUS": {"sasl.Anonymous"},
+	"EXTERNAL":  {"sasl.External", "login.Service.Certificate"},
+	"oauth2":    {"backend in cmd/internal/access/identity"},
+	"ldap":      {"backend in cmd/internal/access/identity/ldap"},
+	"basic":     {"login.Service.Admin"},
+	"bearer":    {"login.Service.Bearer"},
+	"cookie":    nil, // continues one of the other logins
+	"bridge":    {"login.Service.Owner"},
+}
+
+// Require fails a test unless the keys of covered are exactly the names of a list.
+func Require[T any](t testing.TB, list List, covered map[string]T) {
+	t.Helper()
+	want, got := slices.Sorted(maps.Keys(list)), slices.Sorted(maps.Keys(covered))
+	if !slices.Equal(got, want) {
+		t.Fatalf("the test covers %q, but package entrances lists %q", got, want)
+	}
+}

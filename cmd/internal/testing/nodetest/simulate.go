@@ -1,0 +1,82 @@
+package nodetest
+
+import (
+	"context"
+	"math"
+	"net"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/simnet"
+)
+
+// simulated is the machine of the test that Simulate is running, or nil.
+var simulated atomic.Pointer[simnet.Host]
+
+// Simulate runs a test in simulated time, on one machine with a simulated network. Its nodes must
+// be given Host, and its clients must connect through this package. The test cannot be parallel or
+// have subtests. cmd/internal/testing/simulation/DESIGN.md says what stops simulated time.
+func Simulate(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Setenv("NO_PROXY", "*") // which also panics in a parallel test
+	emptyPools()
+	defer emptyPools()
+	defer simulated.Store(nil)
+	synctest.Test(t, func(t *testing.T) {
+		const name = "machine"
+		network := simnet.New(0)
+		network.SetDelay(name, name, 500*time.Microsecond) // so that time passes while a client is busy
+		machine := network.Host(name)
+		machine.SetSendBuffer(math.MaxInt) // client libraries hold a mutex while they write
+		simulated.Store(machine)
+		t.Cleanup(func() { time.Sleep(Timeout) }) // goroutines that only wait for a timer end
+		test(t)
+	})
+}
+
+// emptyPools drops Pebble's pooled channels, which must not pass into or out of a bubble.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
+}
+
+// Host returns the machine of the running test. Outside Simulate it has the real network.
+func Host() platform.Host {
+	host := platform.Host{FS: sparseFS{vfs.Default}}
+	if machine := simulated.Load(); machine != nil {
+		host.Network = machine
+	}
+	return host
+}
+
+// Connect is net.Dial on Host.
+func Connect(network, address string) (net.Conn, error) {
+	return Host().DialContext(context.Background(), network, address)
+}
+
+// sparseFS has real files, so that a test can inspect them, but reserves no space and does not
+// sync. Reserving log segments would take most of a short test's processor time.
+type sparseFS struct{ vfs.FS }
+
+func (fs sparseFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.FS.Create(name, category)
+	if err != nil {
+		return nil, err
+	}
+	return sparseFile{f}, nil
+}
+
+// Unwrap lets the data directory take its usual lock.
+func (fs sparseFS) Unwrap() vfs.FS { return fs.FS }
+
+type sparseFile struct{ vfs.File }
+
+func (sparseFile) Preallocate(int64, int64) error { return nil }
+func (sparseFile) Sync() error                    { return nil }
+func (sparseFile) SyncData() error                { return nil }

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fakeSimulation dies at seed 12, and runs no test at seed 20. Only seed 11 executes block b.
+const fakeSimulation = `#!/bin/sh
+seed=${2#-seed=}
+[ "$3" = -shrink ] && echo "shrunk $seed" && exit 1
+echo "$seed/$GOMAXPROCS" >> seeds
+[ $seed = 12 ] && kill -9 $$
+[ $seed = 20 ] && exit
+echo "1 seeds: 3600 simulated seconds"
+cat > "${6#*=}" <<END
+mode: set
+m/cmd/internal/cluster/pull/a.go:1.1,2.1 1 1
+m/cmd/internal/cluster/pull/b.go:1.1,2.1 2 $((seed == 11))
+m/cmd/internal/cluster/pull/c.go:1.1,2.1 4 0
+END
+`
+
+func fakeSearch(t *testing.T, args ...string) (findings, error) {
+	enterFakeRepository(t)
+	writeFile(t, simulationDir+"/fake", fakeSimulation)
+	writeFile(t, "bin/go", "#!/bin/sh\ncp \"$2/fake\" \"$6\"")
+	var out bytes.Buffer
+	flags := flag.NewFlagSet("simulate", flag.ContinueOnError)
+	s := newSearch(jsonSettings(&out), flags)
+	must(t, flags.Parse(args))
+	err := s.run(t.Context())
+	var found findings
+	must(t, json.Unmarshal(out.Bytes(), &found))
+	return found, err
+}
+
+func TestASearchRunsEachSeedOnceAndShrinksTheOneThatDies(t *testing.T) {
+	found, err := fakeSearch(t, "-seed=10", "-seeds=5", "-cover")
+	if err == nil || found.Passed != 4 || found.SimulatedHours != 4 || len(found.Failed) != 1 {
+		t.Fatalf("%v%v", found, err)
+	}
+	seeds, err := os.ReadFile(simulationDir + "/seeds")
+	if got := slices.Sorted(strings.FieldsSeq(string(seeds))); strings.Join(got, " ") != "10/1 11/1 12/1 13/1 14/1" {
+		t.Errorf("the seeds and their cores are %v, %v", got, err)
+	}
+	if log, err := os.ReadFile(found.Failed[0].ShrunkLog); string(log) != "shrunk 12\n" {
+		t.Errorf("shrinking has logged %q, %v", log, err)
+	}
+	if want := []packageCoverage{{"cluster/pull", 7, 3}, {"total", 7, 3}}; !slices.Equal(found.Coverage, want) {
+		t.Errorf("the coverage is %v, want %v", found.Coverage, want)
+	}
+}
+
+func TestASeedThatSimulatesNothingDoesNotPass(t *testing.T) {
+	if found, err := fakeSearch(t, "-seed=20", "-seeds=1"); err == nil || found.Passed != 0 {
+		t.Errorf("%v%v", found, err)
+	}
+}

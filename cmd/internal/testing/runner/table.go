@@ -1,0 +1,178 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+)
+
+// options are passed on to the suites that have them. An empty one leaves the suite's default.
+type options struct{ runs, seed, state string }
+
+// rounds returns the arguments of a long test with rounds. runs is their default number.
+func (o options) rounds(runs string, more ...string) []string {
+	return append([]string{"-long", "-runs=" + cmp.Or(o.runs, runs), "-seed=" + o.seed}, more...)
+}
+
+func suitesOf(target string, o options) ([]suite, error) {
+	switch target {
+	case "failover":
+		return append(failoverSuites(o), singleFaults(o)...), nil
+	case "interop":
+		return interopSuites(o), nil
+	case "long":
+		return longSuites(), nil
+	case "race":
+		return raceSuites()
+	}
+	return nil, errors.New(usage)
+}
+
+// failoverSuites begins with the longest suites, so that the short ones fill the gaps at the end.
+func failoverSuites(o options) []suite {
+	long := []string{"-long"}
+	seeded := []string{"-long", "-seed=" + o.seed}
+	sessions := func(name, tests string) suite {
+		return suite{name: name, group: "sessions", shared: true, tests: []goTest{
+			{dir: "interop/faults/sessions", flags: "-run=" + tests, args: seeded},
+		}}
+	}
+	return []suite{
+		{name: "witness", needs: "witness pika java", shared: true, tests: []goTest{
+			// The long form has no route to the package registries.
+			{dir: "interop/faults/witness", flags: "-tags=interop -run=TestTheClientLibrariesInstall"},
+			{dir: "interop/faults/witness", flags: "-tags=interop", args: []string{"-long", "-runs=" + o.runs}},
+		}},
+		{name: "faults", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/faults/failover", args: o.rounds("14")},
+		}},
+		{name: "standby", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/faults/standby", args: o.rounds("1")},
+		}},
+		{name: "identity", needs: "identity", shared: true, tests: []goTest{
+			{dir: "interop/product/identity", flags: "-tags=interop -parallel=1 -run=Case0[2-7]", args: long},
+		}},
+		{name: "health", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/faults/health", args: []string{"-long", "-state=" + o.state}},
+		}},
+		{name: "growth", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/faults/growth", flags: "-tags=interop -parallel=1", args: o.rounds("1")},
+		}},
+		{name: "bridges", shared: true, tests: []goTest{
+			{dir: "interop/rabbitmq/bridges", flags: "-tags=interop -run=FaultMatrix", args: []string{"-seed=" + o.seed}},
+		}},
+		{name: "upgrade", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/upgrade", args: long},
+		}},
+		{name: "pairing", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/faults/pairing", args: long},
+		}},
+		{name: "encryption", needs: "all", shared: true, tests: []goTest{
+			{dir: "interop/faults/encryption", flags: "-parallel=1", args: o.rounds("6")},
+			{dir: "interop/upgrade", flags: "-run=EncryptionCase12", args: []string{"-long", "-rate=10000"}},
+		}},
+		{name: "transactions", shared: true, tests: []goTest{
+			{dir: "interop/faults/transactions", args: o.rounds("")},
+		}},
+		{name: "cut-sample", group: "sessions", shared: true, tests: []goTest{
+			{dir: "interop/faults/sessions", flags: "-run=TestACutConversation", args: o.rounds("1000")},
+		}},
+		sessions("helper", "TestHelperPublishes"),
+		sessions("helper-standby", "TestHelperLoses"),
+		sessions("return", "TestHelperGoes"),
+		sessions("nodes", "WhatBecomesOfItsNode"),
+		{name: "witness-model", group: "witness", shared: true, tests: []goTest{
+			{dir: "cmd/internal/site/failover", args: long},
+		}},
+		{name: "growth-model", group: "growth", shared: true, tests: []goTest{
+			{dir: "replication/simtest", flags: "-run=GrowthCase05", args: []string{"-move-runs=" + cmp.Or(o.runs, "300")}},
+			{dir: "cmd/internal/cluster/placement", args: seeded},
+		}},
+		{name: "growth-faults", group: "growth", needs: "all", tests: []goTest{
+			{dir: "interop/faults/failover", flags: "-tags=interop -run=TestGrowthRounds", args: o.rounds("5")},
+		}},
+	}
+}
+
+// singleFaults returns longer forms of parts of the suites "faults", "standby" and "cut-sample".
+func singleFaults(o options) []suite {
+	var suites []suite
+	add := func(name, group string, test goTest) {
+		suites = append(suites, suite{name: name, group: group, needs: "all", shared: true, onRequest: true, tests: []goTest{test}})
+	}
+	nodeFault := func(name string) goTest {
+		return goTest{dir: "interop/faults/failover", flags: "-run=WhateverHappensToANode", args: o.rounds("", "-only="+name)}
+	}
+	siteFault := func(name string) goTest {
+		return goTest{dir: "interop/faults/standby", flags: "-run=TakesOver", args: o.rounds("", "-only="+name)}
+	}
+	for name := range strings.FieldsSeq(`kill-leader kill-follower kill-all power-leader power-all pause-leader pause-follower
+		partition-full partition-one-way slow-disk hang-leader hang-follower leader-transfer`) {
+		add(name, "", nodeFault(name))
+	}
+	for name := range strings.FieldsSeq("planned crash crash-cut sync") {
+		add(name, "", siteFault(name))
+	}
+	add("upgrade-nodes", "upgrade", nodeFault("upgrade"))
+	add("upgrade-sites", "upgrade", siteFault("upgrade"))
+	add("cuts", "", goTest{dir: "interop/faults/sessions", flags: "-run=TestACutConversation", args: o.rounds("")})
+	add("sync-consumers", "", goTest{dir: "interop/faults/standby", flags: "-parallel=3 -run=WithSyncACrash", args: o.rounds("")})
+	return suites
+}
+
+// interopDirs are below interop. A suite has the name of its directory.
+const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
+	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
+	clients/rabbithole clients/proton rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
+	faults/tracing faults/streams faults/s3
+	product/page product/ldap product/identity product/release product/compose product/manual product/samba`
+
+// otherDirs are covered by other targets, but CLIENT may name them.
+const otherDirs = `rabbitmq/cases product/cli upgrade faults/durability faults/encryption faults/failover faults/growth
+	faults/guards faults/health faults/long faults/pairing faults/sessions faults/standby faults/transactions`
+
+// interopSuites run one at a time, because the client libraries' own tests have short timeouts.
+func interopSuites(o options) []suite {
+	var suites []suite
+	for dir := range strings.FieldsSeq(interopDirs + " " + otherDirs) {
+		s := suite{name: path.Base(dir), needs: path.Base(dir), onRequest: slices.Contains(strings.Fields(otherDirs), dir)}
+		s.tests = []goTest{{dir: "interop/" + dir, flags: "-tags=interop -skip=FaultMatrix", timeout: "1h"}}
+		switch s.name {
+		case "page":
+			s.needs += " java"
+		case "differential":
+			s.tests[0].args = []string{"-runs=" + o.runs, "-seed=" + o.seed}
+		case "amqp091go", "goamqp", "pika":
+			proxied := goTest{dir: "interop/" + dir, flags: "-skip=Killed|TakeOver", env: []string{"INTEROP_PROXY=1"}, timeout: "1h"}
+			s.tests = append(s.tests, proxied)
+		}
+		suites = append(suites, s)
+	}
+	return suites
+}
+
+func longSuites() []suite {
+	long := []string{"-long"}
+	return []suite{
+		{name: "sizes", tests: []goTest{{dir: "interop/faults/long", args: long}}},
+		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=Case9", args: long}}},
+		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=Case5", args: long}}},
+	}
+}
+
+// raceSuites returns a suite for each package outside interop that has tests.
+func raceSuites() ([]suite, error) {
+	const format = "{{if or .TestGoFiles .XTestGoFiles}}{{slice .ImportPath (len .Module.Path)}}{{end}}"
+	dirs, err := outputOf(goTool(), "list", "-f", format, "./...")
+	var suites []suite
+	for dir := range strings.FieldsSeq(dirs) {
+		dir = strings.TrimPrefix(dir, "/")
+		if top, _, _ := strings.Cut(dir, "/"); top != "interop" {
+			test := goTest{dir: dir, flags: "-race", env: []string{"CGO_ENABLED=1"}, timeout: "1h"}
+			suites = append(suites, suite{name: dir, group: top + "/...", shared: true, tests: []goTest{test}})
+		}
+	}
+	return suites, err
+}

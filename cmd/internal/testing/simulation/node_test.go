@@ -1,0 +1,129 @@
+package simulation
+
+import (
+	"net/url"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+// Node is a machine with a disk, on which one Understudy process runs at a time.
+type Node struct {
+	Name   string // also on the network
+	Site   *Site
+	Config config.Config // of the next start
+	Export rejoin.Export // likewise; may be nil
+
+	world   *World
+	disk    *pagecache.Disk
+	boots   int
+	process *process // nil while the node is down
+
+	clockOffset atomic.Int64 // of the wall clock, as a time.Duration
+	diskFull    atomic.Bool
+	diskFails   atomic.Bool // so the process may exit
+	leaving     atomic.Bool // an operator is removing the node, so the process may exit
+	rebooted    bool        // since every node was last ready
+}
+
+func newNode(s *Site, name string) *Node {
+	n := &Node{Name: name, Site: s, world: s.world, disk: pagecache.New(s.world.Random("disk of " + name).Uint64())}
+	n.world.Cleanup(n.Stop)
+	return n
+}
+
+// Running reports whether the node has a process, which may still be starting.
+func (n *Node) Running() bool { return n.process != nil }
+
+// Start starts the node's process, unless it runs. It does not wait until the node is ready.
+func (n *Node) Start() {
+	if n.Running() {
+		return
+	}
+	n.world.Must("the settings of "+n.Name, n.Config.Validate())
+	n.world.Eventf("%s starts", n.Name)
+	n.process = startProcess(n)
+}
+
+// Stop stops the node's process as SIGTERM does, and waits for its end.
+func (n *Node) Stop() {
+	if !n.Running() {
+		return
+	}
+	n.world.Eventf("%s is stopped", n.Name)
+	n.process.stop()
+	n.process = nil
+}
+
+// Kill ends the node's process as SIGKILL does. Its peers get resets, and the page cache survives.
+func (n *Node) Kill() {
+	if !n.Running() {
+		return
+	}
+	n.world.Eventf("%s is killed", n.Name)
+	n.process.abandon(n.process.host.Crash)
+	n.disk = n.process.diskAtExit().Restart()
+	n.process = nil
+}
+
+// Crash is Kill and a reboot, after which only synced data is left.
+func (n *Node) Crash() {
+	if !n.Running() {
+		return
+	}
+	n.world.Eventf("%s crashes", n.Name)
+	n.process.abandon(n.process.host.Crash)
+	n.reboot(0)
+}
+
+// PowerOff is Crash without resets: the machine is silent until its next start. The disk also keeps
+// a random part of the data that was not synced.
+func (n *Node) PowerOff() {
+	if !n.Running() {
+		return
+	}
+	n.world.Eventf("%s loses power", n.Name)
+	n.process.abandon(n.process.host.PowerOff)
+	n.reboot(50)
+}
+
+// reboot takes the disk from the abandoned process. That process has lost its network already, so
+// every promise that left it was made before the copy.
+func (n *Node) reboot(unsyncedPercent int) {
+	n.boots++
+	n.rebooted = true
+	n.Site.reboots = append(n.Site.reboots, time.Now())
+	if n.Running() {
+		n.disk = n.process.diskAtExit()
+	}
+	n.disk.Keep = unsyncedPercent
+	n.disk = n.disk.Cut()
+	n.process = nil
+}
+
+// WriteFile stores a file, such as a token file, on the node's disk and returns its path.
+func (n *Node) WriteFile(name, content string) string {
+	path := "/" + name
+	n.world.Must("write "+path, durable.Replace(n.disk, path, []byte(content)))
+	return path
+}
+
+// AdminURL returns the address of the node's HTTP API.
+func (n *Node) AdminURL() string { return "http://" + n.Name + adminPort }
+
+// AMQPURL returns the URL by which clients reach the default vhost on this node.
+func (n *Node) AMQPURL() string {
+	return (&url.URL{Scheme: "amqp", User: url.UserPassword(user, password), Host: n.Name + amqpPort, Path: "/"}).String()
+}
+
+// Names returns the names of nodes on the network.
+func Names(nodes []*Node) (names []string) {
+	for _, n := range nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}

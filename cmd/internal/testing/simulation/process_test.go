@@ -1,0 +1,164 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/pagecache"
+	"github.com/understudy-mq/understudy/internal/simnet"
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+// stopTimeout is the time in which a node must stop completely, with or without a quorum.
+const stopTimeout = time.Minute
+
+// process stands in for one run of "understudy serve".
+type process struct {
+	world     *World
+	node      *Node
+	disk      *pagecache.Disk
+	host      *simnet.Host
+	terminate context.CancelFunc
+	ended     chan struct{}
+	abandoned atomic.Bool                    // it has crashed, and its goroutines are only being ended
+	lastDisk  atomic.Pointer[pagecache.Disk] // a copy from the moment at which it exited by itself
+}
+
+func startProcess(n *Node) *process {
+	w := n.world
+	ctx, terminate := context.WithCancel(context.Background())
+	p := &process{world: w, node: n, disk: n.disk, host: w.Network.Host(n.Name), terminate: terminate, ended: make(chan struct{})}
+	o := node.Options{
+		Config:  n.Config,
+		Version: "simulated",
+		Logger:  slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
+		Network: p.host,
+		FS:      n.disk,
+		Gauges:  n.gauges,
+		Wall:    func() time.Time { return time.Now().Add(time.Duration(n.clockOffset.Load())) },
+		Boot:    fmt.Sprint("boot ", n.boots),
+		Export:  n.Export,
+		Fatal:   p.exit,
+	}
+	w.running.Go(func() {
+		defer close(p.ended)
+		for p.serve(ctx, o) {
+			p.checkSockets()
+			select {
+			case n.Site.rejoins <- n:
+			default:
+			}
+		}
+		p.checkSockets()
+	})
+	return p
+}
+
+// serve runs a node until ctx ends or the node must start again for a rejoin.
+func (p *process) serve(ctx context.Context, o node.Options) (again bool) {
+	n, err := node.Start(ctx, o)
+	if err != nil {
+		if ctx.Err() == nil {
+			p.exit(betweenRuns{fmt.Errorf("cannot start: %w", err)})
+		}
+		return false
+	}
+	select {
+	case <-n.Rejoining():
+	case <-ctx.Done():
+	}
+	stopping, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	defer cancel()
+	if err := n.Stop(stopping); ctx.Err() == nil && durable.IsFull(err) {
+		p.exit(betweenRuns{err})
+	} else if err != nil {
+		p.failf("cannot stop: %v", err)
+	}
+	return ctx.Err() == nil
+}
+
+// checkSockets fails the run if a stopped node has left a socket open.
+func (p *process) checkSockets() {
+	time.Sleep(time.Millisecond) // net/http closes connections in goroutines of their own
+	if open := p.host.Sockets(); len(open) > 0 {
+		p.failf("has stopped, and has left open: %s", strings.Join(open, ", "))
+	}
+}
+
+func (p *process) stop() {
+	p.terminate()
+	<-p.ended
+}
+
+// abandon disconnects the process and lets it stop in isolation, because Go cannot kill goroutines.
+func (p *process) abandon(disconnect func()) {
+	p.abandoned.Store(true)
+	disconnect()
+	p.terminate()
+}
+
+// betweenRuns is the error of a node that starts, or stops for a rejoin. Only then may a full disk
+// end the process.
+type betweenRuns struct{ error }
+
+// exit ends the process after a fatal error, which fails the run unless a fault explains it.
+func (p *process) exit(err error) {
+	if p.abandoned.Load() {
+		return
+	}
+	between, ok := errors.AsType[betweenRuns](err)
+	if full := ok && durable.IsFull(between.error); !full && !p.node.diskFails.Load() && !p.node.leaving.Load() {
+		p.failf("has a fatal error: %v", err)
+		return
+	}
+	p.world.Eventf("%s exits: %v", p.node.Name, err)
+	p.abandon(p.host.Crash)
+	p.lastDisk.CompareAndSwap(nil, p.disk.Restart())
+	p.disk.Repair() // Pebble would repeat a failing flush without a pause, and so stop time
+}
+
+// diskAtExit returns the disk without anything that the process has written after its exit.
+func (p *process) diskAtExit() *pagecache.Disk { return cmp.Or(p.lastDisk.Load(), p.disk) }
+
+func (p *process) failf(format string, args ...any) {
+	if !p.abandoned.Load() {
+		p.world.Errorf(p.node.Name+" "+format, args...)
+	}
+}
+
+// Write receives one line of the node's log.
+func (p *process) Write(line []byte) (int, error) {
+	if p.abandoned.Load() {
+		return len(line), nil
+	}
+	text := strings.TrimSpace(string(line))
+	p.world.journal.log(time.Since(p.world.began), p.node.Name, text)
+	if strings.Contains(text, `error="panic: `) { // the node contains panics, and continues
+		p.failf("has panicked: %s", text)
+	}
+	return len(line), nil
+}
+
+// gauges keeps the real host's memory and disk from raising alarms.
+func (n *Node) gauges() alarm.Reading {
+	r := alarm.Reading{MemoryUsed: 1 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 40, DiskTotal: 1 << 40}
+	if n.diskFull.Load() {
+		r.DiskFree = 0
+	}
+	return r
+}
+
+func withoutTime(groups []string, a slog.Attr) slog.Attr {
+	if len(groups) == 0 && a.Key == slog.TimeKey {
+		return slog.Attr{}
+	}
+	return a
+}

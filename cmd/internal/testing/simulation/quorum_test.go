@@ -1,0 +1,135 @@
+package simulation
+
+import (
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+)
+
+// confined are Clients that need only the system group and some data groups.
+type confined interface {
+	// Groups returns the data groups, or nil for all.
+	Groups() []uint64
+}
+
+// groupsNeededBy returns the data groups of a vhost, or nil if they are not known.
+func (w *World) groupsNeededBy(vhost api.Vhost) []uint64 {
+	if w.vhostsMove || vhost.Group == 0 {
+		return nil
+	}
+	return dataGroupsOf(vhost)
+}
+
+// needs reports whether the clients depend on a group.
+func needs(clients Clients, group uint64) bool {
+	c, ok := clients.(confined)
+	return !ok || c.Groups() == nil || group == placement.SystemGroup || slices.Contains(c.Groups(), group)
+}
+
+// view is the groups as one node reports them.
+type view struct {
+	node   *Node
+	groups []api.Group
+}
+
+// sound reports whether the node has a process and a working disk.
+func (n *Node) sound() bool { return n.Running() && !n.diskFull.Load() && !n.diskFails.Load() }
+
+// views returns the views of the site's sound nodes that answer.
+func (s *Site) views() (views []view) {
+	for _, n := range s.Nodes {
+		v := view{node: n}
+		if n.sound() && s.world.Operator.Get(n, "/api/groups", &v.groups) == nil {
+			views = append(views, v)
+		}
+	}
+	return views
+}
+
+func (w *World) awaitProgress() {
+	for _, clients := range w.workloads {
+		clients.AwaitProgress()
+	}
+}
+
+// awaitProgressWithQuorum waits for the progress of each workload whose groups have a quorum.
+func (w *World) awaitProgressWithQuorum() {
+	if twoSites(w) {
+		if w.pairMustServe() {
+			w.awaitProgress()
+		}
+		return
+	}
+	views := w.Sites[0].views()
+	for i, clients := range w.workloads {
+		if w.hasQuorum(clients, views) {
+			clients.AwaitProgress()
+		} else {
+			w.Eventf("workload number %d has no connected quorum", i+1)
+		}
+	}
+	awaitEndOfCancelledMoves(w.Sites[0])
+}
+
+// hasQuorum reports whether some of the nodes all reach each other, and are a majority in every
+// group that the clients need.
+func (w *World) hasQuorum(clients Clients, views []view) bool {
+	return len(w.quorums(clients, views)) > 0
+}
+
+// quorums returns every such set of nodes. Nil clients need all groups.
+func (w *World) quorums(clients Clients, views []view) (all [][]view) {
+	for subset := 1; subset < 1<<len(views); subset++ {
+		var members []view
+		for i, v := range views {
+			if subset>>i&1 == 1 {
+				members = append(members, v)
+			}
+		}
+		if w.connected(members) && majorityFor(clients, members) {
+			all = append(all, members)
+		}
+	}
+	return all
+}
+
+func (w *World) connected(members []view) bool {
+	for _, from := range members {
+		for _, to := range members {
+			if !w.Network.Reaches(from.node.Name, to.node.Name) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// majorityFor reports whether the members are a majority by the view of each. While two voters are
+// swapped, a group may need a majority of its former voters too.
+func majorityFor(clients Clients, members []view) bool {
+	for _, v := range members {
+		for _, g := range v.groups {
+			former := slices.Clone(g.Voters)
+			if m := g.Move; m != nil && m.Kind == string(placement.Swap) && slices.Contains(former, m.To) {
+				former[slices.Index(former, m.To)] = m.From
+			}
+			if needs(clients, g.Group) && !(areMajority(members, g.Voters, g.Class) && areMajority(members, former, g.Class)) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// areMajority reports whether the members are a majority of the voters. A replica of the memory
+// class has no vote after a reboot, until it has caught up.
+func areMajority(members []view, voters []uint64, class string) bool {
+	votes := 0
+	for _, m := range members {
+		if slices.Contains(voters, m.node.Config.NodeID) && (class != string(placement.Memory) || !m.node.rebooted) {
+			votes++
+		}
+	}
+	return votes > len(voters)/2
+}

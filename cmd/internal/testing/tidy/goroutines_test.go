@@ -1,0 +1,146 @@
+package tidy
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/types"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// guardedDirs serve connections, requests, bridges and exporters.
+var guardedDirs = []string{
+	"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
+	"replication", "replication/transport", "cmd/internal/admin", "cmd/internal/access/audit", "cmd/internal/admin/management",
+	"cmd/internal/bridge", "cmd/internal/access/identity/ldap", "cmd/internal/site/failover/driver", "cmd/internal/site/witness", "cmd/internal/node", "cmd/internal/site/rejoin", "cmd/internal/site/standby", "cmd/internal/monitor/telemetry", "cmd/internal/monitor/tracing",
+}
+
+// unguarded are the functions that may start goroutines without a guard, each with its reason.
+var unguarded = map[string]string{
+	"amqp/endpoint.signal":               "it starts Conn.write, which is guarded",
+	"amqp/endpoint.awaitSecret":          "the timer only receives from a channel",
+	"amqp/endpoint.call":                 "the timer calls Outbox.signal",
+	"cmd/internal/access/audit.Open":     "the loop only calls flush, which guards the writing",
+	"cmd/internal/bridge.connect":        "the timer only closes the socket",
+	"cmd/internal/bridge.writeQueued":    "the timer only closes the socket",
+	"cmd/internal/bridge.schedule":       "the timer only signals a channel",
+	"cmd/internal/node.serveClients":     "the accept loop: a node that cannot accept clients must end",
+	"cmd/internal/node.serveOn":          "the accept loop: each request is guarded",
+	"cmd/internal/node.Stop":             "the process is ending",
+	"cmd/internal/node.call":             "the loop only calls the function given to newRoll, which is guarded",
+	"replication.run":                    "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
+	"cmd/internal/monitor/tracing.begin": "the loop only calls sendBatch, which is guarded",
+	"replication.runGroup":               "likewise, for one group",
+	"replication.arm":                    "the timer sets flags and wakes the group",
+	"session.attached":                   "it only submits a command that is encoded already",
+	"session.leave":                      "it only submits a command that is encoded already",
+	"session.expel":                      "it only submits a command that is encoded already",
+	"replication.env":                    "the timers only wake a group",
+}
+
+// harmless are calls that run none of our logic.
+var harmless = []string{"Close", "SetDeadline", "Wait", "Now", "close", "cancel", "stop"}
+
+func TestEveryGoroutineAndTimerIsGuardedAgainstPanics(t *testing.T) {
+	for _, dir := range guardedDirs {
+		var files []*ast.File
+		for _, f := range allSources(t) {
+			if f.dir == dir && !f.test {
+				files = append(files, f.ast)
+			}
+		}
+		for n, in := range unguardedStarts(files) {
+			if unguarded[dir+"."+in] == "" {
+				t.Errorf("%s: a panic here ends the process: use panics.Recover, Try or Restart (in %s)", where(n), in)
+			}
+		}
+	}
+}
+
+func TestUnguardedGoroutinesAreFound(t *testing.T) {
+	f, err := parser.ParseFile(fset, "sample.go", `package p
+		func safe() { defer panics.Recover(log, scope, nil); work() }
+		func bare() { work() }
+		func good() { go safe(); wg.Go(func() { safe() }); time.AfterFunc(d, func() { _ = c.Close() }) }
+		func bad() { go bare(); wg.Go(func() { work() }); time.AfterFunc(d, x.bare); context.AfterFunc(ctx, f) }`, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := unguardedStarts([]*ast.File{f})
+	for n, in := range found {
+		if in != "bad" {
+			t.Errorf("%s is guarded", where(n))
+		}
+	}
+	if len(found) != 4 {
+		t.Errorf("%d of 4 were found", len(found))
+	}
+}
+
+// functions are the bodies of a package's functions and methods, by name.
+type functions map[string][]*ast.BlockStmt
+
+// unguardedStarts returns the unguarded goroutines and timers, each with its function's name.
+func unguardedStarts(files []*ast.File) map[ast.Node]string {
+	all, found := functions{}, map[ast.Node]string{}
+	for _, f := range files {
+		for _, d := range f.Decls {
+			if d, ok := d.(*ast.FuncDecl); ok && d.Body != nil {
+				all[d.Name.Name] = append(all[d.Name.Name], d.Body)
+			}
+		}
+	}
+	for name, bodies := range all {
+		for _, body := range bodies {
+			for n := range ast.Preorder(body) {
+				if f := started(n); f != nil && !all.guarded(f, 2) {
+					found[n] = name
+				}
+			}
+		}
+	}
+	return found
+}
+
+// started returns the function that n runs in another goroutine, or nil.
+func started(n ast.Node) ast.Expr {
+	switch n := n.(type) {
+	case *ast.GoStmt:
+		return n.Call.Fun
+	case *ast.CallExpr:
+		if name := lastName(n.Fun); len(n.Args) > 0 && (name == "Go" || name == "AfterFunc") {
+			return n.Args[len(n.Args)-1]
+		}
+	}
+	return nil
+}
+
+func lastName(e ast.Expr) string {
+	text := types.ExprString(e)
+	return text[strings.LastIndexByte(text, '.')+1:]
+}
+
+// guarded reports whether f recovers from panics, or calls only functions that do, to a depth.
+func (all functions) guarded(f ast.Expr, depth int) bool {
+	bodies := all[lastName(f)]
+	if literal, ok := f.(*ast.FuncLit); ok {
+		bodies = []*ast.BlockStmt{literal.Body}
+	} else if strings.HasPrefix(types.ExprString(f), "panics.") || slices.Contains(harmless, lastName(f)) {
+		return true
+	}
+	return slices.ContainsFunc(bodies, func(body *ast.BlockStmt) bool {
+		safe := depth > 0
+		for n := range ast.Preorder(body) {
+			call, ok := n.(*ast.CallExpr)
+			if !ok {
+				continue
+			}
+			if name := types.ExprString(call.Fun); strings.HasPrefix(name, "panics.") || lastName(call.Fun) == "contain" {
+				return true
+			}
+			safe = safe && all.guarded(call.Fun, depth-1)
+		}
+		return safe
+	})
+}

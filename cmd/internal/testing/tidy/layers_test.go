@@ -1,0 +1,163 @@
+package tidy
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// layer says which packages of ours a folder's packages may import, and why. The first row that fits a package counts;
+// a package may always import what lies below its own row's folder.
+type layer struct {
+	folder string
+	may    []string // folders, each with all below it
+	reason string
+}
+
+var layers = []layer{
+	{"core/entry", nil, "the log's format stands by itself: the link reads it too"},
+	{"core/message", nil, "content and tables stand by themselves: the endpoints read them too"},
+	{"core", nil, "the machine knows nothing but its own parts"},
+	{"replication", nil, "raft groups carry any machine: they see builtin types only"},
+	{"session", []string{"core"}, "the waist speaks the machine's commands and effects"},
+	{"amqp", []string{"session", "core"}, "endpoints speak to sessions; commands, effects and field tables are core's"},
+	{"link", []string{"replication", "core/entry"}, "the standby reads committed entries, and nothing of how they are applied"},
+	{"cmd", []string{"core", "session", "amqp", "replication", "link"}, "the binary wires everything"},
+	{"internal", nil, "it is below every layer, and none of it is API"},
+	{"deploy", nil, "releases are made from the outside, by a module of its own"},
+	{"interop", nil, "black-box tests know the built binary and client libraries only"},
+}
+
+// useInternal are the layers that run goroutines, and may import the root's internal packages.
+var useInternal = []string{"replication", "session", "amqp", "link", "cmd"}
+
+// forTests are what tests of any layer may import, and all of interop is tests.
+var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powercut", "cmd/spans"}
+
+// exceptions are imports beyond a row, each with its reason.
+var exceptions = map[[2]string]string{
+	{"interop/faults/sessions", "session/resume"}:          "it is a client library, made for applications",
+	{"interop/faults/sessions", "amqp/v10/wire"}:           "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
+	{"interop/faults/sessions", "core/message/amqp10"}:     "it is the values of that codec",
+	{"interop/bench", "internal/loadgen"}:                  "it is a client, which `understudy bench` uses too",
+	{"cmd/internal/testing/simulation", "interop/load"}:    "its clients are those of the black-box tests",
+	{"cmd/internal/testing/simulation", "interop/checker"}: "there is one ledger of messages",
+	{"core/store", "internal/panics"}:                      "it runs the machine, and reports a panic of it",
+	{"core/store/streams", "internal/atrest"}:              "it starts a new file where encryption cannot continue one",
+	{"core/store/streams", "internal/atrest/atresttest"}:   "its tests look for a reused keystream",
+	{"core/store", "replication/durable"}:                  "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
+}
+
+func TestImportsPointDownwards(t *testing.T) {
+	for _, f := range allSources(t) {
+		l, ok := layerOf(f.dir)
+		if !ok {
+			t.Errorf("%s: lies in no layer", f.path)
+			continue
+		}
+		for _, imp := range f.ast.Imports {
+			path, err := strconv.Unquote(imp.Path.Value)
+			if err != nil {
+				t.Fatal(err)
+			}
+			ours, ok := strings.CutPrefix(path, modulePath+"/")
+			if !ok || mayImport(l, ours) || slices.Contains(forTests, ours) && (f.test || l.folder == "interop") || exceptions[[2]string{f.dir, ours}] != "" {
+				continue
+			}
+			t.Errorf("%s: %s may not import %s: %s", where(imp), l.folder, ours, l.reason)
+		}
+	}
+}
+
+// behind says which libraries one package alone may import, so that nobody else has to know them.
+var behind = map[string][]string{"go.opentelemetry.io/otel": {"cmd/internal/monitor/tracing"}, "go.opentelemetry.io/proto": {"cmd/spans", "cmd/internal/monitor/tracing"}}
+
+func TestSomeLibrariesAreBehindOnePackage(t *testing.T) {
+	for _, f := range allSources(t) {
+		for _, imp := range f.ast.Imports {
+			path, _ := strconv.Unquote(imp.Path.Value)
+			for library, folders := range behind {
+				if within(path, library) && !slices.Contains(folders, f.dir) && !within(f.dir, "interop") {
+					t.Errorf("%s: %s is for %v alone", where(imp), library, folders)
+				}
+			}
+		}
+	}
+}
+
+func TestTheShippedBinaryCannotLoseItsPower(t *testing.T) {
+	for _, f := range allSources(t) {
+		if f.test || within(f.dir, "interop") || strings.HasPrefix(f.text, "//go:build powercut\n") {
+			continue
+		}
+		for _, imp := range f.ast.Imports {
+			if imp.Path.Value == strconv.Quote(modulePath+"/cmd/powercut") {
+				t.Errorf("%s: it is for tests, and the build tag powercut", where(imp))
+			}
+		}
+	}
+}
+
+func TestEveryLayerHasAReason(t *testing.T) {
+	for _, l := range layers {
+		if l.reason == "" {
+			t.Errorf("%s: no reason", l.folder)
+		}
+	}
+	for imp, reason := range exceptions {
+		if reason == "" {
+			t.Errorf("%v: no reason", imp)
+		}
+	}
+}
+
+// The table is not toothless: imports that point upwards are found.
+func TestLayersRefuseWhatPointsUpwards(t *testing.T) {
+	for _, c := range []struct {
+		dir, imported string
+		want          bool
+	}{
+		{"core", "core/entry", true},
+		{"core", "session", false},
+		{"core/entry", "core", false},
+		{"replication/log", "core/entry", false},
+		{"amqp/v091", "core/message", true},
+		{"amqp/v091", "replication", false},
+		{"session", "amqp/v091", false},
+		{"link", "core", false},
+		{"interop/faults/failover", "interop/harness", true},
+		{"interop/faults/failover", "core/entry", false},
+	} {
+		l, ok := layerOf(c.dir)
+		if !ok {
+			t.Fatalf("%s lies in no layer", c.dir)
+		}
+		if got := mayImport(l, c.imported); got != c.want {
+			t.Errorf("%s imports %s: allowed %v, want %v", c.dir, c.imported, got, c.want)
+		}
+	}
+}
+
+func layerOf(dir string) (layer, bool) {
+	for _, l := range layers {
+		if within(dir, l.folder) {
+			return l, true
+		}
+	}
+	return layer{}, false
+}
+
+func mayImport(l layer, path string) bool {
+	if within(path, l.folder) || within(path, "internal") && slices.Contains(useInternal, l.folder) {
+		return true
+	}
+	for _, folder := range l.may {
+		if within(path, folder) {
+			return true
+		}
+	}
+	return false
+}
+
+func within(path, folder string) bool { return path == folder || strings.HasPrefix(path, folder+"/") }

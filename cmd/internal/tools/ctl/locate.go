@@ -1,0 +1,188 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+)
+
+const (
+	urlVariable    = "UNDERSTUDY_ADMIN_URL"
+	userVariable   = "UNDERSTUDY_USER"
+	packagedConfig = "/etc/understudy/understudy.yaml"
+)
+
+// remote returns the URL of the admin port, or "" if the command uses the data directory's socket.
+func (c *call) remote() string {
+	if c.flags["data"] != "" {
+		return ""
+	}
+	return strings.TrimRight(c.Getenv(urlVariable), "/")
+}
+
+func (c *call) newRequest(method, path string, body io.Reader) (r *http.Request, err error) {
+	base := c.remote()
+	if c.web == nil && base == "" {
+		c.web = &http.Client{Transport: &http.Transport{DialContext: c.dial}}
+	} else if c.web == nil {
+		if c.web, err = certs.Web(c.Getenv("UNDERSTUDY_ADMIN_CA")); err != nil {
+			return nil, fail(exitUsage, "UNDERSTUDY_ADMIN_CA: %v", err)
+		}
+	}
+	r, err = http.NewRequestWithContext(c.ctx, method, cmp.Or(base, "http://localhost")+path, body)
+	if err != nil || r.URL.Host == "" {
+		return nil, fail(exitUsage, "%s is not http://HOST:PORT", urlVariable)
+	}
+	if base != "" {
+		user, password, _ := strings.Cut(cmp.Or(c.Getenv(userVariable), "guest:guest"), ":")
+		r.SetBasicAuth(user, password)
+	}
+	return r, nil
+}
+
+func (c *call) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+	dir, err := c.dataDirectory()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := datadir.Dial(ctx, dir)
+	switch {
+	case errors.Is(err, os.ErrPermission):
+		return nil, fmt.Errorf("%w for its data directory %s: run this as the node's user or with sudo, or set %s and %s",
+			os.ErrPermission, dir, urlVariable, userVariable)
+	case errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED):
+		return nil, fmt.Errorf("no node is running in the data directory %s: start it, or name another with --data or UNDERSTUDY_DATA", dir)
+	}
+	return conn, err
+}
+
+// dataDirectory returns the directory of the node that the caller means.
+func (c *call) dataDirectory() (string, error) {
+	if dir := cmp.Or(c.flags["data"], c.Getenv("UNDERSTUDY_DATA")); dir != "" {
+		return dir, nil
+	}
+	file, here := c.Getenv("UNDERSTUDY_CONFIG"), config.Default().Data
+	if file == "" {
+		// Another user's socket in the working directory must not receive root's passwords.
+		info, err := os.Lstat(filepath.Join(here, datadir.SocketFile))
+		if err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() {
+			return here, nil
+		}
+		if _, err := os.Stat(packagedConfig); errors.Is(err, os.ErrNotExist) {
+			return "", fmt.Errorf("no node of this user is running in %s: name the data directory with --data or UNDERSTUDY_DATA", here)
+		}
+		file = packagedConfig
+	}
+	if syscall.Access(file, 4) == syscall.EACCES {
+		return "", fmt.Errorf("%w for its settings in %s: run this as the node's user or with sudo, or set %s and %s",
+			os.ErrPermission, file, urlVariable, userVariable)
+	}
+	settings, err := config.Load(pflag.NewFlagSet("", pflag.ContinueOnError), file, nil)
+	return settings.Data, err
+}
+
+// readyWait is how long a command waits for a node that is starting or electing a leader.
+const readyWait = 5 * time.Second
+
+// connect learns the node's name, and waits for the state that the command needs.
+func (c *call) connect() error {
+	if c.command.needs == needsNothing {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, readyWait)
+	defer cancel()
+	_, err := poll(ctx, func() (bool, error) {
+		err := c.identify()
+		if errors.As(err, new(notReady)) {
+			return c.command.needs == needsProcess, err
+		}
+		return !errors.Is(err, errNameUnknown), err
+	})
+	if errors.As(err, new(notReady)) && c.command.needs == needsProcess {
+		return nil
+	}
+	return err
+}
+
+// notReady is the reason why a node that answers does not have the cluster's current state.
+type notReady string
+
+func (e notReady) Error() string { return "the node is not ready: " + string(e) }
+
+// errNameUnknown is the error for a value of -n that cannot be checked yet.
+var errNameUnknown = errors.New("the node is starting, and cannot confirm the name given with -n yet: try again, or omit -n")
+
+// identify sets the node's name, and returns nil if it is the intended node and is ready.
+func (c *call) identify() error {
+	var cluster api.Cluster
+	named := true
+	err := c.get(path("cluster"), &cluster)
+	switch {
+	case err == nil:
+		c.node = api.NodeName(cluster.Node)
+	case hasStatus(err, http.StatusServiceUnavailable): // it is joining, loading a snapshot, or stopped
+		c.node, cluster.Reason = api.NodePrefix+"localhost", err.Error()
+		named = c.get(api.StopPath, &c.node) == nil // only a stopped node tells its name
+	case hasStatus(err, http.StatusUnauthorized) || hasStatus(err, http.StatusForbidden):
+		return fmt.Errorf("%w: set %s to an administrator's USER:PASSWORD", err, userVariable)
+	default:
+		return err
+	}
+	if name := c.flags["node"]; name != "" && !c.isThisNode(name) {
+		if !named {
+			return errNameUnknown
+		}
+		return fmt.Errorf("unable to perform an operation on node '%s', because this is node '%s': "+
+			"omit -n, run the command on that node's host, or set %s to its admin port", name, c.node, urlVariable)
+	}
+	if !cluster.Ready {
+		return notReady(cluster.Reason)
+	}
+	return nil
+}
+
+// isThisNode reports whether a value of -n means the node that has answered: by its own name, or by
+// the name that RabbitMQ would have in its place.
+func (c *call) isThisNode(name string) bool {
+	if name == c.Getenv("RABBITMQ_NODENAME") && c.remote() == "" {
+		return true
+	}
+	prefix, host, hasHost := strings.Cut(name, "@")
+	own, _ := os.Hostname() // "" matches nothing
+	hosts := []string{strings.TrimPrefix(c.node, api.NodePrefix), "localhost", "127.0.0.1", own}
+	if u, err := url.Parse(c.remote()); err == nil && u.Host != "" {
+		if ip := net.ParseIP(u.Hostname()); !ip.IsLoopback() && u.Hostname() != "localhost" {
+			hosts = hosts[:1]
+		}
+		hosts = append(hosts, u.Hostname())
+	}
+	return (prefix == "rabbit" || prefix+"@" == api.NodePrefix) &&
+		(!hasHost || slices.ContainsFunc(hosts, func(h string) bool { return sameHost(h, host) }))
+}
+
+// sameHost reports whether two names are equal, or one is the short form of the other.
+func sameHost(a, b string) bool {
+	if net.ParseIP(a) != nil || net.ParseIP(b) != nil {
+		return a == b
+	}
+	a, b = strings.ToLower(a)+".", strings.ToLower(b)+"."
+	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
+}

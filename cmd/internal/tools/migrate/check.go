@@ -1,0 +1,180 @@
+package migrate
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
+	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+)
+
+// Report is what Check has found.
+type Report struct {
+	Version  string    `json:"version"` // RabbitMQ's
+	InTheWay []Finding `json:"in_the_way"`
+	Differs  []Finding `json:"differs"` // works, and not as there
+	Clients  []Client  `json:"clients"`
+	Queues   int       `json:"queues"`
+	Messages uint64    `json:"messages"`
+	Bytes    uint64    `json:"bytes"` // of bodies
+	Seconds  float64   `json:"seconds"`
+	// Logins are the translated login settings, if RabbitMQ's settings file was given.
+	Logins *rabbitconf.Translation `json:"logins,omitempty"`
+	// Trials are the results of Try.
+	Trials []Trial `json:"trials,omitempty"`
+
+	defined api.Definitions // RabbitMQ's
+}
+
+// Finding is one thing that needs somebody's attention.
+type Finding struct {
+	What   string `json:"what"`
+	Remedy string `json:"remedy"` // or what is different
+}
+
+// Speeds at which messages move, with room to spare.
+const (
+	messagesPerSecond = 5_000
+	bytesPerSecond    = 20 << 20
+)
+
+// Get asks RabbitMQ's HTTP API for a path.
+type Get func(path string) ([]byte, error)
+
+// Check looks at a RabbitMQ that is to move to a new cluster with these rules. logins is the
+// translation of its settings file, or nil.
+func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*Report, error) {
+	rules.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == "/" }
+	var about struct {
+		Version string `json:"rabbitmq_version"`
+	}
+	var nodes []struct {
+		Plugins []string `json:"enabled_plugins"`
+	}
+	var connections []connection
+	var queues []queue
+	var vhosts []vhost
+	text, err := get("/api/definitions")
+	err = errors.Join(err, into(get, "/api/overview", &about), into(get, "/api/nodes", &nodes), into(get, "/api/connections", &connections),
+		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes", &queues), into(get, "/api/vhosts?columns=name,tracing", &vhosts))
+	if err != nil {
+		return nil, err
+	}
+	d, err := definitions.Read("", definitions.Source{Text: text})
+	if err != nil {
+		return nil, fmt.Errorf("its definitions cannot be read: %w", err)
+	}
+	plan, err := definitions.Check(d, rules, true)
+	if err != nil {
+		return nil, err
+	}
+	r := &Report{Version: about.Version, Queues: len(queues), InTheWay: []Finding{}, Differs: []Finding{}, Clients: clientsOf(connections)}
+	r.defined = d.Definitions
+	for _, fault := range plan.LeftOut {
+		r.InTheWay = append(r.InTheWay, Finding{fault, "change it in RabbitMQ, or skip it with definitions import --skip-refused"})
+	}
+	for _, q := range queues {
+		r.Messages += q.Messages
+		r.Bytes += q.Bytes
+		if q.Type == "stream" && q.Messages > 0 {
+			r.InTheWay = append(r.InTheWay, Finding{fmt.Sprintf("queue '%s' in vhost '%s' is a stream with %s", q.Name, q.Vhost, plural(q.Messages, "message")),
+				"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
+		}
+	}
+	r.Seconds = max(float64(r.Messages)/messagesPerSecond, float64(r.Bytes)/bytesPerSecond)
+	r.InTheWay = append(r.InTheWay, foreign(connections)...)
+	var enabled []string
+	for _, n := range nodes {
+		enabled = append(enabled, n.Plugins...)
+	}
+	for _, p := range plugins {
+		if slices.Contains(enabled, p.name) {
+			r.InTheWay = append(r.InTheWay, Finding{"plugin " + p.name + " is enabled: " + p.does, p.remedy})
+		}
+	}
+	r.Differs = append(r.Differs, slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
+	r.addLogins(enabled, logins)
+	return r, nil
+}
+
+// Duration is how long the messages take to move.
+func (r *Report) Duration() time.Duration {
+	return max(time.Second, time.Duration(r.Seconds*float64(time.Second))).Round(time.Second)
+}
+
+func into(get Get, path string, to any) error {
+	text, err := get(path)
+	if err == nil {
+		err = jsontext.Explain(json.Unmarshal(text, to))
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+type queue struct {
+	Name, Vhost, Type string
+	Messages          uint64
+	Bytes             uint64 `json:"message_bytes"`
+}
+
+type plugin struct{ name, does, remedy string }
+
+// plugins do something for clients that nobody does here.
+var plugins = []plugin{
+	{"rabbitmq_auth_backend_http", "authentication by an external server", "give its users passwords, client certificates, OAuth 2 tokens or LDAP entries"},
+}
+
+// foreign are the clients that speak what is not spoken here, by protocol.
+func foreign(all []connection) (list []Finding) {
+	by := map[string][]string{}
+	for _, c := range all {
+		if !strings.HasPrefix(c.Protocol, "AMQP ") && !strings.HasPrefix(c.Protocol, "Direct ") {
+			by[c.Protocol] = append(by[c.Protocol], c.Name)
+		}
+	}
+	for protocol, names := range by {
+		list = append(list, Finding{fmt.Sprintf("%s over %s", some(len(names), "client", names[0]), cmp.Or(protocol, "an unknown protocol")),
+			"switch these clients to AMQP 0-9-1 or 1.0"})
+	}
+	slices.SortFunc(list, func(a, b Finding) int { return strings.Compare(a.What, b.What) })
+	return list
+}
+
+// some counts things and names one.
+func some(n int, what, such string) string {
+	if n > 1 {
+		such = "such as " + such
+	}
+	return fmt.Sprintf("%s (%s)", plural(uint64(n), what), such)
+}
+
+func plural(n uint64, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	// The first word is what is counted.
+	word, rest, _ := strings.Cut(what, " ")
+	if stem, y := strings.CutSuffix(word, "y"); y {
+		word = stem + "ie"
+	}
+	return strings.TrimSpace(fmt.Sprintf("%d %ss %s", n, word, rest))
+}
+
+// differencesOf are what of the definitions works in another way here.
+func differencesOf(d *api.Definitions) (list []Finding) {
+	for _, x := range differences {
+		if n, such := x.find(d); n > 0 {
+			list = append(list, Finding{some(n, x.what, such), x.here})
+		}
+	}
+	return list
+}
